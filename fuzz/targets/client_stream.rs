@@ -1,10 +1,10 @@
 //! Fuzz target: a client sends the bytes, at any stage of its stream.
 #![no_main]
 
-#[path = "../../crates/stream/tests/stream/fuzz.rs"]
+#[path = "../../crates/stream/tests/it/stream/fuzz.rs"]
 #[allow(unused_imports, reason = "its seeded test is not compiled")]
 mod body;
-#[path = "../../crates/stream/tests/stream/harness.rs"]
+#[path = "../../crates/stream/tests/it/stream/harness.rs"]
 #[allow(dead_code, reason = "for tests of other kinds")]
 mod harness;
 

@@ -1,7 +1,7 @@
 //! Fuzz target: reads the bytes as an XML stream.
 #![no_main]
 
-#[path = "../../crates/xml/tests/fuzz/framer.rs"]
+#[path = "../../crates/xml/tests/it/fuzz/framer.rs"]
 #[allow(dead_code, reason = "the other target's body")]
 mod body;
 

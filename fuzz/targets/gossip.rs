@@ -2,7 +2,7 @@
 //! member.
 #![no_main]
 
-#[path = "../../crates/cluster/tests/gossip/body.rs"]
+#[path = "../../crates/cluster/tests/it/gossip/body.rs"]
 mod body;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {

@@ -2,11 +2,11 @@
 #![no_main]
 #![allow(dead_code, reason = "what became of the stanzas is for a test")]
 
-#[path = "../../crates/entities/tests/request/body.rs"]
+#[path = "../../crates/entities/tests/users/request/body.rs"]
 mod body;
-#[path = "../../crates/entities/tests/request/scene.rs"]
+#[path = "../../crates/entities/tests/users/request/scene.rs"]
 mod scene;
-#[path = "../../crates/entities/tests/request/state.rs"]
+#[path = "../../crates/entities/tests/users/request/state.rs"]
 mod state;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {

@@ -10,7 +10,7 @@ mod fuzz;
 mod gathered;
 mod golden;
 mod hostile;
-#[path = "../steward/random.rs"]
+#[path = "../support/random.rs"]
 #[allow(dead_code, reason = "for tests of other kinds")]
 mod random;
 mod round_trip;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
+mod account;
 mod archive;
 mod attaching;
 mod avatars;
@@ -34,8 +35,10 @@ mod presence;
 mod private_storage;
 mod push;
 mod registration;
+mod remote;
 mod remote_rooms;
 mod reports;
+mod request;
 mod returned;
 mod rooms;
 mod roster;

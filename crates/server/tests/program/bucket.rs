@@ -1,6 +1,6 @@
 //! Settings for a bucket of an S3 server.
 
-#[path = "../../../http/tests/public/s3.rs"]
+#[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;
 
 use std::fs::{self, Permissions};

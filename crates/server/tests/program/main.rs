@@ -4,6 +4,7 @@ mod authorities;
 mod bucket;
 mod delegation;
 mod descriptors;
+mod fuzz;
 mod ipv6;
 mod json;
 mod postgres;
@@ -11,6 +12,7 @@ mod process;
 mod rooms;
 mod saved;
 mod service;
+mod settings;
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};

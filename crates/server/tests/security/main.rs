@@ -30,7 +30,7 @@ mod reloads;
 mod restored;
 mod rooms;
 mod routing;
-#[path = "../../../http/tests/public/s3.rs"]
+#[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;
 #[path = "../../../xml/tests/support/said.rs"]
 mod said;

@@ -13,7 +13,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use socket2::{Domain, Socket, Type};
-use stentor_server::config::{Config, Reload};
+use stentor_config::{Config, Reload};
 
 use crate::client::Client;
 use crate::server::{Server, address};

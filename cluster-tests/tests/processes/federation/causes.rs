@@ -1,0 +1,65 @@
+//! The causes that operators and users see when another server cannot be reached, and the records that others find
+//! for this server (S081 of docs/security.md).
+
+use super::bench::{Bench, OURS, Proof};
+use super::peers::Peer;
+use super::{Result, message, until};
+
+#[test]
+fn errors_name_the_real_cause() -> Result {
+    super::inside("causes::errors_name_the_real_cause", ("prosody", "prosody"), story)
+}
+
+fn story(bench: &Bench) -> Result {
+    let _stentor = bench.stentor(Proof::Certificate)?;
+    // Prosody's certificate comes from an authority that this server does not trust.
+    let _prosody = Peer::Prosody { is_managed: true }.start(bench, Proof::Dialback)?;
+    for (domain, cause) in [
+        ("nowhere.test", "there is no such domain"),
+        ("none.test", "the domain has no XMPP server"),
+        ("dead.test", "connection refused"),
+        // The server does not follow an endless chain of records.
+        ("many.test", "connection refused"),
+        ("loop.test", "there is no such domain"),
+        ("their.test", "not signed by an authority that this server trusts"),
+    ] {
+        match bench.command(&["s2s", "check", domain], "") {
+            Err(said) if said.contains(cause) => {}
+            said => return Err(format!("{domain}: {said:?} instead of {cause}")),
+        }
+    }
+    bench.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    let mut juliet = bench.log_in(OURS, "juliet")?;
+    juliet.send("<presence/>")?;
+    message(&mut juliet, "romeo@nowhere.test", "hello")?;
+    until(
+        &mut juliet,
+        "<message type='error' from='romeo@nowhere.test'><error type='cancel'><remote-server-not-found/>\
+         <text>there is no such domain.</text></error></message>",
+    )?;
+    message(&mut juliet, "romeo@dead.test", "hello")?;
+    juliet.send("<iq type='get' id='p' to='dead.test'><ping xmlns='urn:xmpp:ping'/></iq>")?;
+    until(&mut juliet, "<iq type='error' id='p' from='dead.test'/>")?;
+    let shown = bench.command(&["s2s", "show", "dead.test"], "")?;
+    let expected =
+        "our.test to dead.test: not reached, 1 waiting: no connection to its server: connection refused.";
+    if !shown.contains(expected) {
+        return Err(format!("{shown} instead of {expected}"));
+    }
+    match bench.command(&["s2s", "connect", "dead.test"], "") {
+        Err(said) if said.contains("dead.test cannot be reached: no connection to its server") => {}
+        said => return Err(format!("connected to nobody: {said:?}")),
+    }
+    let found = bench.command(&["check", "dns", "our.test"], "")?;
+    for line in [
+        "_xmpp-server._tcp.rooms.our.test SRV: xmpp.our.test:5299",
+        "_xmpps-server._tcp.our.test SRV: missing",
+        "Certificate: valid for this name",
+        "Another server can connect, and trusts the certificate",
+    ] {
+        if !found.contains(line) {
+            return Err(format!("{found} lacks {line}"));
+        }
+    }
+    Ok(())
+}

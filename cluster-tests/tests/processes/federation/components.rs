@@ -1,0 +1,120 @@
+//! A component (XEP-0114) in Python with slixmpp. Users of two servers chat with it. It uses its privileges
+//! (XEP-0356), and messages wait for it while it is away.
+
+use super::bench::{BRIDGE, Bench, COMPONENT, COMPONENTS, OURS, PEOPLE, Proof, THEIRS};
+use super::peers::Peer;
+use super::{Result, message, until};
+use std::env;
+use std::ffi::OsString;
+use std::path::Path;
+use stentor_cluster_tests::client::Client;
+use stentor_cluster_tests::install::CLIENTS;
+use stentor_cluster_tests::process::{Process, bound_to_us};
+
+/// This variable passes the path of the Python with slixmpp to the process in the isolated network.
+const PYTHON: &str = "STENTOR_FEDERATION_PYTHON";
+
+#[test]
+fn users_of_both_servers_chat_with_a_component() -> Result {
+    // slixmpp must be installed outside the isolated network.
+    if env::var_os(super::INSIDE).is_none() {
+        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
+        let slixmpp = CLIENTS.iter().find(|client| client.name == "slixmpp").ok_or("no slixmpp")?;
+        let python = match slixmpp.install(target) {
+            Ok(program) => program.into_iter().next().ok_or("no Python")?,
+            Err(reason) => {
+                println!("skipped: {reason:?}");
+                return Ok(());
+            }
+        };
+        return super::inside_with(
+            "components::users_of_both_servers_chat_with_a_component",
+            ("prosody", "prosody"),
+            &[(PYTHON, python.into())],
+            story,
+        );
+    }
+    super::inside("", ("", ""), story)
+}
+
+fn component() -> Result<Process> {
+    let python: OsString = env::var_os(PYTHON).ok_or("no Python")?;
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/slixmpp/component.py");
+    let mut command = bound_to_us(python);
+    command.arg(script).args([COMPONENT, "secret", OURS.1, &COMPONENTS.to_string()]);
+    Process::spawn(&mut command).map_err(|e| e.to_string())
+}
+
+fn story(bench: &Bench) -> Result {
+    let stentor = bench.stentor(Proof::Certificate)?;
+    for user in ["juliet@our.test", "nurse@our.test"] {
+        bench.command(&["user", "add", "--password-stdin", user], "secret\n")?;
+    }
+    let mut juliet = bench.log_in(OURS, "juliet")?;
+    let mut nurse = bench.log_in(OURS, "nurse")?;
+    juliet.send("<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq><presence/>")?;
+    nurse.send("<presence/>")?;
+    until(&mut nurse, "<presence/>")?;
+
+    let echo = format!("echo@{COMPONENT}");
+    message(&mut juliet, &echo, "before you were there")?;
+    let mut running = component()?;
+    answers(&mut juliet, "before you were there")?;
+
+    message(&mut juliet, &echo, "befriend me")?;
+    until(
+        &mut juliet,
+        &format!("<iq type='set'><query><item jid='friend@{COMPONENT}' subscription='both'/></query></iq>"),
+    )?;
+    answers(&mut juliet, &format!("friend@{COMPONENT} both"))?;
+    message(&mut juliet, &echo, "speak for me to nurse@our.test")?;
+    until(&mut nurse, "<message from='juliet@our.test' type='chat'><body>said for me</body></message>")?;
+    answers(&mut juliet, "spoken")?;
+    juliet.send(
+        "<iq type='set' id='b'><pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='urn:xmpp:bookmarks:1'>\
+         <item id='hall@rooms.our.test'><conference xmlns='urn:xmpp:bookmarks:1'/></item></publish></pubsub></iq>",
+    )?;
+    until(&mut juliet, "<iq type='result' id='b'/>")?;
+    message(&mut juliet, &echo, "read my bookmarks")?;
+    answers(&mut juliet, "result urn:xmpp:bookmarks:1")?;
+    // A bridge for rooms and people has two domains, but only one connection.
+    message(&mut juliet, &format!("somebody@{PEOPLE}"), "by another name")?;
+    until(
+        &mut juliet,
+        &format!("<message from='somebody@{PEOPLE}' type='chat'><body>by another name</body></message>"),
+    )?;
+
+    let prosody = Peer::Prosody { is_managed: true }.start(bench, Proof::Certificate)?;
+    let mut romeo = bench.log_in(THEIRS, "romeo")?;
+    message(&mut romeo, &echo, "from afar")?;
+    answers(&mut romeo, "from afar")?;
+    // The second component serves only users of this server. They find both among its services.
+    message(&mut romeo, &format!("somebody@{BRIDGE}"), "from afar")?;
+    until(&mut romeo, &format!("<message type='error' from='somebody@{BRIDGE}'/>"))?;
+    juliet.send(
+        "<iq type='get' id='i' to='our.test'><query xmlns='http://jabber.org/protocol/disco#items'/></iq>",
+    )?;
+    until(
+        &mut juliet,
+        &format!(
+            "<iq type='result' id='i'><query><item jid='{COMPONENT}'/><item jid='{BRIDGE}'/></query></iq>"
+        ),
+    )?;
+
+    running.kill();
+    message(&mut juliet, &echo, "while you were away")?;
+    running = component()?;
+    answers(&mut juliet, "while you were away")?;
+    // Two programs use the same name. The newer connection ends, and its program too.
+    if component()?.wait(super::DEADLINE).is_none() {
+        return Err("two connections of one component".to_owned());
+    }
+    message(&mut juliet, &echo, "to the older")?;
+    answers(&mut juliet, "to the older")?;
+    drop((running, prosody, stentor));
+    Ok(())
+}
+
+fn answers(client: &mut Client, body: &str) -> Result {
+    until(client, &format!("<message from='echo@{COMPONENT}' type='chat'><body>{body}</body></message>"))
+}

@@ -1,0 +1,232 @@
+//! Tests matridge, a Matrix bridge from PyPI that is built on slidge. It runs as a component with the rights of
+//! XEP-0356, beside a Matrix server. A user of this server and a user of the Matrix server talk in a room. Neither
+//! program is changed for the test.
+
+use super::bench::{Bench, COMPONENTS, MATRIX, OURS, Proof, socket, started};
+use super::{Result, until};
+use serde_json::{Value, json};
+use std::env;
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Instant;
+use stentor_cluster_tests::client::Client;
+use stentor_cluster_tests::install;
+use stentor_cluster_tests::process::{Process, bound_to_us, run};
+
+/// The environment variable that tells the process inside the test network where both programs are.
+const PROGRAMS: &str = "STENTOR_FEDERATION_MATRIX";
+const SYNAPSE: (&str, u16) = ("127.0.0.30", 8008);
+
+#[test]
+fn users_talk_on_matrix_by_a_bridge() -> Result {
+    // The programs are downloaded outside the test network, because there is no internet inside.
+    if env::var_os(super::INSIDE).is_none() {
+        let target = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
+        let begun = Instant::now();
+        let programs = match install::matridge(target) {
+            Ok(programs) => programs,
+            Err(reason) => {
+                println!("skipped: {reason:?}");
+                return Ok(());
+            }
+        };
+        println!("installed within {} s", begun.elapsed().as_secs());
+        return super::inside_with(
+            "matrix::users_talk_on_matrix_by_a_bridge",
+            ("prosody", "prosody"),
+            &[(PROGRAMS, programs.into())],
+            story,
+        );
+    }
+    super::inside("", ("", ""), story)
+}
+
+fn program(name: &str) -> Result<PathBuf> {
+    Ok(PathBuf::from(env::var_os(PROGRAMS).ok_or("no programs")?).join("bin").join(name))
+}
+
+/// Sends a request to the Matrix server, as the user who owns the token.
+fn ask(method: &str, path: &str, token: &str, body: &Value) -> Result<Value> {
+    let text = |error: std::io::Error| format!("{path}: {error}");
+    let body = if method == "GET" { String::new() } else { body.to_string() };
+    let mut stream = TcpStream::connect(SYNAPSE).map_err(text)?;
+    stream.set_read_timeout(Some(super::DEADLINE)).map_err(text)?;
+    let named = if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
+    let head = format!(
+        "{method} /_matrix/client/v3/{path} HTTP/1.0\r\nHost: matrix.test\r\n{named}\
+         Content-Length: {}\r\n\r\n",
+        body.len()
+    );
+    stream.write_all((head + &body).as_bytes()).map_err(text)?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).map_err(text)?;
+    let (status, body) = answer.split_once("\r\n\r\n").ok_or_else(|| format!("{path}: {answer}"))?;
+    if !status.lines().next().is_some_and(|line| line.contains(" 200 ")) {
+        return Err(format!("{path}: {answer}"));
+    }
+    serde_json::from_str(body).map_err(|error| format!("{path}: {error}"))
+}
+
+fn field(value: &Value, name: &str) -> Result<String> {
+    value.get(name).and_then(Value::as_str).map(str::to_owned).ok_or_else(|| format!("no {name} in {value}"))
+}
+
+/// Creates an account, and returns its token.
+fn account(name: &str) -> Result<String> {
+    let body = json!({ "username": name, "password": "secret", "auth": { "type": "m.login.dummy" } });
+    field(&ask("POST", "register", "", &body)?, "access_token")
+}
+
+fn synapse(bench: &Bench) -> Result<Process> {
+    let folder = bench.folder.path().join("matrix");
+    fs::create_dir_all(&folder).map_err(|e| e.to_string())?;
+    let file = |name: &str| folder.join(name).display().to_string();
+    let (address, port) = SYNAPSE;
+    let text = format!(
+        "server_name: matrix.test\n\
+         pid_file: {}\n\
+         listeners: [{{port: {port}, bind_addresses: [{address}], type: http, tls: false, resources: [{{names: [client]}}]}}]\n\
+         database: {{name: sqlite3, args: {{database: {}}}}}\n\
+         media_store_path: {}\n\
+         signing_key_path: {}\n\
+         enable_registration: true\n\
+         enable_registration_without_verification: true\n\
+         report_stats: false\n\
+         trusted_key_servers: []\n\
+         rc_login: {{address: {{per_second: 100, burst_count: 100}}, account: {{per_second: 100, burst_count: 100}}}}\n",
+        file("pid"),
+        file("database"),
+        file("media"),
+        file("signing.key"),
+    );
+    fs::write(folder.join("synapse.yaml"), text).map_err(|e| e.to_string())?;
+    let serve = |mut command: Command| {
+        command.current_dir(&folder).args(["-m", "synapse.app.homeserver", "-c", "synapse.yaml"]);
+        command
+    };
+    run(serve(Command::new(program("python")?)).arg("--generate-keys"))?;
+    let log = File::create(folder.join("synapse.log")).map_err(|e| e.to_string())?;
+    let mut command = serve(bound_to_us(program("python")?));
+    started(command.stdout(log.try_clone().map_err(|e| e.to_string())?).stderr(log), address, &[port])
+}
+
+fn bridge(bench: &Bench) -> Result<Process> {
+    let folder = bench.folder.path().join("matridge");
+    fs::create_dir_all(&folder).map_err(|e| e.to_string())?;
+    let log = File::create(bench.folder.path().join("matridge.log")).map_err(|e| e.to_string())?;
+    let mut command = bound_to_us(program("matridge")?);
+    command.args([
+        "--jid",
+        MATRIX,
+        "--secret",
+        "secret",
+        "--server",
+        OURS.1,
+        "--port",
+        &COMPONENTS.to_string(),
+    ]);
+    command.args(["--user-jid-validator", r".*@our\.test", "--home-dir"]).arg(&folder);
+    command
+        .args(["--no-upload-url-prefix", "http://127.0.0.31/", "--no-upload-path"])
+        .arg(folder.join("files"));
+    Process::spawn(command.stdout(log.try_clone().map_err(|e| e.to_string())?).stderr(log))
+        .map_err(|e| e.to_string())
+}
+
+fn story(bench: &Bench) -> Result {
+    let log = bench.folder.path().join("matridge.log");
+    talk(bench).map_err(|error| {
+        let log = fs::read_to_string(log).unwrap_or_default();
+        format!("{error}\n{}", stentor_cluster_tests::process::last_lines(&log, 40))
+    })
+}
+
+fn talk(bench: &Bench) -> Result {
+    let _stentor = bench.stentor(Proof::Certificate)?;
+    bench.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    let _bridge = bridge(bench)?;
+    let _synapse = synapse(bench)?;
+    socket(SYNAPSE.0, SYNAPSE.1)?;
+    let (carol, alice) = (account("carol")?, account("alice")?);
+    let room = json!({ "name": "bench", "invite": ["@alice:matrix.test"] });
+    let room = field(&ask("POST", "createRoom", &carol, &room)?, "room_id")?;
+    ask("POST", &format!("join/{room}"), &alice, &json!({}))?;
+
+    let mut juliet = bench.log_in(OURS, "juliet")?;
+    juliet.send("<presence/>")?;
+    register(&mut juliet)?;
+    let jid = first_room(&mut juliet)?;
+    juliet.send(&format!(
+        "<presence to='{jid}/alice'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
+    ))?;
+    until(&mut juliet, &format!("<message from='{jid}' type='groupchat'><subject/></message>"))?;
+    juliet.send(&format!("<message to='{jid}' type='groupchat' id='1'><body>from XMPP</body></message>"))?;
+    let sent = json!({ "msgtype": "m.text", "body": "from Matrix" });
+    ask("PUT", &format!("rooms/{room}/send/m.room.message/1"), &carol, &sent)?;
+    until(&mut juliet, "<message type='groupchat'><body>from Matrix</body></message>")?;
+    let is_there = || {
+        let messages =
+            ask("GET", &format!("rooms/{room}/messages?dir=b&limit=20"), &carol, &Value::Null).ok()?;
+        messages.to_string().contains("from XMPP").then_some(())
+    };
+    let found = stentor_cluster_tests::process::until(super::DEADLINE, is_there);
+    found.ok_or_else(|| "what was said by XMPP is not on Matrix".to_owned())
+}
+
+/// XEP-0077: registers Juliet's Matrix account with the bridge. Repeats the request until the bridge has connected.
+fn register(juliet: &mut Client) -> Result {
+    let fields = [
+        ("homeserver", &*format!("http://{}:{}", SYNAPSE.0, SYNAPSE.1)),
+        ("username", "alice"),
+        ("password", "secret"),
+        ("device", "bench"),
+    ];
+    let fields: String = fields
+        .iter()
+        .map(|(name, value)| format!("<field var='{name}'><value>{value}</value></field>"))
+        .collect();
+    let form = format!("<x xmlns='jabber:x:data' type='submit'>{fields}</x>");
+    let request =
+        format!("<iq type='set' id='r' to='{MATRIX}'><query xmlns='jabber:iq:register'>{form}</query></iq>");
+    asked(juliet, &request, |answer| (answer.attribute("type") == Some("result")).then_some(()))
+}
+
+/// The address of the only room. Waits until the bridge knows it.
+fn first_room(juliet: &mut Client) -> Result<String> {
+    let request = format!(
+        "<iq type='get' id='i' to='{MATRIX}'><query xmlns='http://jabber.org/protocol/disco#items'/></iq>"
+    );
+    asked(juliet, &request, |answer| {
+        let jid = answer.child("query")?.child("item")?.attribute("jid")?;
+        Some(jid.to_owned())
+    })
+}
+
+/// Repeats a request until the answer contains the expected value.
+fn asked<T>(
+    client: &mut Client,
+    request: &str,
+    read: impl Fn(&stentor_cluster_tests::element::Element) -> Option<T>,
+) -> Result<T> {
+    let begun = Instant::now();
+    let mut last = String::new();
+    while begun.elapsed() < super::DEADLINE {
+        client.send(request)?;
+        let answer = loop {
+            let came = client.receive()?;
+            if came.name == "iq" && matches!(came.attribute("type"), Some("result" | "error")) {
+                break came;
+            }
+        };
+        match read(&answer) {
+            Some(found) => return Ok(found),
+            None => last = answer.to_string(),
+        }
+        // Waits a moment, as an immediate repetition would get the same answer.
+        std::thread::park_timeout(std::time::Duration::from_millis(100));
+    }
+    Err(format!("{request} was last answered with {last}"))
+}

@@ -1,0 +1,20 @@
+//! Real servers and real clients as processes. `README.md` says what each module does.
+
+mod browser;
+mod cluster_script;
+mod commands;
+mod encryption;
+mod failover;
+mod faults;
+mod federated_cluster;
+mod federation;
+mod history;
+mod install;
+mod nodes;
+mod pictures;
+mod proxies;
+mod rfc_6121;
+mod rooms;
+mod rotation;
+mod sensors;
+mod standby;

@@ -1,0 +1,56 @@
+//! A room whose list of occupants needs several portions. A client that enters gets the whole list, and its own
+//! presence last.
+
+use super::{Result, room, turn};
+use std::collections::BTreeSet;
+use stentor_cluster_tests::client::Client;
+use stentor_cluster_tests::server::{self, Mechanisms, Tls};
+
+/// The number of accounts, and the number of clients of each. Each client has its own nickname.
+const PEOPLE: (usize, usize) = (8, 15);
+
+#[test]
+fn who_enters_a_large_room_sees_everybody() -> Result {
+    let _turn = turn();
+    let server = server::start("stentor", Mechanisms::PlainToo)?;
+    let mut there: Vec<Client> = Vec::new();
+    let mut nicks = BTreeSet::new();
+    for account in 0..PEOPLE.0 {
+        let localpart = format!("person{account}");
+        server.add_user(&localpart, "secret")?;
+        for number in 0..PEOPLE.1 {
+            let (address, resource) = (server.address(Tls::Direct), format!("x{number}"));
+            let mut client = Client::log_in(address, server.authority(), &localpart, "secret", &resource)?;
+            let nick = format!("{localpart}-{number}");
+            let shown = enter(&mut client, &nick)?;
+            if shown != nicks {
+                return Err(format!("{nick} was shown {shown:?}"));
+            }
+            if there.is_empty() {
+                // Accepts the room's default configuration. This unlocks the room, so others may enter.
+                let form = "<x xmlns='jabber:x:data' type='submit'/>";
+                let query = format!("<query xmlns='http://jabber.org/protocol/muc#owner'>{form}</query>");
+                client.send(&format!("<iq type='set' id='c' to='{}'>{query}</iq>", room()))?;
+                while client.receive()?.attribute("id") != Some("c") {}
+            }
+            nicks.insert(nick);
+            there.push(client);
+        }
+    }
+    Ok(())
+}
+
+/// Enters a room. Returns the occupants that the room shows before the client's own presence.
+fn enter(client: &mut Client, nick: &str) -> Result<BTreeSet<String>> {
+    let x = "<x xmlns='http://jabber.org/protocol/muc'/>";
+    client.send(&format!("<presence to='{}/{nick}'>{x}</presence>", room()))?;
+    let mut shown = BTreeSet::new();
+    loop {
+        let stanza = client.receive()?;
+        match stanza.attribute("from").and_then(|from| from.split_once('/')) {
+            _ if stanza.name != "presence" => return Err(format!("{stanza} among presence")),
+            Some((_, own)) if own == nick => return Ok(shown),
+            other => shown.extend(other.map(|(_, nick)| nick.to_owned())),
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! The engine, through its public interface.
+
+mod attachment;
+mod heard;
+mod keeper;
+mod shell;

@@ -1,0 +1,163 @@
+//! Presence and requests, which no sender keeps, and the events that end a pause.
+
+use super::scene::Scene;
+use stentor_engine::{Ask, Command, Event, Lost};
+
+const REQUEST: &str =
+    "<iq type='get' id='q' from='juliet@capulet.example/x' to='romeo@montague.example'><q xmlns='q'/></iq>";
+
+#[test]
+fn request_fails_during_a_pause() {
+    let mut scene = Scene::new();
+    assert_eq!(scene.relay(REQUEST), ["connect capulet.example"]);
+    assert_eq!(scene.lost(Lost::Failed), ["juliet@capulet.example: remote-server-timeout"]);
+    assert_eq!(scene.relay(REQUEST), ["juliet@capulet.example: remote-server-timeout"]);
+}
+
+/// RFC 6121 4.3: a domain that can be reached again gets the latest presence, and no older one.
+#[test]
+fn only_the_latest_presence_waits() {
+    let mut scene = Scene::new();
+    let presence = |kind: &str, id: &str| {
+        format!("<presence{kind} id='{id}' from='juliet@capulet.example/x' to='romeo@montague.example'/>")
+    };
+    scene.relay(&presence("", "1"));
+    assert!(scene.lost(Lost::Failed).is_empty());
+    assert!(scene.relay(&presence(" type='unavailable'", "2")).is_empty());
+    assert!(scene.relay(&presence("", "3")).is_empty());
+    assert_eq!(scene.after(3_000), ["connect capulet.example"]);
+    assert_eq!(scene.ready(true), ["send 3"]);
+    assert!(!scene.is_idle());
+}
+
+/// After an outage, a contact must learn that a user is online, and the user that the contact is.
+#[test]
+fn probe_and_presence_wait_together() {
+    let mut scene = Scene::new();
+    scene.message(1, None);
+    scene.lost(Lost::Failed);
+    for kind in ["id='here'", "id='there' type='probe'"] {
+        scene.relay(&format!(
+            "<presence {kind} from='juliet@capulet.example/x' to='romeo@montague.example'/>"
+        ));
+    }
+    scene.after(3_000);
+    assert_eq!(scene.ready(true), ["send 1", "send here", "send there"]);
+}
+
+/// A client there has asked for presence, and got an answer of its own. After that, everybody there is told.
+#[test]
+fn newer_presence_replaces_the_answer_to_a_probe() {
+    let mut scene = Scene::new();
+    scene.message(1, None);
+    scene.lost(Lost::Failed);
+    for (id, to) in [("old", "/orchard"), ("new", "")] {
+        let from = "juliet@capulet.example/x";
+        scene.relay(&format!("<presence id='{id}' from='{from}' to='romeo@montague.example{to}'/>"));
+    }
+    scene.after(3_000);
+    assert_eq!(scene.ready(true), ["send 1", "send new"]);
+}
+
+#[test]
+fn unacknowledged_presence_is_sent_again() {
+    let mut scene = Scene::new();
+    let presence = "<presence id='here' from='juliet@capulet.example/x' to='romeo@montague.example'/>";
+    scene.relay(presence);
+    assert_eq!(scene.ready(true), ["send here"]);
+    scene.lost(Lost::Failed);
+    scene.after(3_000);
+    assert_eq!(scene.ready(true), ["send here"]);
+    scene.handled(1);
+    scene.lost(Lost::Failed);
+    scene.after(10_000);
+    assert!(scene.ready(true).is_empty(), "it has arrived");
+}
+
+/// A message from the other server was refused. Its sender must learn that, also after an outage.
+#[test]
+fn errors_of_messages_wait() {
+    let mut scene = Scene::new();
+    let error = |id: &str| {
+        format!("<message id='{id}' type='error' from='juliet@capulet.example' to='romeo@montague.example'/>")
+    };
+    scene.relay(&error("1"));
+    scene.lost(Lost::Failed);
+    scene.relay(&error("2"));
+    scene.after(3_000);
+    assert_eq!(scene.ready(true), ["send 1", "send 2"]);
+    scene.handled(1);
+    scene.lost(Lost::Failed);
+    scene.after(10_000);
+    assert_eq!(scene.ready(true), ["send 2"]);
+}
+
+/// Otherwise the other server would close each further connection because of it.
+#[test]
+fn presence_that_breaks_the_stream_twice_is_returned() {
+    let mut scene = Scene::new();
+    scene.relay("<presence id='bad' from='juliet@capulet.example/x' to='romeo@montague.example'/>");
+    scene.ready(true);
+    assert_eq!(scene.lost(Lost::Offended), ["connect capulet.example"]);
+    assert_eq!(scene.ready(true), ["send bad"]);
+    assert_eq!(scene.lost(Lost::Offended).len(), 1, "the sender gets an error");
+    assert!(scene.after(60_000).is_empty());
+}
+
+/// S084 of docs/security.md, RFC 6120 8.3.1.
+#[test]
+fn errors_are_not_answered() {
+    let mut scene = Scene::new();
+    scene.relay(REQUEST);
+    scene.lost(Lost::Failed);
+    for xml in [
+        "<message type='error' from='juliet@capulet.example' to='romeo@montague.example'/>",
+        "<iq type='result' id='r' from='juliet@capulet.example' to='romeo@montague.example'/>",
+    ] {
+        assert!(scene.relay(xml).is_empty(), "{xml}");
+    }
+}
+
+#[test]
+fn each_served_domain_has_its_own_connection() {
+    let mut scene = Scene::new();
+    assert_eq!(scene.relay(REQUEST), ["connect capulet.example"]);
+    assert_eq!(scene.relay(&REQUEST.replace("capulet", "verona")), ["connect verona.example"]);
+    assert!(scene.relay(&REQUEST.replace("capulet", "another")).is_empty(), "not served here");
+}
+
+#[test]
+fn a_pause_ends_when_the_domain_connects() {
+    let mut scene = Scene::new();
+    scene.message(1, None);
+    scene.lost(Lost::Failed);
+    assert!(scene.after(500).is_empty());
+    assert!(scene.called().is_empty(), "it may offer its own connection");
+    assert_eq!(scene.after(100), ["connect capulet.example"]);
+}
+
+#[test]
+fn an_unused_connection_is_closed() {
+    let mut scene = Scene::new();
+    scene.relay(REQUEST);
+    scene.ready(true);
+    assert!(!scene.is_idle());
+    assert_eq!(scene.after(3_600_000), ["close"]);
+    assert!(scene.is_idle());
+}
+
+impl Scene {
+    fn called(&mut self) -> Vec<String> {
+        self.handle(Event::Command(Ask(0), Command::Called))
+    }
+}
+
+#[test]
+fn planned_move_passes_presence_on() {
+    let mut scene = Scene::new();
+    scene.message(1, None);
+    scene.lost(Lost::Failed);
+    scene.relay("<presence id='here' from='juliet@capulet.example/x' to='romeo@montague.example'/>");
+    // Juliet offers her message again. The next entity also learns that she has contacts there.
+    assert_eq!(scene.retire(), ["montague.example: here", "montague.example: watches"]);
+}

@@ -1,0 +1,7 @@
+//! Runs of the simulator. `crowd.rs` counts allocations, so it is a program of its own.
+
+mod federated;
+mod members;
+mod planted;
+mod release;
+mod seeds;

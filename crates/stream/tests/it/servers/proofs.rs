@@ -1,0 +1,64 @@
+//! Every way to prove a domain, under every rule.
+
+use stentor_stream::server::{DialbackVerdict, InitiatingAction, PeerRule, Purpose, Refusal};
+use stentor_xml::Limits;
+
+use super::pair::{INITIATING, RECEIVING, lead, secret};
+
+const READY: InitiatingAction =
+    InitiatingAction::Ready { is_managed: true, stanza_bytes_max: Some(Limits::SERVER.stanza_bytes_max) };
+
+/// S074 of docs/security.md.
+#[test]
+fn rule_decides_how_a_domain_is_proved() {
+    let (own, other) = (Some(INITIATING), Some("another.example"));
+    let by_certificate = ["StartTls", "Proved capulet.example", "Enabled"];
+    let by_dialback = [
+        "StartTls",
+        "Check capulet.example montague.example",
+        "Proved capulet.example by dialback",
+        "Enabled",
+    ];
+    let table: [(&str, PeerRule, Option<&'static str>, &[&str]); 4] = [
+        ("XEP-0178 3", PeerRule::Certificate, own, &by_certificate),
+        ("XEP-0178 3, dialback allowed", PeerRule::Either, own, &by_certificate),
+        ("XEP-0220 2.2.1", PeerRule::Either, None, &by_dialback),
+        ("XEP-0220 2.2.1, certificate of another", PeerRule::Either, other, &by_dialback),
+    ];
+    for (section, rule, certified, expected) in table {
+        let led = lead(rule, certified, Purpose::Stanzas, false);
+        // After SASL, the peer opens a new stream, on which its domain is known.
+        let received: Vec<_> = led.received.iter().map(String::as_str).collect();
+        assert_eq!(received, expected, "{section}");
+        assert_eq!(led.initiated, [InitiatingAction::StartTls, READY], "{section}");
+    }
+}
+
+#[test]
+fn unproved_domains_are_refused() {
+    let refusal = |led: super::pair::Led| match led.initiated.last() {
+        Some(InitiatingAction::Refused(refusal)) => refusal.clone(),
+        other => panic!("{other:?}"),
+    };
+    let forged = refusal(lead(PeerRule::Either, None, Purpose::Stanzas, true));
+    assert!(matches!(forged, Refusal::NotBelieved(_)), "{forged}");
+    let uncertified = refusal(lead(PeerRule::Certificate, None, Purpose::Stanzas, false)).to_string();
+    assert!(uncertified.contains("the certificate is for another domain"), "{uncertified}");
+    let blocked = refusal(lead(PeerRule::Blocked, Some(INITIATING), Purpose::Stanzas, false)).to_string();
+    assert!(blocked.contains("policy-violation"), "{blocked}");
+}
+
+/// S071 to S073 of docs/security.md, XEP-0220 2.2.2. The peer confirms only keys that it has made itself, whoever asks.
+#[test]
+fn server_confirms_only_its_own_keys() {
+    let check = |key: String, id: &str, expected| {
+        let purpose = Purpose::Verify { id: id.into(), key };
+        let led = lead(PeerRule::Certificate, None, purpose, false);
+        assert_eq!(led.initiated.last(), Some(&InitiatingAction::Verified(expected)));
+    };
+    let key = secret().key(INITIATING, RECEIVING, "D60000229F");
+    check(key.clone(), "D60000229F", DialbackVerdict::Valid);
+    check(key, "417GAF25", DialbackVerdict::Invalid);
+    check(secret().key(RECEIVING, INITIATING, "D60000229F"), "D60000229F", DialbackVerdict::Invalid);
+    check(String::new(), "D60000229F", DialbackVerdict::Invalid);
+}
