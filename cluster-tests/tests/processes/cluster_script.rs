@@ -165,6 +165,7 @@ fn are_gone(folders: &[&Path]) -> Result {
 
 #[test]
 fn script_starts_changes_and_stops_a_cluster() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     if !has_postgres() {
         return Ok(());
     }
@@ -243,6 +244,7 @@ fn what_cannot_be_is_refused(script: &Script) -> Result {
 
 #[test]
 fn killing_the_script_stops_its_cluster() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     if !has_postgres() {
         return Ok(());
     }
@@ -262,6 +264,7 @@ fn killing_the_script_stops_its_cluster() -> Result {
 
 #[test]
 fn down_keeps_a_database_that_does_not_stop() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     let script = Script::new()?;
     let database = script.folder.path().join("database");
     let data = database.join("data");

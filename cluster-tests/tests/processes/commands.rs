@@ -35,6 +35,7 @@ fn script(name: &str) -> Result<Option<Command>> {
 
 #[test]
 fn person_removes_a_device_and_invites_somebody() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     let Some(mut command) = script("commands.py")? else { return Ok(()) };
     let server = Stentor::start(Mechanisms::ScramOnly)?;
     server.add_user("romeo", "romeo")?;
@@ -46,6 +47,7 @@ fn person_removes_a_device_and_invites_somebody() -> Result {
 /// The operator gets the report as a message, as a log line and as a metric.
 #[test]
 fn report_of_a_spammer_reaches_the_operator() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     let Some(mut command) = script("report.py")? else { return Ok(()) };
     let fault = |error: std::io::Error| error.to_string();
     let metrics = free_address().map_err(fault)?;
@@ -76,6 +78,7 @@ fn report_of_a_spammer_reaches_the_operator() -> Result {
 /// docs/compliance.md must have a row for each line that the script prints about the suites.
 #[test]
 fn server_has_all_that_the_compliance_suites_ask() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     let Some(mut command) = script("compliance.py")? else { return Ok(()) };
     let fault = |error: std::io::Error| error.to_string();
     let folder = tempfile::TempDir::new().map_err(fault)?;

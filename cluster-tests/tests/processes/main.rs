@@ -18,3 +18,4 @@ mod rooms;
 mod rotation;
 mod sensors;
 mod standby;
+mod turn;

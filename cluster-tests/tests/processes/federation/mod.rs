@@ -33,6 +33,7 @@ const TUNE: &str = "http://jabber.org/protocol/tune";
 
 #[test]
 fn users_chat_with_prosody_users() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     inside("users_chat_with_prosody_users", ("prosody", "prosody"), |bench| {
         // The second Prosody does not support XEP-0198. This server sends pings to it instead.
         let peers = [true, false].map(|is_managed| Peer::Prosody { is_managed });
@@ -42,6 +43,7 @@ fn users_chat_with_prosody_users() -> Result {
 
 #[test]
 fn servers_authenticate_by_dialback() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     inside("servers_authenticate_by_dialback", ("prosody", "prosody"), |bench| {
         story(bench, [true, false].map(|is_managed| Peer::Prosody { is_managed }), Proof::Dialback, "DNS")
     })
@@ -52,6 +54,7 @@ fn servers_authenticate_by_dialback() -> Result {
 /// arrived.
 #[test]
 fn one_connection_with_prosody_serves_both_directions() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     inside("one_connection_with_prosody_serves_both_directions", ("prosody", "prosody"), |bench| {
         story(
             bench,
@@ -64,6 +67,7 @@ fn one_connection_with_prosody_serves_both_directions() -> Result {
 
 #[test]
 fn both_directions_begin_with_dialback() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     inside("both_directions_begin_with_dialback", ("prosody", "prosody"), |bench| {
         story(bench, [true, false].map(|is_managed| Peer::BothWays { is_managed }), Proof::Dialback, "DNS")
     })
@@ -71,6 +75,7 @@ fn both_directions_begin_with_dialback() -> Result {
 
 #[test]
 fn users_chat_with_ejabberd_users() -> Result {
+    let _turn = crate::turn::wait(module_path!());
     inside("users_chat_with_ejabberd_users", ("ejabberdctl", "ejabberd"), |bench| {
         story(bench, [Peer::Ejabberd; 2], Proof::Certificate, "certificate")
     })
@@ -104,7 +109,11 @@ fn inside_with(
     inside.args(["--exact", &format!("federation::{name}"), "--nocapture"]);
     inside.envs(variables.iter().cloned());
     let ended = inside.env(INSIDE, built("stentor")?).output().map_err(|e| e.to_string())?;
-    println!("{}", String::from_utf8_lossy(&ended.stdout));
+    let printed = String::from_utf8_lossy(&ended.stdout);
+    println!("{printed}");
+    if printed.contains("running 0 tests") {
+        return Err(format!("no test has the name federation::{name}"));
+    }
     ended.status.success().then_some(()).ok_or_else(|| String::from_utf8_lossy(&ended.stderr).into_owned())
 }
 

@@ -1,7 +1,7 @@
 //! Gajim, a desktop client, is in a room together with two libraries and a client for the terminal. It reads what was
 //! said before it came, and what it missed.
 
-use super::{PEOPLE, Person, Result, room, show_log, talk, turn};
+use super::{PEOPLE, Person, Result, alone, room, show_log, talk};
 use serde_json::json;
 use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::server::{Mechanisms, Server, Stentor, Tls};
@@ -10,7 +10,8 @@ const GAJIM: &str = "gajim";
 
 #[test]
 fn desktop_client_talks_and_reads_missed_messages() -> Result {
-    let _turn = turn();
+    let _turn = crate::turn::wait(module_path!());
+    let _alone = alone();
     // The bookmark is stored by a client that only supports PLAIN.
     let server = Stentor::start(Mechanisms::PlainToo)?;
     let told = play(&server);

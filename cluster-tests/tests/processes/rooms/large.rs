@@ -1,7 +1,7 @@
 //! A room whose list of occupants needs several portions. A client that enters gets the whole list, and its own
 //! presence last.
 
-use super::{Result, room, turn};
+use super::{Result, alone, room};
 use std::collections::BTreeSet;
 use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::server::{self, Mechanisms, Tls};
@@ -11,7 +11,8 @@ const PEOPLE: (usize, usize) = (8, 15);
 
 #[test]
 fn who_enters_a_large_room_sees_everybody() -> Result {
-    let _turn = turn();
+    let _turn = crate::turn::wait(module_path!());
+    let _alone = alone();
     let server = server::start("stentor", Mechanisms::PlainToo)?;
     let mut there: Vec<Client> = Vec::new();
     let mut nicks = BTreeSet::new();

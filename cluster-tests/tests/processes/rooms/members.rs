@@ -2,7 +2,7 @@
 //! has to enter again, and no dead occupant stays in the list. The archive and the history have exactly the messages that
 //! each occupant received.
 
-use super::{Result, turn};
+use super::{Result, alone};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use stentor_cluster_tests::client::Client;
@@ -174,7 +174,8 @@ fn are_in(cluster: &Cluster, people: &[Person], room: &str) -> Result {
 
 #[test]
 fn room_and_occupants_survive_killed_members() -> Result {
-    let _turn = turn();
+    let _turn = crate::turn::wait(module_path!());
+    let _alone = alone();
     let Some(mut cluster) = cluster(&MEMBERS)? else { return Ok(()) };
     let told = play(&mut cluster);
     if told.is_err() {

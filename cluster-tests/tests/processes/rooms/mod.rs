@@ -17,10 +17,10 @@ type Result<T = ()> = std::result::Result<T, String>;
 
 /// The running test holds this lock. Some clients compute for seconds to log in, and would time out if a test with
 /// many clients ran at the same time.
-static TURN: Mutex<()> = Mutex::new(());
+static ALONE: Mutex<()> = Mutex::new(());
 
-fn turn() -> MutexGuard<'static, ()> {
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
+fn alone() -> MutexGuard<'static, ()> {
+    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The people, each with another client. The first one creates the room.
@@ -103,7 +103,8 @@ fn room() -> String {
 
 #[test]
 fn three_clients_talk_and_read_missed_messages() -> Result {
-    let _turn = turn();
+    let _turn = crate::turn::wait(module_path!());
+    let _alone = alone();
     let mut server = server::start("stentor", Mechanisms::ScramOnly)?;
     let mut there = Vec::new();
     for nick in PEOPLE {

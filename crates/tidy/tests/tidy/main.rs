@@ -5,6 +5,7 @@ mod directions;
 mod links;
 mod manifests;
 mod policy;
+mod programs;
 mod repository;
 mod secrets;
 mod sources;
