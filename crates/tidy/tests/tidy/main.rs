@@ -1,4 +1,4 @@
-//! Tests of the repository itself: dependencies, purity, file sizes, licences and generated tables.
+//! Tests of the repository itself: dependencies, purity, licences and generated tables.
 
 mod attacks;
 mod directions;

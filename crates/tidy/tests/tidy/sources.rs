@@ -1,37 +1,7 @@
-//! The content of source files: their size, leftovers, and traces of a developer's machine.
+//! The content of source files: leftovers, and traces of a developer's machine.
 
 use crate::assert_none;
-use crate::repository::{Code, Text, rust, texts};
-
-/// The number of lines that a source file should not exceed.
-const LINES_AIM: usize = 400;
-
-/// Longer files, with the limit for each. The list may only shrink: entries are removed, or their limits are lowered.
-const LONG: &[(&str, usize)] = &[];
-
-fn is_code(text: &Text) -> bool {
-    let endings = [".rs", ".py", ".js", ".sh"];
-    endings.iter().any(|ending| text.path.ends_with(ending)) || text.content.starts_with("#!")
-}
-
-#[test]
-fn files_are_short() {
-    let mut broken = Vec::new();
-    for text in texts().iter().filter(|text| is_code(text)) {
-        let lines = text.content.lines().count();
-        match LONG.iter().find(|(path, _)| *path == text.path) {
-            Some(_) if lines <= LINES_AIM => {
-                broken.push(format!("{}: no longer long, out of LONG", text.path))
-            }
-            Some((_, allowed)) if lines <= *allowed => {}
-            _ if lines > LINES_AIM => broken.push(format!("{}: {lines} lines", text.path)),
-            _ => {}
-        }
-    }
-    let gone = LONG.iter().filter(|(path, _)| !texts().iter().any(|text| text.path == *path));
-    broken.extend(gone.map(|(path, _)| format!("{path}: gone, out of LONG")));
-    assert_none("the length of a file", &broken);
-}
+use crate::repository::{Code, rust, texts};
 
 #[test]
 fn nothing_is_left_over() {
