@@ -9,6 +9,7 @@ mod archive;
 mod archived;
 mod component;
 mod host;
+mod internal;
 mod kinds;
 mod mail;
 mod node;

@@ -170,11 +170,10 @@ impl Room {
         }
     }
 
-    /// Forgets an account that was removed. The account itself reports this, from its bare address. Clients only send
-    /// from full ones.
+    /// Forgets an account that was removed. Only an account of this server reports this, from its bare address.
     pub(super) fn forget_person(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        let person = stanza.from().filter(|from| from.is_bare()).map(Jid::to_bare);
-        let Some(person) = person else { return };
+        let is_account = |from: &&Jid| from.is_bare() && self.hosts.get(from.domain()).is_some();
+        let Some(person) = stanza.from().filter(is_account).map(Jid::to_bare) else { return };
         self.take_hats(&person, effects);
         self.forget_voice(now, &person, effects);
         if self.affiliations.get(&person).is_some() {

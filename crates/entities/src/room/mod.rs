@@ -12,6 +12,7 @@
 //! - [`administration`] changes affiliations and roles, [`ownership`] the configuration. [`privileges`] has the
 //!   tables, and [`voice`] says who may speak.
 
+mod access;
 mod administration;
 mod affiliations;
 mod catching_up;

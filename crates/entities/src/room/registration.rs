@@ -1,7 +1,8 @@
 //! Registration with a room (XEP-0045 7.10). A registered person becomes a member, and nobody else may have his
 //! nickname. Members-only rooms do not accept registrations, because they would let anybody in. Neither do moderated
 //! rooms, because members may speak there. In these rooms, people have to ask an admin in another way (7.10 allows
-//! this). The same applies to people whose voice a moderator has revoked.
+//! this). The same applies to people whose voice a moderator has revoked. In a room with a password, only occupants
+//! can register.
 
 use super::Room;
 use super::affiliations::Affiliated;
@@ -33,8 +34,10 @@ impl Room {
             // XEP-0077 3.2.
             return Err(Condition::RegistrationRequired.into());
         }
-        let is_closed =
-            self.config.is_members_only || self.config.is_moderated || self.voices.is_revoked(&person);
+        let is_closed = self.config.is_members_only
+            || self.config.is_moderated
+            || self.voices.is_revoked(&person)
+            || !self.is_readable_by(from);
         if affiliation == Affiliation::Outcast || (is_closed && affiliation == Affiliation::None) {
             return Err(Condition::NotAllowed.into());
         }

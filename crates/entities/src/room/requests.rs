@@ -165,19 +165,21 @@ impl Room {
         let query = features.fold(identity(query, name.unwrap_or_default()), |query, feature| {
             query.open("feature", ns::DISCO_INFO).attr("var", feature).close()
         });
-        let info = self.room_info();
+        let info = self.room_info(from);
         let fields = info.iter().map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
-        let hashes: Vec<&str> = self.avatar.hashes.iter().map(String::as_str).collect();
+        let hashes = self.avatar.hashes.iter().filter(|_| self.is_picture_shown_to(from));
+        let hashes: Vec<&str> = hashes.map(String::as_str).collect();
         let avatar = Field { name: "muc#roominfo_avatarhash", values: hashes, ..Field::default() };
         let fields = fields.chain((!avatar.values.is_empty()).then_some(avatar));
         let form = forms::write("result", ns::MUC_ROOMINFO, fields);
         Ok(Answer::With(query.child(form.root()).build()))
     }
 
-    fn room_info(&self) -> Vec<(&'static str, String)> {
+    fn room_info(&self, reader: &Jid) -> Vec<(&'static str, String)> {
         let config = &self.config;
         let flag = |is: bool| u8::from(is).to_string();
-        let subject = self.subject.as_ref().and_then(|subject| Stanza::parse(&subject.stanza).ok());
+        let subject = self.subject.as_ref().filter(|_| self.is_readable_by(reader));
+        let subject = subject.and_then(|subject| Stanza::parse(&subject.stanza).ok());
         let subject = subject.and_then(|stanza| stanza.text_of("subject")).unwrap_or_default();
         let occupants = self.occupants.iter().filter(|occupant| occupant.role > Role::None).count();
         let mut fields = vec![

@@ -3,8 +3,6 @@
 //! the archive, in the history and live. A retracted message is a tombstone there. Only the bare address of an author
 //! is stored, not the client's.
 
-use super::load::Stage;
-use super::privileges::Affiliation;
 use super::requests::Answer;
 use super::{Room, timer};
 use crate::Archive;
@@ -171,25 +169,20 @@ impl Room {
     /// they are in the room.
     fn seen_by(&self, stanza: &Stanza) -> Result<Seen<'_>, Condition> {
         let from = stanza.from().ok_or(Condition::BadRequest)?;
-        let affiliation = self.affiliation_of(from);
+        if !self.stage.exists() {
+            return Err(Condition::ItemNotFound);
+        }
         let occupant = from.to_full().and_then(|from| self.occupants.of(&from));
-        let is_let_in = || from.to_full().is_some_and(|from| self.lists.lets_in(&from));
-        let may_enter = match affiliation {
-            _ if !self.stage.exists() => return Err(Condition::ItemNotFound),
-            Affiliation::Owner => true,
-            Affiliation::Outcast => false,
-            _ if matches!(self.stage, Stage::Locked) => false,
-            // He has given the password. Some apps query the archive right after their request to enter.
-            _ if occupant.is_some() || is_let_in() => true,
-            _ if self.config.password().is_some() => false,
-            _ => affiliation >= Affiliation::Member || !self.config.is_members_only,
-        };
         let role = match occupant {
             Some(occupant) => occupant.role,
-            None => affiliation.first_role(self.config.is_moderated),
+            None => self.affiliation_of(from).first_role(self.config.is_moderated),
         };
         let with_addresses = self.sees_addresses(role);
-        if may_enter { Ok(Seen { room: self, with_addresses }) } else { Err(Condition::Forbidden) }
+        if self.is_readable_by(from) {
+            Ok(Seen { room: self, with_addresses })
+        } else {
+            Err(Condition::Forbidden)
+        }
     }
 
     /// Asks the store for old entries. Without an archive, these are the entries before the history that is shown on

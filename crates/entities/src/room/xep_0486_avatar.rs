@@ -52,7 +52,7 @@ impl Room {
             self.check_owner(from)?;
             return self.set_vcard(payload, effects);
         }
-        if self.avatar.hashes.is_empty() {
+        if self.avatar.hashes.is_empty() || !self.is_picture_shown_to(from) {
             return Ok(Answer::With(ElementBuilder::new("vCard", ns::VCARD).build()));
         }
         if self.avatar.waiting.len() >= WAITING_MAX {

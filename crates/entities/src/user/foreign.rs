@@ -3,7 +3,7 @@
 use super::roster::Item;
 use super::{User, xep_0334_hints, xep_0359_stanza_ids};
 use crate::mail::entry::Entry;
-use crate::{Hosts, Responsible};
+use crate::{Hosts, Responsible, internal};
 use stentor_engine::{Effects, Key, Now, Outcome, Reply};
 use stentor_xmpp::{BareJid, IqType, Kind, MessageType, PresenceType, Stanza};
 
@@ -24,6 +24,10 @@ impl Hosts {
         let (Some(from), Some(to)) = (stanza.from().cloned(), stanza.to().cloned()) else {
             return Arrival::Drop;
         };
+        if let Err(condition) = internal::strip(&mut stanza) {
+            let refusal = self.entity_of(&from).zip(stanza.error_reply(condition.into()));
+            return refusal.map_or(Arrival::Drop, |(sender, error)| Arrival::Relay(sender, error));
+        }
         let is_answer =
             stanza.kind() == Kind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
         let key = match self.responsible(&to) {

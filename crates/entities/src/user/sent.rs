@@ -4,9 +4,9 @@ use super::feature::Passing;
 use super::pending::Source;
 use super::rfc_6121_subscription::SubscriptionType;
 use super::{User, xep_0334_hints};
-use crate::Responsible;
 use crate::mail::entry::Entry;
 use crate::mail::{Letter, Mark};
+use crate::{Responsible, internal};
 use stentor_engine::{Effects, Event, Key, Now, ToSession};
 use stentor_xmpp::{
     Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, StreamCondition,
@@ -124,6 +124,9 @@ impl User {
         let Some(resource) = self.resources.get(index) else { return };
         // RFC 6120 8.1.2.1: the server stamps the full JID, whatever the client wrote.
         stanza.set_from(Some(resource.jid.clone().into()));
+        if let Err(condition) = internal::strip(&mut stanza) {
+            return self.refuse(index, &stanza, condition, effects);
+        }
         if let Some(error) = self.guarded(Passing::Sent, &stanza) {
             self.note_uncopied(&stanza);
             return match self.stores(&stanza) {

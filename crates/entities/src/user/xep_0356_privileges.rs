@@ -6,7 +6,7 @@ use super::feature::{Asked, Feature, Passing};
 use super::iq::{Answer, Reply, Request};
 use super::xep_0359_stanza_ids;
 use crate::mail::Letter;
-use crate::{Hosts, Responsible, Rights, Watched};
+use crate::{Hosts, Responsible, Rights, Watched, internal};
 use stentor_engine::{Effects, Event, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
@@ -106,10 +106,13 @@ fn forwarded(stanza: &Stanza) -> Option<Element> {
     Some(message.to_element())
 }
 
+/// The stanza that a component has packed into one of its own.
 fn stanza(element: &Element) -> Result<Stanza, Condition> {
     let mut text = String::new();
     element.write_to(ns::CLIENT, &mut text);
-    Stanza::parse(&text).map_err(|_| Condition::BadRequest)
+    let mut stanza = Stanza::parse(&text).map_err(|_| Condition::BadRequest)?;
+    internal::strip(&mut stanza).map_err(|_| Condition::Forbidden)?;
+    Ok(stanza)
 }
 
 impl User {
@@ -179,8 +182,6 @@ impl User {
         effects: &mut Effects,
     ) -> Result<(), StanzaError> {
         said.set_from(Some(self.jid.to_jid()));
-        // Rooms and nodes believe such an element if it comes from the bare address of an account.
-        said.remove(|child| matches!(child.namespace, ns::STENTOR_ROOMS | ns::STENTOR_NODES));
         xep_0359_stanza_ids::strip_forged(&mut said, &self.hosts);
         let target = match self.hosts.responsible(said.to().ok_or(Condition::BadRequest)?) {
             Responsible::Entity(target) => target,

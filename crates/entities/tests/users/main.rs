@@ -18,6 +18,7 @@ mod delegation;
 mod delivery;
 mod errors;
 mod guests;
+mod internal;
 mod invited;
 mod iq;
 mod kept;

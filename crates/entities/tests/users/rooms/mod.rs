@@ -10,6 +10,7 @@ mod occupants;
 mod owners;
 mod passing;
 mod settings;
+mod strangers;
 mod voice;
 
 use crate::Scene;

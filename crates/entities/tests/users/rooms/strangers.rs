@@ -1,0 +1,65 @@
+//! What people outside a room can learn of it, and do to it.
+
+use super::{A, B, C, R, administers, configures, discovers_room, join, room};
+use crate::Scene;
+
+fn has(scene: &mut Scene, client: &str, request: &str, part: &str) -> bool {
+    scene.sends(client, request);
+    scene.take(client).concat().contains(part)
+}
+
+#[test]
+fn another_server_cannot_lift_its_bans() {
+    let mut scene = Scene::federated(&[A]);
+    scene.sends(A, &join("ann"));
+    configures(&mut scene, A, &[]);
+    let banned = ["troll@there.example", "there.example"];
+    for jid in banned {
+        administers(&mut scene, A, "set", &format!("<item jid='{jid}' affiliation='outcast'/>"));
+        let removed = "<removed xmlns='urn:stentor:rooms:1'/>";
+        scene.arrives(&format!("<message from='{jid}' to='{R}'>{removed}</message>"));
+    }
+    scene.clear();
+    administers(&mut scene, A, "get", "<item affiliation='outcast'/>");
+    let list = scene.take(A).concat();
+    assert!(banned.iter().all(|jid| list.contains(&format!("jid='{jid}'"))), "{list}");
+}
+
+#[test]
+fn only_readers_see_subject_and_picture() {
+    let card = "<vCard xmlns='vcard-temp'><PHOTO><TYPE>image/png</TYPE><BINVAL>AAAA</BINVAL></PHOTO></vCard>";
+    let asks_for_card = format!("<iq type='get' id='v' to='{R}'><vCard xmlns='vcard-temp'/></iq>");
+    let password = [("passwordprotectedroom", "1"), ("roomsecret", "sesame"), ("publicroom", "0")];
+    // The configuration, and what a stranger sees: the subject, the picture.
+    let table: [(&[(&str, &str)], bool, bool); 4] = [
+        (&[("publicroom", "0")], true, true),
+        (&[("membersonly", "1"), ("publicroom", "1")], false, true),
+        (&[("membersonly", "1"), ("publicroom", "0")], false, false),
+        (&password, false, false),
+    ];
+    for (config, subject, picture) in table {
+        let mut scene = room(config, &[]);
+        scene.sends(A, &format!("<message to='{R}' type='groupchat'><subject>4711</subject></message>"));
+        scene.sends(A, &format!("<iq type='set' id='v' to='{R}'>{card}</iq>"));
+        administers(&mut scene, A, "set", "<item jid='carol@a.example' affiliation='outcast'/>");
+        scene.clear();
+        for (client, expected) in [(A, (true, true)), (B, (subject, picture)), (C, (false, false))] {
+            let subject = has(&mut scene, client, &discovers_room(), ">4711<");
+            let picture = has(&mut scene, client, &asks_for_card, "AAAA");
+            assert_eq!((subject, picture), expected, "{client} with {config:?}");
+            assert_eq!(has(&mut scene, client, &discovers_room(), "avatarhash"), picture);
+        }
+    }
+}
+
+#[test]
+fn registration_needs_the_password() {
+    let mut scene = room(&[("passwordprotectedroom", "1"), ("roomsecret", "sesame")], &[]);
+    let registers = format!(
+        "<iq type='set' id='r' to='{R}'><query xmlns='jabber:iq:register'><x xmlns='jabber:x:data' type='submit'>\
+         <field var='muc#register_roomnick'><value>bob</value></field></x></query></iq>"
+    );
+    assert!(has(&mut scene, B, &registers, "<not-allowed "));
+    scene.sends(B, &join("bob").replace("muc'/>", "muc'><password>sesame</password></x>"));
+    assert!(has(&mut scene, B, &registers, "type='result' id='r'"));
+}
