@@ -2,7 +2,7 @@
 //! runtime.
 
 use crate::Hosts;
-use crate::node::address;
+use crate::pubsub::model::address;
 use stentor_engine::{Effects, Event, Key, Reply};
 use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError};
 

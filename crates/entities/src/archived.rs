@@ -2,7 +2,7 @@
 
 use crate::mail::entry::Entry;
 use crate::mail::{first_of, time_of};
-use crate::xep_0203_delay::{parse_timestamp, timestamp};
+use crate::stanza::xep_0203_delay::{parse_timestamp, timestamp};
 use stentor_engine::{LogId, LogRow};
 use stentor_xmpp::Stanza;
 

@@ -1,6 +1,6 @@
 //! The settings of the served hosts, which all entities can read.
 
-use crate::service_node::People;
+use crate::pubsub::node::People;
 use crate::user::KnownHashes;
 use crate::{CallServers, Component, Delegation, Inviting, Uploads};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,49 +1,8 @@
-//! The implemented specifications, one line for each. Service discovery, the dispatch of requests and the README's
-//! table use this list.
+//! The implemented specifications, for the README's table. `user/features.rs` lists those that a user takes
+//! part in.
 
-use crate::user::{
-    Feature, rfc_6121_roster, xep_0012_last_activity, xep_0030_disco, xep_0049_private_storage,
-    xep_0050_commands, xep_0054_vcard, xep_0077_registration, xep_0092_version, xep_0163_pep,
-    xep_0175_guests, xep_0191_blocking, xep_0199_ping, xep_0202_time, xep_0215_external_services,
-    xep_0280_carbons, xep_0292_vcard4, xep_0313_archive, xep_0355_delegation, xep_0356_privileges,
-    xep_0357_push, xep_0359_stanza_ids, xep_0363_upload, xep_0377_reports, xep_0379_subscribing,
-    xep_0398_avatars, xep_0401_invitations, xep_0402_bookmarks, xep_0484_clients, xep_0490_displayed,
-};
+use crate::user::{FEATURES, Feature};
 use stentor_xmpp::ns;
-
-/// The features of users, in the order in which they see a stanza.
-pub const FEATURES: &[&Feature] = &[
-    // First, so that a blocked sender leaves no trace.
-    &xep_0191_blocking::FEATURE,
-    &xep_0175_guests::FEATURE,
-    &rfc_6121_roster::FEATURE,
-    &xep_0012_last_activity::FEATURE,
-    &xep_0030_disco::FEATURE,
-    &xep_0049_private_storage::FEATURE,
-    &xep_0050_commands::FEATURE,
-    &xep_0054_vcard::FEATURE,
-    &xep_0077_registration::FEATURE,
-    &xep_0092_version::FEATURE,
-    &xep_0163_pep::FEATURE,
-    &xep_0199_ping::FEATURE,
-    &xep_0202_time::FEATURE,
-    &xep_0215_external_services::FEATURE,
-    &xep_0280_carbons::FEATURE,
-    &xep_0292_vcard4::FEATURE,
-    &xep_0313_archive::FEATURE,
-    &xep_0355_delegation::FEATURE,
-    &xep_0356_privileges::FEATURE,
-    &xep_0357_push::FEATURE,
-    &xep_0359_stanza_ids::FEATURE,
-    &xep_0398_avatars::FEATURE,
-    &xep_0402_bookmarks::FEATURE,
-    &xep_0484_clients::FEATURE,
-    &xep_0490_displayed::FEATURE,
-    &xep_0363_upload::FEATURE,
-    &xep_0377_reports::FEATURE,
-    &xep_0379_subscribing::FEATURE,
-    &xep_0401_invitations::FEATURE,
-];
 
 /// Specifications that are implemented in other crates, or in several places.
 const ELSEWHERE: &[Feature] = &[

@@ -1,5 +1,5 @@
 //! XEP-0115 Entity Capabilities, version 1.6.0, of the server itself: for its stream features (6.3), and for requests
-//! about their meaning. `user/xep_0115_interests.rs` handles the capabilities of clients. Not here: the legacy
+//! about their meaning. `user/pep/xep_0115_interests.rs` handles the capabilities of clients. Not here: the legacy
 //! format.
 
 use crate::Host;

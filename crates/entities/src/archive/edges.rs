@@ -2,7 +2,7 @@
 
 use super::{Archived, Question, Step};
 use crate::mail::time_of;
-use crate::xep_0203_delay::timestamp;
+use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{LogId, LogRow, Query};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns;

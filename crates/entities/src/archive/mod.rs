@@ -10,7 +10,7 @@ pub(crate) use ids::{IDS, Ids};
 pub(crate) use retention::Expiry;
 
 use crate::mail::entry::contact;
-use crate::xep_0297_forwarding::Forwarded;
+use crate::stanza::xep_0297_forwarding::Forwarded;
 use bytes::Bytes;
 use edges::Edges;
 use stentor_engine::{LogId, LogRow, Query, Rows};

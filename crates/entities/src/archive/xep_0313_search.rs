@@ -4,9 +4,9 @@
 
 use super::{Archived, Found, Question, Step};
 use crate::mail::{first_of, time_of};
-use crate::xep_0059_paging::{Page, set};
-use crate::xep_0203_delay::parse_timestamp;
-use crate::xep_0297_forwarding::Forwarded;
+use crate::stanza::xep_0059_paging::{Page, set};
+use crate::stanza::xep_0203_delay::parse_timestamp;
+use crate::stanza::xep_0297_forwarding::Forwarded;
 use stentor_engine::{LogId, LogRow, Query};
 use stentor_xml::{Element, ElementBuilder, Node, escape_attribute};
 use stentor_xmpp::{Condition, Jid, StanzaError, ns};

@@ -374,7 +374,7 @@ impl Mail {
             let (target, mut stanza) = (entry.target.clone(), entry.letter.stanza.clone());
             if matches!(target, Key::Domain(_)) && entry.at + DELAYED_AFTER <= now.unix {
                 // This shows the remote domain, and the recipient, how long the message has waited.
-                crate::xep_0203_delay::stamp(&mut stanza, self.key.jid().domain(), entry.at);
+                crate::stanza::xep_0203_delay::stamp(&mut stanza, self.key.jid().domain(), entry.at);
             }
             let name = ForwardName { sender: self.key.clone(), id };
             effects.send(target, Event::Forward(Forward { name, previous, stanza }));

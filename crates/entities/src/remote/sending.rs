@@ -323,7 +323,7 @@ impl Open {
 fn stamped(now: Now, from: &str, item: &Item) -> Stanza {
     let mut stanza = item.stanza.clone();
     if stanza.kind() == Kind::Message && item.at.saturating_add(DELAYED_AFTER) <= now.unix {
-        crate::xep_0203_delay::stamp(&mut stanza, from, item.at);
+        crate::stanza::xep_0203_delay::stamp(&mut stanza, from, item.at);
     }
     stanza
 }

@@ -4,9 +4,9 @@
 use super::Room;
 use super::affiliations::Affiliated;
 use super::lists::{List, Then};
+use super::presence::Notice;
 use super::privileges::{Affiliation, Role, Standing, may_affiliate, may_give_role};
 use super::requests::Answer;
-use super::showing::Notice;
 use std::cmp::Ordering;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder, Node};

@@ -2,7 +2,7 @@
 //! storing. `muc#roomconfig_enablelogging` is absent, since no discussions are published.
 
 use super::privileges::Role;
-use crate::xep_0004_forms::{Field, Submitted, boolean};
+use crate::stanza::xep_0004_forms::{Field, Submitted, boolean};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_xmpp::Condition;

@@ -3,8 +3,8 @@
 //! how many of the others are shown (`muc#roomconfig_presencemax`). When one of them leaves, the next one is shown.
 //! So all occupants see the same list at any time.
 
+use super::presence::Notice;
 use super::privileges::Role;
-use super::showing::Notice;
 use super::{Room, timer};
 use stentor_engine::Effects;
 

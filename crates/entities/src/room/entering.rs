@@ -1,15 +1,16 @@
 //! Entering a room, changing the nickname, and changing what others see (XEP-0045 7.2, 7.6, 7.7).
 
 use super::Room;
+use super::history::Wanted;
 use super::lists::{List, Then};
 use super::load::Stage;
 use super::occupants::Client;
+use super::presence::Notice;
 use super::privileges::{Affiliation, Role};
-use super::recent::Wanted;
-use super::showing::Notice;
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
-use crate::{RoomCreators, xep_0203_delay};
+use crate::RoomCreators;
+use crate::stanza::xep_0203_delay;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, ErrorType, FullJid, Jid, MessageType, PresenceType, Stanza, StanzaError, ns};

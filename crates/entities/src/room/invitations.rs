@@ -3,7 +3,7 @@
 use super::Room;
 use super::affiliations::Affiliated;
 use super::privileges::Affiliation;
-use crate::xep_0004_forms::Submitted;
+use crate::stanza::xep_0004_forms::Submitted;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, FullJid, Jid, MessageType, Stanza, StanzaError, ns};

@@ -2,7 +2,7 @@
 
 use super::Room;
 use super::load::Stage;
-use super::showing::Notice;
+use super::presence::Notice;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{Condition, FullJid, Kind, Stanza, StanzaError, ns};
 

@@ -8,7 +8,7 @@
 
 use super::collection::ENTERING;
 use super::occupants::Occupant;
-use super::showing::Notice;
+use super::presence::Notice;
 use super::{Room, timer};
 use std::collections::HashMap;
 use stentor_engine::{Effects, Event, Now, Record};

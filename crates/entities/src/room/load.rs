@@ -3,9 +3,9 @@
 use super::affiliations::{AFFILIATIONS_MAX, Affiliated, Affiliations};
 use super::collection::{AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, ROOM, VOICES};
 use super::config::{Config, HISTORY_MAX};
-use super::errands::Errands;
+use super::history::{Recent, Said};
+use super::message_relay::Errands;
 use super::privileges::Affiliation;
-use super::recent::{Recent, Said};
 use super::resting::Untold;
 use super::voice::{DECIDED_MAX, Voices};
 use super::xep_0317_hats::{HATS, Hats};

@@ -2,15 +2,15 @@
 
 use super::Room;
 use super::config::Senders;
+use super::history::Said;
 use super::load::{Stage, Subject};
 use super::occupants::Occupant;
 use super::privileges::Role;
-use super::recent::Said;
 use super::xep_0421_occupant_ids::stamp;
 use crate::Archive;
 use crate::mail::entry::{Entry, Way};
-use crate::user::{xep_0334_hints, xep_0359_stanza_ids};
-use crate::xep_0203_delay;
+use crate::stanza::{xep_0203_delay, xep_0334_hints};
+use crate::user;
 use stentor_engine::{Effects, LogId, Now, Outcome};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, ns};
@@ -118,8 +118,8 @@ impl Room {
 
     /// A message from the log as occupants get it, with the id that it has in the archive.
     pub(super) fn named(&self, id: LogId, mut stanza: Stanza) -> Stanza {
-        xep_0359_stanza_ids::strip_own(&mut stanza, &self.jid);
-        xep_0359_stanza_ids::name(&mut stanza, &self.jid, &self.ids.text(id));
+        user::strip_own(&mut stanza, &self.jid);
+        user::add_stanza_id(&mut stanza, &self.jid, &self.ids.text(id));
         stanza
     }
 

@@ -7,7 +7,7 @@ use super::Room;
 use super::privileges::Role;
 use super::requests::Answer;
 use crate::mail::entry::{Entry, Way};
-use crate::xep_0203_delay::timestamp;
+use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{Effects, LogId, Now, Query, Rows, Write};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, ns};

@@ -3,11 +3,11 @@
 use super::Room;
 use super::config::{Config, Shown};
 use super::load::Stage;
+use super::presence::Notice;
 use super::privileges::Affiliation;
 use super::requests::Answer;
-use super::showing::Notice;
 use super::xep_0421_occupant_ids::stamp;
-use crate::xep_0004_forms::{self as forms, Submitted};
+use crate::stanza::xep_0004_forms::{self as forms, Submitted};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, Jid, MessageType, PresenceType, Stanza, StanzaError, ns};

@@ -8,7 +8,7 @@ use super::Room;
 use super::affiliations::Affiliated;
 use super::privileges::Affiliation;
 use super::requests::Answer;
-use crate::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};

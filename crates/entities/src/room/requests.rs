@@ -2,13 +2,13 @@
 //! 6.4 to 6.6, 7.12) and pings (XEP-0410), and passes on the others.
 
 use super::Room;
+use super::iq_relay::is_answer;
 use super::moderation::{FASTEN, MODERATE_BEFORE};
-use super::passing::is_answer;
 use super::privileges::Role;
 use super::xep_0317_hats as hats;
 use crate::Archive;
 use crate::archive;
-use crate::xep_0004_forms::{self as forms, Field};
+use crate::stanza::xep_0004_forms::{self as forms, Field};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, StanzaError, ns};

@@ -3,7 +3,7 @@
 //! most for a moment, so they see nobody who has left.
 //!
 //! In a cluster, the answer also says which message the client got last. Until then, the client gets none, since it may
-//! have missed some before ([`catching_up`](super::catching_up)).
+//! have missed some before ([`catching_up`](super::catch_up)).
 //!
 //! So a room does not remove its occupants when the server stops, and never sends the status code 332 of XEP-0045 11.2.
 //! After a planned restart, clients that resume their streams are still in the room, and so are those of other servers.

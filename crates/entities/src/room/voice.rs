@@ -5,9 +5,9 @@
 use super::Room;
 use super::collection::VOICES;
 use super::occupants::Occupant;
+use super::presence::Notice;
 use super::privileges::Role;
-use super::showing::Notice;
-use crate::xep_0004_forms::{self as forms, Field, Submitted, boolean};
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Now, Record};

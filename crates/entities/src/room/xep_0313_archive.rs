@@ -8,7 +8,7 @@ use super::{Room, timer};
 use crate::Archive;
 use crate::archive::{Archived, Expiry, Ids, Question, Step};
 use crate::mail::entry::{Entry, Way, contact};
-use crate::user::xep_0359_stanza_ids::strip_own;
+use crate::user::strip_own;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, LogId, LogRow, Now, Rows};
 use stentor_xml::ElementBuilder;

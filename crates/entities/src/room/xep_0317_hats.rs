@@ -3,11 +3,11 @@
 //! It removes hats that clients put into their own presence. Not here: further content of a hat, and its language.
 
 use super::collection::ROOM;
+use super::presence::Notice;
 use super::privileges::Affiliation;
 use super::requests::Answer;
-use super::showing::Notice;
 use super::{Config, Room};
-use crate::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};

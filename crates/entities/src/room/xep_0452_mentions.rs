@@ -4,7 +4,7 @@
 
 use super::Room;
 use super::privileges::Affiliation;
-use crate::xep_0297_forwarding::Forwarded;
+use crate::stanza::xep_0297_forwarding::Forwarded;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_xml::ElementBuilder;

@@ -2,8 +2,8 @@
 //! descriptions and addresses. The number of people in a room may be some minutes old.
 
 use super::{Listing, RoomService};
-use crate::xep_0004_forms::{self as forms, Field, Submitted, boolean};
-use crate::xep_0059_paging::{Page, set};
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
+use crate::stanza::xep_0059_paging::{Page, set};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, ErrorType, StanzaError, ns::CHANNEL_SEARCH as NS};
 

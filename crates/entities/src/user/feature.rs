@@ -1,12 +1,12 @@
-//! The declaration in which each specification's file says what it takes part in. [`crate::specifications`] has the
+//! The declaration in which each specification's file says what it takes part in. [`super::features`] has the
 //! list of all.
 
 use super::User;
+use super::features::FEATURES;
 use super::iq::Handler;
 use crate::Host;
 use crate::mail::entry::Way;
-use crate::node::item::Item;
-use crate::specifications::FEATURES;
+use crate::pubsub::model::item::Item;
 use stentor_engine::Effects;
 use stentor_xml::Element;
 use stentor_xmpp::{Stanza, StanzaError};

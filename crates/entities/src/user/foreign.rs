@@ -1,8 +1,9 @@
 //! Stanzas from users of other servers: which entity handles each, and when the other server may forget it.
 
-use super::roster::Item;
-use super::{User, xep_0334_hints, xep_0359_stanza_ids};
+use super::contacts::Item;
+use super::{User, messages};
 use crate::mail::entry::Entry;
+use crate::stanza::xep_0334_hints;
 use crate::{Hosts, Responsible, internal};
 use stentor_engine::{Effects, Key, Now, Outcome, Reply};
 use stentor_xmpp::{BareJid, IqType, Kind, MessageType, PresenceType, Stanza};
@@ -53,7 +54,7 @@ impl Hosts {
             Kind::Iq => false,
         };
         if stanza.kind() == Kind::Message {
-            xep_0359_stanza_ids::strip_forged(&mut stanza, self);
+            messages::strip_forged(&mut stanza, self);
         }
         // Rooms always store messages. A stanza that goes on to another server or a component is not stored here. If
         // it is lost, its sender gets an error.

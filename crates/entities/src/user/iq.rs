@@ -1,5 +1,5 @@
 //! Requests that the server answers: from an account's own clients to the account, from others to the account, and to
-//! the server itself. The list of features has the handlers ([`crate::specifications`]).
+//! the server itself. The list of features has the handlers ([`super::features`]).
 
 use super::User;
 use super::feature::Asked;

@@ -1,20 +1,14 @@
 //! Loading a user, and its answers while the store cannot be read.
 
-use super::User;
-use super::account::{Account, CREDENTIALS};
+use super::account::{Account, CREDENTIALS, DISABLED, Disabled};
 use super::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
-use super::disabled::{DISABLED, Disabled};
-use super::inbox::{TAKEN, TAKEN_MAX};
-use super::memberships::{Memberships, ROOMS};
-use super::nodes::{FOLLOWED, Followed, USAGE, Usage};
-use super::resting::RESTING;
-use super::roster::{Item, Roster};
-use super::xep_0191_blocking::{self as blocking, Blocked};
-use super::xep_0357_push::{PUSHES, Pushes};
-use super::xep_0379_subscribing::{EXPECTED, Expected};
-use super::xep_0398_avatars::{self, AVATAR};
-use super::xep_0441_preferences::{self as archive, Preferences};
-use super::{Inbox, timer};
+use super::contacts::{self, Blocked, EXPECTED, Expected, Item, Roster};
+use super::messages::{self, Preferences, TAKEN, TAKEN_MAX};
+use super::pep::{self, AVATAR, FOLLOWED, Followed, USAGE, Usage};
+use super::push::{PUSHES, Pushes};
+use super::rooms::{Memberships, ROOMS};
+use super::sessions::RESTING;
+use super::{Inbox, User, timer};
 use crate::Hosts;
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
@@ -177,7 +171,7 @@ impl User {
                 "roster" => self.roster.version = field(&record.value, "version").unwrap_or(0),
                 "created" => self.mail.begin_at(field(&record.value, "at").unwrap_or(0)),
                 USAGE => self.usage = serde_json::from_slice(&record.value).unwrap_or_default(),
-                AVATAR => self.avatar = xep_0398_avatars::read(&record.value),
+                AVATAR => self.avatar = pep::read_avatar(&record.value),
                 "last" => {
                     let status = serde_json::from_slice::<Value>(&record.value).ok();
                     let status =
@@ -190,8 +184,8 @@ impl User {
                 DISABLED => self.disabled = Some(Box::new(Disabled::recover(&record.value))),
                 EXPECTED => self.expected = Expected::recover(&record.value),
                 PUSHES => *self.pushes = Pushes::recover(&record.value),
-                blocking::BLOCKED => self.blocked = Blocked::recover(&record.value),
-                archive::PREFERENCES => self.preferences = Preferences::recover(&record.value),
+                contacts::BLOCKED => self.blocked = Blocked::recover(&record.value),
+                messages::PREFERENCES => self.preferences = Preferences::recover(&record.value),
                 _ => {}
             }
         }

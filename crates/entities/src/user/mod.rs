@@ -1,101 +1,43 @@
 //! A user: an account with its roster, its log, and its connected resources.
 //!
 //! [`sent`] handles the stanzas of its sessions, and decides where each goes. A stanza that must be kept is sent by
-//! [`Mail`], others directly. [`received`] handles the stanzas of others. It decides by [`rfc_6121_delivery`], and
-//! passes them to the [`inbox`] if they must be kept, or else directly to resources. [`binding`] handles attachments,
-//! and [`attaching`] lets sessions survive the loss of a user. Each specification has a module of its own.
+//! [`Mail`], others directly. [`received`] handles the stanzas of others. It decides by RFC 6121 8.5, and
+//! passes them to the inbox in [`messages`] if they must be kept, or else directly to resources. [`sessions`] handles
+//! attachments. Each subject has a folder, which others use only through its `mod.rs`. Each specification has a file of
+//! its own.
 
 mod account;
-mod attaching;
-mod binding;
-mod copies;
-mod devices;
-mod disabled;
+mod components;
+mod contacts;
 mod feature;
+mod features;
 mod foreign;
-mod inbox;
 mod iq;
-mod leaving;
 mod load;
-mod login;
-mod memberships;
-mod missed_in_rooms;
-mod nodes;
-mod notable;
-mod online;
-mod owed;
-mod pending;
-mod reading;
+mod messages;
+mod pep;
+mod push;
 mod received;
-mod replay;
-mod resource;
-mod resting;
-mod rfc_6121_delivery;
-mod rfc_6121_presence;
-pub(crate) mod rfc_6121_roster;
-pub mod rfc_6121_subscription;
-mod roster;
+mod rooms;
 mod sent;
-mod snapshot;
-mod subscribing;
-mod taking;
+mod services;
+mod sessions;
 mod timer;
-mod waking;
-pub(crate) mod xep_0012_last_activity;
-pub(crate) mod xep_0030_disco;
-pub(crate) mod xep_0049_private_storage;
-pub(crate) mod xep_0050_commands;
-pub(crate) mod xep_0054_vcard;
-pub(crate) mod xep_0077_registration;
-pub(crate) mod xep_0092_version;
-mod xep_0115_contacts;
-mod xep_0115_interests;
-pub(crate) mod xep_0163_pep;
-pub(crate) mod xep_0175_guests;
-pub(crate) mod xep_0191_blocking;
-pub(crate) mod xep_0199_ping;
-pub(crate) mod xep_0202_time;
-pub(crate) mod xep_0215_external_services;
-pub(crate) mod xep_0280_carbons;
-pub(crate) mod xep_0292_vcard4;
-pub(crate) mod xep_0313_archive;
-pub(crate) mod xep_0334_hints;
-pub(crate) mod xep_0355_delegation;
-mod xep_0355_discovery;
-pub(crate) mod xep_0356_privileges;
-pub(crate) mod xep_0357_push;
-pub(crate) mod xep_0359_stanza_ids;
-pub(crate) mod xep_0363_upload;
-pub(crate) mod xep_0377_reports;
-pub(crate) mod xep_0379_subscribing;
-mod xep_0386_begin;
-pub(crate) mod xep_0398_avatars;
-pub(crate) mod xep_0401_invitations;
-mod xep_0401_inviting;
-pub(crate) mod xep_0402_bookmarks;
-mod xep_0410_remote_rooms;
-pub(crate) mod xep_0441_preferences;
-pub(crate) mod xep_0484_clients;
-pub(crate) mod xep_0490_displayed;
-pub(crate) mod xep_0492_muted;
 
 use crate::archive::Ids;
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
 use crate::{Host, Hosts};
-use account::Account;
-use attaching::Gathering;
-use disabled::Disabled;
-use inbox::Inbox;
+use account::{Account, Disabled, PasswordChange};
+use components::{Delegated, OnBehalf};
+use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
 use iq::Waiting;
 use load::Over;
-use memberships::Memberships;
-use missed_in_rooms::Gaps;
-use nodes::{Followed, Usage};
-use online::Online;
-use owed::{Gone, Owed};
-use resource::Resource;
-use roster::Roster;
+use messages::{Inbox, Preferences, Uncopied};
+use pep::{ContactClients, Followed, Usage};
+use push::Pushes;
+use rooms::{Asked, Gaps, Memberships, Seats};
+use sessions::{Gathering, Resource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
@@ -103,32 +45,17 @@ use stentor_engine::{
     SessionKey, StreamId, ToSession,
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
-use taking::Asked;
-use xep_0077_registration::PasswordChange;
-use xep_0115_contacts::ContactClients;
-use xep_0191_blocking::Blocked;
-use xep_0280_carbons::Uncopied;
-use xep_0355_delegation::Delegated;
-use xep_0356_privileges::OnBehalf;
-use xep_0357_push::Pushes;
-use xep_0379_subscribing::Expected;
-use xep_0410_remote_rooms::Seats;
-use xep_0441_preferences::Preferences;
 
-pub use account::CREDENTIALS;
-pub use disabled::DISABLED;
+pub use account::{CREDENTIALS, DISABLED, GUEST, Inviting, invitation_uri};
+pub(crate) use components::{announced_delegations, announced_privileges};
 pub use feature::Feature;
+pub(crate) use features::FEATURES;
 pub use foreign::Arrival;
-pub(crate) use nodes::REMEMBERED;
-pub use resting::RESTING;
-pub(crate) use xep_0030_disco::server_info;
-pub(crate) use xep_0115_interests::KnownHashes;
-pub use xep_0175_guests::GUEST;
-pub use xep_0215_external_services::{CallServer, CallServers};
-pub(crate) use xep_0355_delegation::announced_delegations;
-pub(crate) use xep_0356_privileges::announced_privileges;
-pub use xep_0363_upload::Uploads;
-pub use xep_0401_inviting::{Inviting, invitation_uri};
+pub(crate) use messages::{add_stanza_id, strip_own};
+pub(crate) use pep::{KnownHashes, REMEMBERED};
+pub(crate) use services::server_info;
+pub use services::{CallServer, CallServers, Uploads};
+pub use sessions::RESTING;
 
 /// Collections of a user's records, besides those of its mail.
 pub mod collection {

@@ -1,11 +1,10 @@
 //! Stanzas from other entities. RFC 6121 8.5 decides what happens with them.
 
 use super::User;
+use super::contacts::{SubscriptionType, hidden_from};
 use super::feature::Passing;
-use super::pending::Source;
-use super::rfc_6121_delivery::{Addressed, Available, Delivery, of_message};
-use super::rfc_6121_subscription::SubscriptionType;
-use super::xep_0191_blocking::hidden_from;
+use super::messages::{Addressed, Available, Delivery, of_message};
+use super::sessions::Source;
 use crate::mail::Mark;
 use crate::mail::entry::{Entry, For, Way};
 use std::sync::Arc;
@@ -148,7 +147,7 @@ impl User {
             Delivery::Refuse => return refused(Condition::ServiceUnavailable),
             Delivery::Ignore => return Outcome::Accepted,
             // A text must not disappear silently. A typing notice may.
-            Delivery::Offline if !super::xep_0334_hints::is_kept(stanza) => {
+            Delivery::Offline if !crate::stanza::xep_0334_hints::is_kept(stanza) => {
                 let has_text = stanza.has_child("body", ns::CLIENT);
                 return if has_text { refused(Condition::ServiceUnavailable) } else { Outcome::Accepted };
             }
@@ -165,7 +164,7 @@ impl User {
             return Outcome::Accepted;
         }
         let bytes = stanza.to_bytes();
-        let source = if super::xep_0334_hints::is_kept(stanza) {
+        let source = if crate::stanza::xep_0334_hints::is_kept(stanza) {
             Source::Memory(Arc::default())
         } else {
             Source::Passing

@@ -1,11 +1,12 @@
 //! Handles stanzas from the user's own clients, and decides where each goes.
 
+use super::User;
+use super::contacts::SubscriptionType;
 use super::feature::Passing;
-use super::pending::Source;
-use super::rfc_6121_subscription::SubscriptionType;
-use super::{User, xep_0334_hints};
+use super::sessions::Source;
 use crate::mail::entry::Entry;
 use crate::mail::{Letter, Mark};
+use crate::stanza::xep_0334_hints;
 use crate::{Responsible, internal};
 use stentor_engine::{Effects, Event, Key, Now, ToSession};
 use stentor_xmpp::{
@@ -158,7 +159,7 @@ impl User {
         }
         // This comes first, since nobody else may see the element (XEP-0490 4.2).
         self.take_displayed(now, &mut stanza, effects);
-        super::xep_0359_stanza_ids::strip_forged(&mut stanza, &self.hosts);
+        super::messages::strip_forged(&mut stanza, &self.hosts);
         let is_kept = self.stores(&stanza) || self.is_said_in_room(&stanza);
         let mark = if is_kept { Mark::of(&stanza) } else { None };
         if mark.is_some_and(|mark| self.mail.has_accepted(now, mark, &stanza)) {
@@ -204,6 +205,11 @@ impl User {
             let stamped = self.stamped(id, &stanza, decision.is_archived);
             self.copy_entry(Passing::Sent, id, &stamped, effects);
         }
+    }
+
+    /// True if a message of one of the user's clients is stored until it has arrived.
+    pub(crate) fn stores(&self, stanza: &Stanza) -> bool {
+        self.keeps() && xep_0334_hints::is_kept(stanza)
     }
 
     /// True if a message is for everybody in a room that stores it. The room may be on another server.

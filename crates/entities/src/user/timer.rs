@@ -1,10 +1,9 @@
 //! The timers of a user, and the removal of settled entries from the log.
 
-use super::User;
 use super::collection::STATE;
-use super::inbox::TAKEN;
 use super::load::put_stream;
-use super::{waking, xep_0313_archive};
+use super::messages::{self, TAKEN};
+use super::{User, push};
 use crate::archive::Expiry;
 use crate::mail::{REPEAT, Settled};
 use core::ops::RangeInclusive;
@@ -92,7 +91,7 @@ impl User {
                 self.expire(now, effects);
             }
             EXPIRE => {}
-            waking::AWAITED..=waking::AWAITED_LAST => self.check_awaited(now, token, effects),
+            push::AWAITED..=push::AWAITED_LAST => self.check_awaited(now, token, effects),
             ROOMS => self.ask_rooms(now, effects),
             DELEGATED => self.end_delegated(now, effects),
             DOUBTED => self.end_doubts(now, effects),
@@ -112,8 +111,8 @@ impl User {
     /// Handles rows from the log, for a resource that catches up, or for another question.
     pub(crate) fn rows(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
         match token {
-            xep_0313_archive::EXPIRED => return self.remove_expired(now, &rows, effects),
-            _ if token & xep_0313_archive::EXPIRED != 0 => {
+            messages::EXPIRED => return self.remove_expired(now, &rows, effects),
+            _ if token & messages::EXPIRED != 0 => {
                 return self.considered(now, token, &rows, effects);
             }
             _ => {}

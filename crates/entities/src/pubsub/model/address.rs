@@ -1,0 +1,86 @@
+//! Addresses of nodes at a publish-subscribe service. People name a node in their requests (XEP-0060 4.6.2). The
+//! entity of the node has an address that is made from this name: `princely_musings@pubsub.example`.
+
+use crate::pubsub::service::is_command;
+use crate::stanza::xep_0004_forms::Submitted;
+use std::fmt::Write as _;
+use stentor_xmpp::{BareJid, IqType, Kind, Stanza, ns};
+
+/// Starts an escaped byte. Two hexadecimal digits follow.
+const ESCAPE: char = '=';
+
+/// The address of a node. `None` if the name is empty, or too long for an address.
+pub(crate) fn of(service: &BareJid, name: &str) -> Option<BareJid> {
+    let mut local = String::with_capacity(name.len());
+    for byte in name.bytes() {
+        match byte {
+            b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' => local.push(char::from(byte)),
+            _ => write!(local, "{ESCAPE}{byte:02x}").ok()?,
+        }
+    }
+    if local.is_empty() { None } else { BareJid::new(Some(&local), service.domain()).ok() }
+}
+
+/// The name of the node with this address. `None` if [`of`] does not make such an address.
+pub(crate) fn name_of(address: &BareJid) -> Option<Box<str>> {
+    let local = address.local().filter(|local| local.is_ascii())?;
+    unescaped(local, ESCAPE).map(Into::into)
+}
+
+/// Replaces `escape` and two hexadecimal digits by the byte that they stand for. `None` if the digits are missing, or the
+/// result is not UTF-8.
+pub(crate) fn unescaped(text: &str, escape: char) -> Option<String> {
+    let mut parts = text.split(escape);
+    let mut bytes = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend_from_slice(rest.as_bytes());
+    }
+    String::from_utf8(bytes).ok()
+}
+
+/// The node that handles a stanza to the service. `None` if the stanza names no possible node. Requests to create a
+/// node are handled by the service.
+pub(crate) fn named_in(service: &BareJid, stanza: &Stanza) -> Option<BareJid> {
+    match (stanza.kind(), stanza.iq_type()) {
+        (Kind::Iq, IqType::Get | IqType::Set) => {
+            let payload = stanza.payload()?;
+            let name = match payload.namespace() {
+                ns::PUBSUB | ns::PUBSUB_OWNER => {
+                    payload.children().next().filter(|verb| verb.name() != "create")?.attribute("node")
+                }
+                ns::DISCO_INFO | ns::DISCO_ITEMS => {
+                    payload.attribute("node").filter(|name| !is_command(name))
+                }
+                _ => None,
+            };
+            of(service, name?)
+        }
+        // 8.6: an owner's answer to a request for a subscription.
+        (Kind::Message, _) => {
+            let form = Submitted::read(stanza.child("x", ns::DATA_FORMS)?.root())?;
+            of(service, form.value("pubsub#node")?)
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_node_name_has_its_own_address() {
+        let service = BareJid::parse("pubsub.example").unwrap();
+        let names = ["princely_musings", "Princely Musings", "http://a.example/x?y=1&z", "grüße", "=41", "A"];
+        let addresses: Vec<_> = names.iter().map(|name| of(&service, name).unwrap()).collect();
+        for (place, (name, address)) in names.iter().zip(&addresses).enumerate() {
+            assert_eq!(name_of(address).as_deref(), Some(*name), "{address}");
+            assert!(!addresses[..place].contains(address), "{address} is there twice");
+            assert_eq!(BareJid::parse(address.as_str()).as_ref(), Ok(address));
+        }
+        assert_eq!(addresses[0].as_str(), "princely_musings@pubsub.example");
+        assert_eq!((of(&service, ""), of(&service, &"ü".repeat(400))), (None, None));
+    }
+}

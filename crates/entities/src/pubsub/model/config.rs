@@ -1,0 +1,392 @@
+//! A node's configuration (XEP-0060 8.2): values for the table of [`options`](super::options). Each value has one
+//! normal form, so publishing options (7.1.5) are compared by their meaning.
+
+use super::options::{Home, ITEMS_MAX, Kind, MAX, OPTIONS, PAYLOAD_MAX, Row, Text, Unfit, normalised, row};
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use stentor_xml::Element;
+
+/// The `FORM_TYPE` of a node's configuration.
+pub(crate) const NODE_CONFIG: &str = "http://jabber.org/protocol/pubsub#node_config";
+/// The `FORM_TYPE` of a node's metadata (5.4).
+const META_DATA: &str = "http://jabber.org/protocol/pubsub#meta-data";
+
+/// The people who may read a node (4.5).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// Anybody.
+    Open,
+    /// People who see the owner's presence.
+    Presence,
+    /// The same people, if they are in an allowed group of the owner's roster.
+    Roster,
+    /// People whose subscription an owner has approved.
+    Authorize,
+    /// People to whom the owner gave an affiliation.
+    Whitelist,
+}
+
+/// The people who may publish, besides owners and publishers (16.4.4).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Publishers {
+    /// Nobody else.
+    Named,
+    /// Subscribers.
+    Subscribers,
+    /// Anybody.
+    Anybody,
+}
+
+/// A configuration: the values that differ from the defaults in the table. Each has the name of its option, by which
+/// they are sorted. Every node has a configuration in memory, and reads it for each item, so it is in one piece.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Config(Vec<(Text, Text)>);
+
+/// A map of names and lists of values.
+impl Serialize for Config {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut options = BTreeMap::<&str, Vec<&str>>::new();
+        for (name, value) in &self.0 {
+            options.entry(name).or_default().push(value);
+        }
+        options.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Config {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let stored = BTreeMap::<Box<str>, Vec<Box<str>>>::deserialize(deserializer)?;
+        let read = |(name, values): (Box<str>, Vec<Box<str>>)| {
+            let row = row(&name);
+            let name: Text = row.map_or_else(|| Cow::Owned(name.into()), |row| Cow::Borrowed(row.0));
+            let text = move |value: Box<str>| match row {
+                Some(row) => row.text(value),
+                None => Cow::Owned(value.into()),
+            };
+            values.into_iter().map(move |value| (name.clone(), text(value)))
+        };
+        Ok(Self(stored.into_iter().flat_map(read).collect()))
+    }
+}
+
+impl Config {
+    /// The defaults, except for these options.
+    pub(crate) fn with(options: &[(&str, &str)]) -> Self {
+        Self::at(Home::Account, options)
+    }
+
+    /// The same for a node in `home`.
+    pub(crate) fn at(home: Home, options: &[(&str, &str)]) -> Self {
+        let mut config = Self::default();
+        for (name, value) in options {
+            // An invalid option here would be a bug. The tests read all of them.
+            let _ = config.set(home, name, &[(*value).to_owned()]);
+        }
+        config
+    }
+
+    fn values(&self, name: &str) -> Vec<&str> {
+        let own: Vec<&str> =
+            self.0.iter().filter(|(known, _)| *known == name).map(|(_, value)| &**value).collect();
+        let default = row(name).map(|row| row.3).filter(|value| own.is_empty() && !value.is_empty());
+        default.map_or(own, |value| vec![value])
+    }
+
+    fn value(&self, name: &str) -> &str {
+        let own = self.0.iter().find(|(known, _)| *known == name);
+        own.map_or_else(|| row(name).map_or("", |row| row.3), |(_, value)| value)
+    }
+
+    /// True if a boolean option is on.
+    fn is(&self, name: &str) -> bool {
+        self.value(name) == "1"
+    }
+
+    /// The people who may read.
+    pub(crate) fn access(&self) -> Access {
+        match self.value("access_model") {
+            "open" => Access::Open,
+            "presence" => Access::Presence,
+            "roster" => Access::Roster,
+            "authorize" => Access::Authorize,
+            _ => Access::Whitelist,
+        }
+    }
+
+    /// Groups that may read, with [`Access::Roster`].
+    pub(crate) fn groups(&self) -> Vec<&str> {
+        self.values("roster_groups_allowed")
+    }
+
+    /// How many items the node keeps.
+    pub(crate) fn items_max(&self) -> u32 {
+        if !self.is("persist_items") {
+            // The last item is kept for subscribers who come online later (4.3, "Event Types").
+            return 1;
+        }
+        self.value("max_items").parse().map_or(ITEMS_MAX, |count: u32| count.clamp(1, ITEMS_MAX))
+    }
+
+    /// True if a full node refuses further items. A node that should keep as many as possible must not drop any
+    /// silently.
+    pub(crate) fn refuses_when_full(&self) -> bool {
+        match self.value("publish_node_full") {
+            "reject" => true,
+            "" => self.is("persist_items") && self.value("max_items") == MAX,
+            _ => false,
+        }
+    }
+
+    /// True if subscribers are notified of items that were removed to make room (7.1.2.5).
+    pub(crate) fn retracts_oldest(&self) -> bool {
+        self.notifies_retract() && self.value("publish_node_full") == "retract-oldest"
+    }
+
+    /// The people who may publish, besides those with an affiliation.
+    pub(crate) fn publishers(&self) -> Publishers {
+        match self.value("publish_model") {
+            "open" => Publishers::Anybody,
+            "subscribers" => Publishers::Subscribers,
+            _ => Publishers::Named,
+        }
+    }
+
+    /// True if people may subscribe.
+    pub(crate) fn takes_subscribers(&self) -> bool {
+        self.is("subscribe")
+    }
+
+    /// True if the node keeps more than the last item.
+    pub(crate) fn keeps_items(&self) -> bool {
+        self.is("persist_items")
+    }
+
+    /// The namespace that payloads must have, if one is named.
+    pub(crate) fn payload_namespace(&self) -> Option<&str> {
+        Some(self.value("type")).filter(|namespace| !namespace.is_empty())
+    }
+
+    /// The largest payload in bytes.
+    pub(crate) fn payload_max(&self) -> usize {
+        self.value("max_payload_size").parse().unwrap_or(PAYLOAD_MAX) as usize
+    }
+
+    /// Milliseconds after which an item is removed. `None` if it stays.
+    pub(crate) fn expiry(&self) -> Option<u64> {
+        self.value("item_expire")
+            .parse::<u64>()
+            .ok()
+            .filter(|seconds| *seconds > 0)
+            .map(|seconds| seconds * 1_000)
+    }
+
+    /// True if notifications wait for subscribers who are offline.
+    pub(crate) fn is_durable(&self) -> bool {
+        self.value("notification_type") == "normal"
+    }
+
+    /// True if the last item is sent to somebody who subscribes.
+    pub(crate) fn sends_last_on_subscription(&self) -> bool {
+        self.notifies() && self.value("send_last_published_item") != "never"
+    }
+
+    /// Its title for people.
+    pub(crate) fn title(&self) -> &str {
+        self.value("title")
+    }
+
+    /// True if the node sends notifications.
+    pub(crate) fn notifies(&self) -> bool {
+        self.is("deliver_notifications")
+    }
+
+    /// True if notifications contain the payload.
+    pub(crate) fn sends_payloads(&self) -> bool {
+        self.is("deliver_payloads")
+    }
+
+    /// True if subscribers are notified when items are removed.
+    pub(crate) fn notifies_retract(&self) -> bool {
+        self.notifies() && self.is("notify_retract")
+    }
+
+    /// True if subscribers are notified when the node is deleted.
+    pub(crate) fn notifies_delete(&self) -> bool {
+        self.notifies() && self.is("notify_delete")
+    }
+
+    /// True if subscribers are notified when the configuration changes.
+    pub(crate) fn notifies_config(&self) -> bool {
+        self.notifies() && self.is("notify_config")
+    }
+
+    /// True if the last item is sent to people who come online.
+    pub(crate) fn sends_last_on_presence(&self) -> bool {
+        self.notifies() && self.value("send_last_published_item") == "on_sub_and_presence"
+    }
+
+    fn set(&mut self, home: Home, name: &str, values: &[String]) -> Result<(), Unfit> {
+        let name = name.strip_prefix("pubsub#").unwrap_or(name);
+        let row = row(name).ok_or(Unfit::Unknown)?;
+        let values = normalised(row, home, values)?;
+        let is_default = match values.as_slice() {
+            [] => row.3.is_empty(),
+            [value] => *value == row.3,
+            _ => false,
+        };
+        self.0.retain(|(known, _)| *known != name);
+        if !is_default {
+            let at = self.0.partition_point(|(known, _)| **known < *name);
+            self.0.splice(at..at, values.into_iter().map(|value| (Cow::Borrowed(row.0), value)));
+        }
+        Ok(())
+    }
+
+    /// Applies a submitted form. Fields that are not options here are ignored (XEP-0004 3.1).
+    pub(crate) fn submit(&self, home: Home, form: &Submitted) -> Result<Self, Unfit> {
+        // XEP-0248 7.1.3.1: a collection must not silently become another node.
+        let asks_for = |name: &str| form.value(name).unwrap_or_default();
+        if asks_for("pubsub#node_type") == "collection" || !asks_for("pubsub#collection").is_empty() {
+            return Err(Unfit::Collection);
+        }
+        let mut config = self.clone();
+        for (name, values) in form.fields() {
+            match config.set(home, name, values) {
+                Ok(()) | Err(Unfit::Unknown) => {}
+                Err(unfit) => return Err(unfit),
+            }
+        }
+        Ok(config)
+    }
+
+    /// This configuration with the values of a form. Every field must be an option (7.1.5).
+    pub(crate) fn changed_by(&self, home: Home, form: &Submitted) -> Result<Self, Unfit> {
+        let mut config = self.clone();
+        for (name, values) in form.fields() {
+            config.set(home, name, values)?;
+        }
+        Ok(config)
+    }
+
+    /// The configuration as a form: to be filled in, or as a result.
+    pub(crate) fn to_form(&self, home: Home, kind: &str) -> Element {
+        let field = |row: &'static Row| (format!("pubsub#{}", row.0), row.kind(home), row.4, row.0);
+        let fields = OPTIONS.iter().map(field).filter(|(_, kind, ..)| !matches!(kind, Kind::Absent));
+        let fields: Vec<_> = fields.collect();
+        let shown = fields.iter().map(|(var, kind, label, name)| {
+            let (kind, options) = match kind {
+                Kind::Boolean => ("boolean", &[][..]),
+                Kind::Absent | Kind::Count(_) | Kind::Text => ("text-single", &[][..]),
+                Kind::OneOf(options) => ("list-single", *options),
+                Kind::Texts => ("text-multi", &[][..]),
+            };
+            Field { name: var, kind, label, options, values: self.values(name) }
+        });
+        forms::write(kind, NODE_CONFIG, shown)
+    }
+
+    /// The metadata for everybody who may read the node (5.4). `more` has the fields that are not in the
+    /// configuration.
+    pub(crate) fn to_meta_data(&self, home: Home, more: &[(&str, Vec<&str>)]) -> Element {
+        let shown = [
+            "title",
+            "description",
+            "type",
+            "language",
+            "contact",
+            "access_model",
+            "publish_model",
+            "max_items",
+            "max_payload_size",
+        ];
+        let is_here = |name: &&&str| row(name).is_some_and(|row| !matches!(row.kind(home), Kind::Absent));
+        let payload_max = self.payload_max().to_string();
+        let values = |name: &str| match name {
+            "max_payload_size" => vec![&*payload_max],
+            _ => self.values(name),
+        };
+        let own = shown.iter().filter(is_here).map(|name| (*name, values(name)));
+        let all = own.chain(more.iter().map(|(name, values)| (*name, values.clone())));
+        let all = all.filter(|(_, values)| !values.is_empty());
+        let all: Vec<_> = all.map(|(name, values)| (format!("pubsub#{name}"), values)).collect();
+        let fields = all.iter().map(|(name, values)| {
+            let is_of_many = matches!(name.as_str(), "pubsub#owner" | "pubsub#publisher" | "pubsub#contact");
+            let kind = if is_of_many { "jid-multi" } else { "text-single" };
+            Field { name, kind, values: values.clone(), ..Field::default() }
+        });
+        forms::write("result", META_DATA, fields)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn submitted(fields: &[(&str, &str)]) -> Submitted {
+        let fields =
+            fields.iter().map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
+        Submitted::read(forms::write("submit", NODE_CONFIG, fields).root()).unwrap()
+    }
+
+    /// 7.1.5: (configuration of the node, options of the publisher, whether they mean the same).
+    #[test]
+    fn publish_options_are_compared_by_meaning() {
+        type Options<'a> = &'a [(&'a str, &'a str)];
+        let cases: &[(Options<'_>, Options<'_>, bool)] = &[
+            (&[], &[("pubsub#persist_items", "true"), ("pubsub#access_model", "presence")], true),
+            (&[], &[("pubsub#persist_items", "1"), ("pubsub#max_items", "1")], true),
+            (&[], &[("pubsub#access_model", "open")], false),
+            (&[("access_model", "open")], &[("pubsub#access_model", "open")], true),
+            (&[("max_items", "max")], &[("pubsub#max_items", "max")], true),
+            (&[("max_items", "max")], &[("pubsub#max_items", "4294967295")], true),
+            (&[("max_items", "10")], &[("pubsub#max_items", "max")], false),
+            (&[], &[("pubsub#purge_offline", "false")], true),
+        ];
+        for (has, asked, is_same) in cases {
+            let config = Config::with(has);
+            let changed = config.changed_by(Home::Account, &submitted(asked)).unwrap();
+            assert_eq!(changed == config, *is_same, "{has:?} {asked:?}");
+        }
+    }
+
+    #[test]
+    fn invalid_option_is_named() {
+        let cases = [
+            ("pubsub#access_model", "authorize", Unfit::AccessModel),
+            ("pubsub#max_items", "-1", Unfit::Value),
+            ("pubsub#persist_items", "maybe", Unfit::Value),
+            ("pubsub#no_such_option", "1", Unfit::Unknown),
+        ];
+        for (name, value, unfit) in cases {
+            assert_eq!(
+                Config::default().changed_by(Home::Account, &submitted(&[(name, value)])),
+                Err(unfit),
+                "{name}"
+            );
+        }
+        let mixed = submitted(&[("pubsub#no_such_option", "1"), ("pubsub#title", "Musings")]);
+        assert_eq!(
+            Config::default().submit(Home::Account, &mixed),
+            Ok(Config::with(&[("title", "Musings")]))
+        );
+    }
+
+    /// Also with options of another version.
+    #[test]
+    fn stored_configuration_stays_the_same() {
+        let stored = r#"{"access_model":["open"],"contact":["a@b","c@d"],"max_items":["10"],"other":["x"]}"#;
+        let config: Config = serde_json::from_str(stored).unwrap();
+        assert_eq!((config.access(), config.items_max()), (Access::Open, 10));
+        assert_eq!(config.values("contact"), ["a@b", "c@d"]);
+        assert_eq!(serde_json::to_string(&config).unwrap(), stored);
+    }
+
+    #[test]
+    fn returned_form_changes_nothing() {
+        let config = Config::with(&[("access_model", "roster"), ("roster_groups_allowed", "Friends")]);
+        let form = Submitted::read(config.to_form(Home::Account, "form").root()).unwrap();
+        assert_eq!(config.changed_by(Home::Account, &form), Ok(config));
+    }
+}

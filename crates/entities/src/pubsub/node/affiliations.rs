@@ -1,0 +1,170 @@
+//! Changes of affiliations and subscriptions by owners (XEP-0060 8.8, 8.9). If some changes of a request are not
+//! possible, the others are still made, and the error lists those that were not.
+
+use super::ServiceNode;
+use super::requests::{Answer, Answered, Request};
+use crate::pubsub::model::{Access, Affiliation, Node, Refusal};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, Now};
+use stentor_xml::{Element, ElementBuilder, Node as Xml};
+use stentor_xmpp::{BareJid, Condition, Jid, ns};
+
+impl ServiceNode {
+    /// The people with an affiliation (8.9.1).
+    pub(super) fn affiliations(&self) -> Answer {
+        let named = self.node.affiliations().map(|(who, affiliation)| (who, affiliation.name()));
+        Answer::With(self.list_of(("affiliations", "affiliation"), named))
+    }
+
+    /// The subscribers (8.8.1), without pending ones.
+    pub(super) fn subscriptions(&self) -> Answer {
+        let approved = self.subscribers.iter().filter(|(_, subscription)| subscription.is_approved);
+        let approved = approved.map(|(jid, subscription)| (jid.as_str(), subscription.state()));
+        Answer::With(self.list_of(("subscriptions", "subscription"), approved))
+    }
+
+    fn list_of<'a>(
+        &self,
+        (all, one): (&str, &str),
+        people: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Element {
+        let list = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open(all, ns::PUBSUB_OWNER);
+        let list = people.into_iter().fold(list.attr("node", &*self.name), |list, (jid, state)| {
+            list.open(one, ns::PUBSUB_OWNER).attr("jid", jid).attr(one, state).close()
+        });
+        list.build()
+    }
+
+    /// Gives people affiliations, or takes them away (8.9.2).
+    pub(super) fn affiliate(
+        &mut self,
+        request: &Request<'_>,
+        verb: Xml<'_>,
+        effects: &mut Effects,
+    ) -> Answered {
+        let mut changes = Vec::new();
+        for entity in verb.children() {
+            let who = entity.attribute("jid").and_then(|jid| BareJid::parse(jid).ok());
+            let who = who.ok_or(Refusal::InvalidJid)?;
+            // 8.9.2.1: without the attribute nothing changes.
+            let Some(affiliation) = entity.attribute("affiliation") else { continue };
+            let affiliation = Affiliation::read(affiliation).ok_or(Condition::BadRequest)?;
+            if changes.iter().any(|(other, _)| *other == who) {
+                return Err(Condition::BadRequest.into());
+            }
+            changes.push((who, affiliation));
+        }
+        let (mut refused, deciding) = (Vec::new(), self.roster_owner());
+        for (who, affiliation) in changes {
+            let before = self.node.affiliation(who.as_str());
+            let owners = self.node.affiliations().filter(|(_, what)| *what == Affiliation::Owner).count();
+            // 8.9.2.4: a node needs an owner.
+            let is_last = before == Some(Affiliation::Owner) && affiliation != before && owners == 1;
+            if is_last
+                || !can_become(before, affiliation)
+                || self.node.affiliate(who.as_str(), affiliation).is_err()
+            {
+                refused.push((who.as_str().to_owned(), before.map_or("none", Affiliation::name)));
+            } else if affiliation != before {
+                self.follow(request.now, &who, affiliation, effects);
+            }
+        }
+        self.put_node(effects);
+        self.check_deciding_owner(request.now, deciding, effects);
+        self.outcome(request, ("affiliations", "affiliation"), &refused, effects)
+    }
+
+    /// Adapts a person's subscriptions to their affiliation (8.7, note).
+    fn follow(&mut self, now: Now, who: &BareJid, affiliation: Option<Affiliation>, effects: &mut Effects) {
+        let own = self.subscribers.of(who).map(|(jid, subscription)| (jid.clone(), subscription.is_approved));
+        for (jid, is_approved) in own.collect::<Vec<_>>() {
+            match affiliation {
+                Some(Affiliation::Outcast | Affiliation::PublishOnly) => {
+                    self.decide(now, &jid, false, effects)
+                }
+                Some(_) if !is_approved => self.decide(now, &jid, true, effects),
+                None if self.node.config.access() == Access::Whitelist => {
+                    self.decide(now, &jid, false, effects)
+                }
+                _ => {}
+            }
+        }
+        if affiliation.is_none() && self.depends_on_roster() && self.is_subscribed(who) {
+            self.ask_about(now, &BTreeSet::from([who.clone()]), effects);
+        }
+        self.index(now, [who.clone()], effects);
+    }
+
+    /// An account was removed. Deletes its relations with the node, because another person may take the name later.
+    /// If the account was the last owner, the node is deleted.
+    pub(super) fn account_removed(&mut self, now: Now, who: &BareJid, effects: &mut Effects) {
+        let own: Vec<Jid> = self.subscribers.of(who).map(|(jid, _)| jid.clone()).collect();
+        for jid in &own {
+            self.subscribers.remove(jid, effects);
+        }
+        let has_owner = |node: &Node| node.affiliations().any(|(_, what)| what == Affiliation::Owner);
+        let (had_owner, deciding) = (has_owner(&self.node), self.roster_owner());
+        if self.node.affiliation(who.as_str()).is_some() && self.node.affiliate(who.as_str(), None).is_ok() {
+            self.put_node(effects);
+        }
+        if had_owner && !has_owner(&self.node) {
+            self.end(now, None, effects);
+        } else if deciding.as_ref() == Some(who) {
+            self.check_deciding_owner(now, None, effects);
+        }
+        self.index(now, [who.clone()], effects);
+    }
+
+    /// Subscribes people, or ends their subscriptions (8.8.2).
+    pub(super) fn manage(&mut self, request: &Request<'_>, verb: Xml<'_>, effects: &mut Effects) -> Answered {
+        let mut changes = Vec::new();
+        for entity in verb.children() {
+            let jid =
+                entity.attribute("jid").and_then(|jid| Jid::parse(jid).ok()).ok_or(Refusal::InvalidJid)?;
+            // 8.8.2.1: without the attribute nothing changes.
+            let Some(state) = entity.attribute("subscription") else { continue };
+            changes.push((jid, state));
+        }
+        let mut refused = Vec::new();
+        for (jid, state) in changes {
+            let before = self.subscribers.get(&jid).map(|subscription| subscription.state());
+            let is_outcast = self.node.affiliation(jid.bare()) == Some(Affiliation::Outcast);
+            let has_room = before.is_some() || self.subscribers.has_room(&jid);
+            match state {
+                "subscribed" if before == Some("subscribed") => {}
+                "subscribed" if has_room && !is_outcast => self.decide(request.now, &jid, true, effects),
+                "none" if before.is_some() => self.decide(request.now, &jid, false, effects),
+                "none" => {}
+                _ => refused.push((jid.as_str().to_owned(), before.unwrap_or("none"))),
+            }
+        }
+        self.outcome(request, ("subscriptions", "subscription"), &refused, effects)
+    }
+
+    /// Answers with an empty result, or with an error that lists unchanged entries and their states.
+    fn outcome(
+        &self,
+        request: &Request<'_>,
+        names: (&str, &str),
+        refused: &[(String, &str)],
+        effects: &mut Effects,
+    ) -> Answered {
+        if refused.is_empty() {
+            return Ok(Answer::Done);
+        }
+        if let Some(mut reply) = request.stanza.error_reply(Condition::NotAcceptable.into()) {
+            reply.push(&self.list_of(names, refused.iter().map(|(jid, state)| (jid.as_str(), *state))));
+            self.hosts.send(reply, effects);
+        }
+        Ok(Answer::Later)
+    }
+}
+
+/// 4.1, table 2: an owner can only resign, and a publisher cannot directly become a member.
+fn can_become(before: Option<Affiliation>, after: Option<Affiliation>) -> bool {
+    match (before, after) {
+        (Some(Affiliation::Owner), after) => matches!(after, None | Some(Affiliation::Owner)),
+        (Some(Affiliation::Publisher), Some(Affiliation::Member)) => false,
+        _ => true,
+    }
+}

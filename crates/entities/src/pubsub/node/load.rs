@@ -1,0 +1,175 @@
+//! Creating, loading and deleting a node.
+
+use super::items::{Head, Items};
+use super::repeats::{Repeats, is_recent};
+use super::subscribers::{SUBSCRIBERS_MAX, Subscribers};
+use super::{NODE, SUBSCRIBERS, ServiceNode};
+use crate::mail::entry::{Entry, Way};
+use crate::mail::{Letter, Mark, SEEN};
+use crate::pubsub::model::item::{self, ITEMS, Item};
+use crate::pubsub::model::options::ITEMS_MAX;
+use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
+use crate::stanza::xep_0004_forms::Submitted;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Effects, LogId, Now, Query, Record, Rows};
+use stentor_xmpp::{BareJid, Jid};
+
+/// Notifications of one node that are not confirmed.
+pub(super) const OUTBOX_MAX: usize = 10_000;
+/// Log entries that are read. One publication may exceed the limit.
+const LOG_READ: u32 = OUTBOX_MAX as u32 + 2 * SUBSCRIBERS_MAX as u32;
+/// Senders whose mail is remembered.
+const SEEN_READ: u32 = 20_000;
+
+/// The configuration of a node of a service, unless its creator chooses another. 4.5: open to everybody.
+const DEFAULTS: &[(&str, &str)] = &[
+    ("access_model", "open"),
+    ("max_items", "1000"),
+    ("publish_node_full", "retract-oldest"),
+    ("notify_retract", "0"),
+    ("send_last_published_item", "on_sub"),
+];
+
+/// The default configuration of a node.
+pub(crate) fn defaults() -> Config {
+    Config::at(Home::Service, DEFAULTS)
+}
+
+/// The record of the node's creation.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Founded {
+    v: u8,
+    /// When, milliseconds since 1970 UTC.
+    pub at: u64,
+    /// The bare JID of the creator.
+    pub by: Box<str>,
+}
+
+/// The questions to the store before the first event.
+pub(super) fn queries() -> Vec<Query> {
+    let all = |collection, limit| Query::Records { collection, after: None, limit };
+    vec![
+        all(NODE, 2),
+        all(ITEMS, ITEMS_MAX),
+        all(SUBSCRIBERS, SUBSCRIBERS_MAX as u32),
+        all(SEEN, SEEN_READ),
+        Query::Tail,
+        Query::LogAfter { after: LogId(0), limit: LOG_READ },
+    ]
+}
+
+impl ServiceNode {
+    /// Restores the state from the store's answers, in the order of [`queries`]. `None` if an answer cannot be read.
+    pub(super) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) -> Option<()> {
+        let [node, items, subscribers, seen, tail, log] = <[Rows; 6]>::try_from(rows).ok()?;
+        let (Rows::Records(node), Rows::Records(items), Rows::Records(subscribers)) =
+            (node, items, subscribers)
+        else {
+            return None;
+        };
+        let (Rows::Records(seen), Rows::Tail(tail), Rows::Log(log)) = (seen, tail, log) else { return None };
+        self.mail.recover_tail(tail);
+        let record = |name| node.iter().find(|record| &*record.key == name);
+        self.founded = record("founded").and_then(|record| serde_json::from_slice(&record.value).ok());
+        if let Some(node) = record("node").and_then(|record| Node::parse(&record.value)) {
+            self.node = node;
+        }
+        let mut recent: Vec<_> = items.iter().filter_map(|record| self.load_item(now, record)).collect();
+        recent.sort_by_key(|(at, ..)| *at);
+        recent.into_iter().for_each(|(at, mark, id)| self.repeats.add(at, mark, Some(&id)));
+        self.node.recount(self.items.len(), self.items.bytes(), self.items.last_place());
+        self.subscribers = Subscribers::recover(&subscribers, &self.hosts);
+        for record in &seen {
+            let sender = Jid::parse(&record.key).ok().and_then(|sender| self.hosts.entity_of(&sender));
+            if let Some(sender) = sender {
+                self.mail.recover_seen(sender, &record.value);
+            }
+        }
+        for row in log {
+            let Ok(Entry { at, way: Way::Out(_), stanza, .. }) = Entry::parse(&row.value) else { continue };
+            if let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) {
+                let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
+                self.mail.recover_sent(row.id, target, at, letter);
+            }
+        }
+        self.mail.repeat(now, None, effects);
+        self.expire(now, effects);
+        Some(())
+    }
+
+    /// Loads an item from its record. If its publication may be repeated, returns the time, the mark of the request,
+    /// and the item's id.
+    fn load_item(&mut self, now: Now, record: &Record) -> Option<(u64, Mark, Box<str>)> {
+        let id = item::id_of(&self.name, &record.key)?;
+        let item = Item::parse(&record.value)?;
+        let head = Head::of(id, &item);
+        let request = head.request.filter(|_| is_recent(now, item.at));
+        self.items.insert(item.position, head);
+        request.map(|mark| (item.at, mark, id.into()))
+    }
+
+    /// Creates the node. The sender of the request becomes its owner (8.1).
+    pub(super) fn create(
+        &mut self,
+        now: Now,
+        who: &BareJid,
+        form: Option<&Submitted>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        if self.founded.is_some() {
+            return Err(Refusal::Exists);
+        }
+        let config = defaults();
+        let config = form.map_or(Ok(config.clone()), |form| config.submit(Home::Service, form))?;
+        self.node = Node::new(config);
+        self.node.affiliate(who.as_str(), Some(Affiliation::Owner))?;
+        self.mail.begin_at(now.unix);
+        let founded = Founded { v: 1, at: now.unix, by: who.as_str().into() };
+        effects.put(NODE, "founded", serde_json::json!(founded).to_string());
+        self.founded = Some(founded);
+        self.put_node(effects);
+        self.list(now, effects);
+        self.index(now, [who.clone()], effects);
+        Ok(())
+    }
+
+    /// Stores the configuration and the affiliations.
+    pub(super) fn put_node(&self, effects: &mut Effects) {
+        effects.put(NODE, "node", self.node.to_json());
+    }
+
+    /// Deletes the node with everything that it has (8.4). `redirect` is the URI of its replacement. Notifications that are under way still arrive.
+    pub(super) fn end(&mut self, now: Now, redirect: Option<&str>, effects: &mut Effects) {
+        if self.node.config.notifies_delete() {
+            // 8.4.1: subscribers whose subscription is not approved are notified too.
+            self.notify_all(now, &event::deleted(&self.name, redirect), effects);
+        }
+        self.empty(effects);
+        let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
+        let mut people: Vec<BareJid> = named.chain(self.subscribers.people()).collect();
+        people.sort();
+        people.dedup();
+        self.subscribers.clear(effects);
+        effects.delete(NODE, "founded");
+        effects.delete(NODE, "node");
+        self.founded = None;
+        if self.depends_on_roster() {
+            self.needs_no_reports(now, self.roster_owner(), effects);
+        }
+        if self.node.config.sends_last_on_presence() {
+            self.tell_accounts(now, people.clone(), effects);
+        }
+        self.node = Node::new(defaults());
+        self.list(now, effects);
+        self.index(now, people, effects);
+    }
+
+    /// Removes all items.
+    pub(super) fn empty(&mut self, effects: &mut Effects) {
+        for (_, head) in std::mem::take::<Items>(&mut self.items).into_heads() {
+            effects.delete(ITEMS, item::key(&self.name, &head.id));
+        }
+        self.repeats = Repeats::default();
+        self.node.purge();
+    }
+}

@@ -1,0 +1,230 @@
+//! A node of a publish-subscribe service: XEP-0060 Publish-Subscribe, version 1.30.0. It is an entity of its own, on
+//! the member that owns its slot, so a busy service is spread over all members.
+//!
+//! [`super::model`] has the rules for all nodes. Each item and each subscription is a record. [`items`] and
+//! [`subscribers`] keep in memory what each publication needs. Notifications that must not be lost are sent by
+//! [`Mail`], in the same write as the item. Others are sent after that write.
+//!
+//! Not here: collections (XEP-0248), several subscriptions of one address, delivery by presence, digests, and message
+//! bodies made of payloads.
+
+mod access;
+mod affiliations;
+mod following;
+mod items;
+mod load;
+mod notify;
+mod owner;
+mod people;
+mod publish;
+mod rates;
+mod read;
+mod relation;
+mod repeats;
+mod requests;
+mod subscribe;
+mod subscribers;
+
+use super::model::{Node, address};
+use crate::Hosts;
+use crate::mail::{Mail, REPEAT};
+use items::Items;
+use load::Founded;
+use rates::Rates;
+use read::Reads;
+use relation::Relations;
+use repeats::Repeats;
+use std::sync::Arc;
+use stentor_engine::{
+    Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply,
+    Retirement, Rows,
+};
+use stentor_xmpp::{BareJid, Condition, Jid, Kind, Stanza, StanzaError, ns};
+use subscribers::Subscribers;
+
+pub(crate) use load::defaults;
+pub(crate) use people::People;
+pub(crate) use subscribers::default_options;
+
+/// Single records: the creation of the node, and the node itself.
+const NODE: Collection = Collection("node");
+/// One record for each subscription, by the subscribed address.
+const SUBSCRIBERS: Collection = Collection("subscribers");
+
+/// The tokens of timers. 0 is [`REPEAT`].
+mod timer {
+    /// Removes settled entries from the log.
+    pub(super) const SETTLE: u64 = 1;
+    /// Removes expired items.
+    pub(super) const EXPIRE: u64 = 2;
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct ServiceNode {
+    key: Key,
+    /// The address of the service, which people use in requests.
+    service: BareJid,
+    name: Box<str>,
+    hosts: Arc<Hosts>,
+    /// `None` if nobody has created the node.
+    founded: Option<Founded>,
+    node: Node,
+    items: Items,
+    subscribers: Subscribers,
+    mail: Mail,
+    rates: Rates,
+    repeats: Repeats,
+    reads: Reads,
+    relations: Relations,
+    /// The number of notifications since it was loaded.
+    events: u64,
+    is_settle_due: bool,
+    /// When to look for expired items next, on the monotonic clock.
+    expiry_due: Option<u64>,
+    /// The store could not be read, so the node decides nothing.
+    is_unreadable: bool,
+}
+
+impl Entity for ServiceNode {
+    type Context = Arc<Hosts>;
+
+    fn new(key: Key, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+        let node = Self {
+            service: key.jid().to_domain(),
+            name: address::name_of(key.jid()).unwrap_or_default(),
+            hosts: Arc::clone(hosts),
+            founded: None,
+            node: Node::new(defaults()),
+            items: Items::default(),
+            subscribers: Subscribers::default(),
+            mail: Mail::new(key.clone(), hosts.planted),
+            rates: Rates::default(),
+            repeats: Repeats::default(),
+            reads: Reads::default(),
+            relations: Relations::default(),
+            events: 0,
+            is_settle_due: false,
+            expiry_due: None,
+            is_unreadable: false,
+            key,
+        };
+        (node, load::queries())
+    }
+
+    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
+        self.is_unreadable = self.load(now, rows, effects).is_none();
+    }
+
+    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+        if self.is_unreadable {
+            return self.hosts.decline(event, effects);
+        }
+        match event {
+            Event::Forward(forward) => self.forwarded(now, forward, effects),
+            Event::Relay(stanza) => self.relayed(now, &stanza, effects),
+            Event::Confirm(confirm) => self.confirmed(now, confirm, effects),
+            Event::Rows(token, rows) => self.found(now, token, rows, effects),
+            Event::Timer(REPEAT) => self.mail.repeat_due(now, effects),
+            Event::Timer(timer::SETTLE) => self.settle(now, effects),
+            Event::Timer(timer::EXPIRE) => self.expiry_runs_out(now, effects),
+            Event::Command(ask, Command::Deliver(stanza)) => {
+                self.relayed(now, &stanza, effects);
+                effects.reply(ask, Reply::Done);
+            }
+            Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
+            Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
+            _ => {}
+        }
+    }
+
+    fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
+        self.hosts = Arc::clone(hosts);
+        self.subscribers.find(hosts);
+    }
+
+    fn abandon(self, _effects: &mut Effects) {}
+
+    fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
+        self.reads.take().chain(self.relations.take()).map(Event::Relay).collect()
+    }
+
+    fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
+        self.settle(now, effects);
+    }
+
+    fn is_idle(&self) -> bool {
+        self.mail.is_quiet() && self.mail.settled() == 0 && self.reads.is_empty() && self.relations.is_empty()
+    }
+
+    fn is_vacant(&self) -> bool {
+        self.founded.is_none() && self.mail.is_quiet()
+    }
+
+    fn planted(&self) -> Planted {
+        self.hosts.planted
+    }
+}
+
+impl ServiceNode {
+    /// Handles a message that must not be lost: an owner approves a subscription. It is decided once, and each repeat
+    /// gets the same answer.
+    fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
+        let Forward { name, previous, stanza } = forward;
+        let is_report = stanza.has_child("relations", ns::RELATION);
+        if self.founded.is_none() {
+            // The answer for a node that does not exist is always the same, so it need not be remembered.
+            let refused = Outcome::Refused(Condition::ItemNotFound.into());
+            return self.mail.confirm(name, if is_report { Outcome::Accepted } else { refused }, effects);
+        }
+        match self.mail.known(&name, previous) {
+            Some(outcome) => self.mail.confirm(name, outcome, effects),
+            None if is_report => {
+                self.learn_relations(now, &stanza, effects);
+                self.mail.decided(name, previous, Outcome::Accepted, effects);
+            }
+            None => {
+                let outcome = match self.approve(now, &stanza, effects) {
+                    Ok(()) => Outcome::Accepted,
+                    Err(condition) => Outcome::Refused(condition.into()),
+                };
+                self.mail.decided(name, previous, outcome, effects);
+            }
+        }
+    }
+
+    fn relayed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        match stanza.kind() {
+            Kind::Iq => self.asked(now, stanza, effects),
+            Kind::Message if stanza.from().is_some_and(|from| from.as_str() == self.service.as_str()) => {
+                let removed = stanza.child("removed", ns::STENTOR_NODES);
+                let who = removed.and_then(|removed| BareJid::parse(removed.attribute("jid")?).ok());
+                who.into_iter().for_each(|who| self.account_removed(now, &who, effects));
+            }
+            Kind::Message if !stanza.is_error() => {
+                let reply = self.approve(now, stanza, effects).err();
+                if let Some(reply) = reply.and_then(|condition| stanza.error_reply(condition.into())) {
+                    self.hosts.send(reply, effects);
+                }
+            }
+            Kind::Presence => self.came_online(stanza, effects),
+            Kind::Message => {
+                let error =
+                    stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
+                if let Some((from, error)) = stanza.from().zip(error) {
+                    self.bounced(now, from, &error, effects);
+                }
+            }
+        }
+    }
+
+    /// True if a person is subscribed to this node.
+    fn is_subscribed(&self, who: &BareJid) -> bool {
+        self.subscribers.of(who).any(|(_, subscription)| subscription.is_approved)
+    }
+
+    /// The address from which the node sends: that of the service.
+    fn address(&self) -> Jid {
+        self.service.to_jid()
+    }
+}

@@ -1,0 +1,199 @@
+//! Messages that a node sends by itself: notifications to subscribers (XEP-0060 7.1.2, 12.2 to 12.4), and reports to
+//! its service.
+
+use super::load::OUTBOX_MAX;
+use super::subscribers::Subscription;
+use super::{ServiceNode, timer};
+use crate::UserLimits;
+use crate::pubsub::model::{Access, event};
+use crate::pubsub::service::reports::{self, Person};
+use stentor_engine::{Confirm, Effects, Event, Key, Now};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Condition, ErrorType, Jid, MessageType, Stanza, StanzaError, ns};
+
+/// Bytes of notifications of one node that are not confirmed.
+const OUTBOX_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Settled entries that may stay in the log until the next write, and for how many milliseconds.
+const SETTLED_MAX: usize = 256;
+const SETTLE_AFTER: u64 = 2_000;
+/// People in one report to the service.
+const PEOPLE_MAX: usize = 500;
+
+fn outbox() -> UserLimits {
+    UserLimits { outbox_max: OUTBOX_MAX, outbox_bytes_max: OUTBOX_BYTES_MAX, ..UserLimits::default() }
+}
+
+impl ServiceNode {
+    /// True if so many notifications are under way that the node accepts no items at the moment.
+    pub(super) fn is_behind(&self) -> bool {
+        self.node.config.is_durable() && self.mail.is_full(&outbox(), &self.key)
+    }
+
+    /// Notifies all subscribers who want notifications.
+    pub(super) fn notify(&mut self, now: Now, event: &Element, effects: &mut Effects) {
+        self.tell(now, event, |subscription| subscription.is_approved && subscription.delivers, effects);
+    }
+
+    /// Notifies all subscribers.
+    pub(super) fn notify_all(&mut self, now: Now, event: &Element, effects: &mut Effects) {
+        self.tell(now, event, |_| true, effects);
+    }
+
+    /// A notification without a recipient.
+    pub(super) fn notification(&mut self, now: Now, event: &Element) -> Stanza {
+        let is_durable = self.node.config.is_durable();
+        // 12.7: a headline is not stored for people who are offline.
+        let kind = if is_durable { MessageType::Normal } else { MessageType::Headline };
+        let mut stanza = Stanza::message(kind);
+        stanza.set_from(Some(self.address()));
+        stanza.set_id(Some(&self.next_id(now)));
+        stanza.push(event);
+        if is_durable {
+            // The node keeps the items, so archives need not.
+            stanza.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
+        }
+        stanza
+    }
+
+    fn next_id(&mut self, now: Now) -> String {
+        self.events += 1;
+        format!("{}{:x}-{:x}", event::id_start(&self.name), now.unix, self.events)
+    }
+
+    fn tell(
+        &mut self,
+        now: Now,
+        event: &Element,
+        is_meant: fn(&Subscription) -> bool,
+        effects: &mut Effects,
+    ) {
+        if self.subscribers.len() == 0 {
+            return;
+        }
+        let (is_durable, outbox) = (self.node.config.is_durable(), outbox());
+        let stanza = self.notification(now, event);
+        // The publisher also gets an answer.
+        effects.make_room(self.subscribers.len() + 1);
+        let mut kept = Vec::new();
+        for (jid, subscription) in self.subscribers.iter().filter(|(_, subscription)| is_meant(subscription))
+        {
+            let Some(target) = subscription.key.clone() else { continue };
+            let mut stanza = stanza.clone();
+            stanza.set_to(Some(jid.clone()));
+            if !is_durable {
+                effects.send(target, Event::Relay(stanza));
+            } else if !matches!(target, Key::Domain(_)) || !self.mail.is_full(&outbox, &target) {
+                kept.push((target, stanza));
+            }
+        }
+        if !kept.is_empty() {
+            self.mail.post_all(now, kept, effects);
+        }
+    }
+
+    /// Sends a person a message that must not be lost, whatever the node's configuration.
+    pub(super) fn write_to(&mut self, now: Now, to: &Jid, content: &Element, effects: &mut Effects) {
+        let Some(target) = self.hosts.entity_of(to) else { return };
+        let mut stanza = Stanza::message(MessageType::Normal);
+        stanza.set_from(Some(self.address()));
+        stanza.set_to(Some(to.clone()));
+        stanza.set_id(Some(&self.next_id(now)));
+        stanza.push(content);
+        self.mail.post(now, target, stanza, effects);
+    }
+
+    /// Handles the answer to a message that must not be lost.
+    pub(super) fn confirmed(&mut self, now: Now, confirm: Confirm, effects: &mut Effects) {
+        if let Some(stanza) = self.mail.confirmed(now, confirm, effects)
+            && let Some(to) = stanza.to()
+        {
+            self.subscribers.note(to, true);
+        }
+        while let Some((id, stanza, error)) = self.mail.first_refused() {
+            let (to, error) = (stanza.to().cloned(), error.clone());
+            self.mail.withdraw(id);
+            effects.remove(id);
+            if let Some(to) = to {
+                self.bounced(now, &to, &error, effects);
+            }
+        }
+        match self.mail.settled() {
+            0 => {}
+            SETTLED_MAX.. => self.settle(now, effects),
+            _ if self.is_settle_due => {}
+            _ => {
+                self.is_settle_due = true;
+                effects.timer(SETTLE_AFTER, timer::SETTLE);
+            }
+        }
+    }
+
+    /// A notification came back (12.4). A subscriber who does not exist any more loses the subscription at once. Other
+    /// errors are counted. An account of this server that has no room for more at the moment stays subscribed.
+    pub(super) fn bounced(&mut self, now: Now, to: &Jid, error: &StanzaError, effects: &mut Effects) {
+        let Some(subscription) = self.subscribers.get(to) else { return };
+        let is_temporary = error.kind == ErrorType::Wait;
+        if is_temporary && matches!(subscription.key, Some(Key::User(_))) {
+            return;
+        }
+        if !is_temporary && matches!(error.condition, Condition::Gone | Condition::ItemNotFound) {
+            self.subscribers.remove(to, effects);
+            self.index(now, [to.to_bare()], effects);
+        } else if self.subscribers.note(to, false) {
+            self.decide(now, to, false, effects);
+        }
+    }
+
+    /// Removes settled entries from the log.
+    pub(super) fn settle(&mut self, now: Now, effects: &mut Effects) {
+        self.is_settle_due = false;
+        for settled in self.mail.take_settled(now, effects) {
+            effects.remove(settled.id);
+        }
+    }
+
+    /// Reports to the service how the node is listed, or that it was deleted.
+    pub(super) fn list(&mut self, now: Now, effects: &mut Effects) {
+        let is_public = self.node.config.access() != Access::Whitelist;
+        let founder = self.founded.as_ref().map(|founded| &*founded.by);
+        let listing = reports::listing(
+            founder,
+            self.node.config.title(),
+            is_public,
+            self.node.config.expiry().is_some(),
+        );
+        self.tell_service(now, &listing, effects);
+    }
+
+    /// Reports to the service the affiliations and subscriptions of these people.
+    pub(super) fn index(
+        &mut self,
+        now: Now,
+        people: impl IntoIterator<Item = BareJid>,
+        effects: &mut Effects,
+    ) {
+        let people: Vec<BareJid> = people.into_iter().collect();
+        if self.node.config.sends_last_on_presence() {
+            self.tell_accounts(now, people.clone(), effects);
+        }
+        let people: Vec<Person> = people.into_iter().map(|who| self.person(who)).collect();
+        for people in people.chunks(PEOPLE_MAX) {
+            self.tell_service(now, &reports::people(people), effects);
+        }
+    }
+
+    fn person(&self, jid: BareJid) -> Person {
+        let subscriptions = self.subscribers.of(&jid);
+        let subscriptions = subscriptions.map(|(jid, it)| (jid.as_str().into(), it.state().into())).collect();
+        let affiliation = self.node.affiliation(jid.as_str()).filter(|_| self.founded.is_some());
+        Person { affiliation: affiliation.map(|affiliation| affiliation.name().into()), subscriptions, jid }
+    }
+
+    fn tell_service(&mut self, now: Now, content: &Element, effects: &mut Effects) {
+        let mut stanza = Stanza::message(MessageType::Normal);
+        stanza.set_from(Some(self.key.jid().to_jid()));
+        stanza.set_to(Some(self.address()));
+        stanza.push(content);
+        self.mail.post(now, Key::Service(self.service.clone()), stanza, effects);
+    }
+}

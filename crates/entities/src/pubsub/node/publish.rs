@@ -1,0 +1,274 @@
+//! Publishing, retracting and expiry of items (XEP-0060 7, 8.5).
+
+use super::items::Head;
+use super::repeats::is_recent;
+use super::requests::{Answer, Answered, Request};
+use super::{ServiceNode, timer};
+use crate::mail::Mark;
+use crate::pubsub::model::item::{self, ITEMS, Item, is_name, text_of};
+use crate::pubsub::model::{Affiliation, BYTES_MAX, Home, Refusal, event};
+use crate::stanza::xep_0004_forms::{self as forms, Submitted};
+use stentor_engine::{Effects, Key, Now};
+use stentor_xml::{ElementBuilder, Node as Xml};
+use stentor_xmpp::ns;
+
+const PUBLISH_OPTIONS: &str = "http://jabber.org/protocol/pubsub#publish-options";
+/// The shortest and the longest time in milliseconds between two searches for expired items.
+const EXPIRE_EVERY: (u64, u64) = (1_000, 3_600_000);
+/// The milliseconds by which clocks and timers may differ.
+const EXPIRE_EARLY: u64 = 100;
+/// The milliseconds by which the clocks of two members may differ. An account that has moved compares their times.
+const CLOCKS: u64 = 1_000;
+/// An item in a publication: its id, if the publisher gave one, and its payload.
+type Given = (Option<Box<str>>, Box<str>);
+
+impl ServiceNode {
+    /// `<publish/>` (7.1).
+    pub(super) fn publish(
+        &mut self,
+        request: &Request<'_>,
+        verb: Xml<'_>,
+        effects: &mut Effects,
+    ) -> Answered {
+        let (now, who) = (request.now, request.who);
+        self.node.takes_from(who.as_str(), || self.is_subscribed(who))?;
+        let given = self.read_item(verb)?;
+        let mark = mark_of(request, given.as_ref());
+        let answered = self.answered_until(request);
+        // A device may use the same ids for each of its requests. If the item has another value by now, or was
+        // deleted, this is a new publication.
+        let is_there = |id: &str| {
+            let is_it = |head: &Head| head.request == Some(mark) && is_recent(now, head.at);
+            self.items.get(id).is_some_and(|head| is_it(head) && head.at > answered)
+        };
+        let known = match given.as_ref().and_then(|(id, _)| id.clone()) {
+            Some(id) => is_there(&id).then_some(Some(id)),
+            None => {
+                self.repeats.find(now, mark, answered).filter(|item| item.as_deref().is_none_or(is_there))
+            }
+        };
+        if let Some(item) = known {
+            return Ok(self.published(item.as_deref()));
+        }
+        self.rates.take(now, who, self.hosts.nodes.items_per_minute_max)?;
+        self.check_options(request)?;
+        if self.is_behind() {
+            return Err(Refusal::Behind.into());
+        }
+        let Some((id, xml)) = given else {
+            self.repeats.add(now.unix, mark, None);
+            if self.node.config.notifies() {
+                self.notify(now, &event::happened(&self.name), effects);
+            }
+            return Ok(self.published(None));
+        };
+        let (is_named, id) = (id.is_some(), id.unwrap_or_else(|| self.node.next_id(now.unix)));
+        let mut item = Item::new(0, now.unix, xml);
+        (item.by, item.request) = (Some(who.as_str().into()), Some(mark.to_string().into()));
+        self.take_item(now, &id, item, effects)?;
+        if !is_named {
+            self.repeats.add(now.unix, mark, Some(&id));
+        }
+        Ok(self.published(Some(&id)))
+    }
+
+    /// The publisher has the answers to all requests until this time, in milliseconds since 1970 UTC. Accounts of this
+    /// server know it ([`asks_node`](crate::user::User::asks_node)). For publishers on other servers nobody does, so each
+    /// request is a new publication. An item that comes twice is better than a lost one.
+    fn answered_until(&self, request: &Request<'_>) -> u64 {
+        if !matches!(self.hosts.entity_of(&request.who.to_jid()), Some(Key::User(_))) {
+            return u64::MAX;
+        }
+        let answered = request.stanza.child("answered", ns::STENTOR_NODES);
+        let ago = answered.and_then(|answered| answered.attribute("ago")?.parse().ok());
+        ago.map_or(0, |ago| (request.now.unix + CLOCKS).saturating_sub(ago))
+    }
+
+    /// 7.1.2: the answer to the publisher of this item.
+    fn published(&self, id: Option<&str>) -> Answer {
+        let result = ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB);
+        let result = result.attr("node", &*self.name);
+        Answer::With(match id {
+            Some(id) => result.open("item", ns::PUBSUB).attr("id", id).build(),
+            None => result.build(),
+        })
+    }
+
+    /// 7.1.5: the node must be configured as the publisher expects.
+    fn check_options(&self, request: &Request<'_>) -> Result<(), Refusal> {
+        let options = request.payload.child("publish-options", ns::PUBSUB).and_then(Submitted::within);
+        let Some(options) = options else { return Ok(()) };
+        if options.form_type() != Some(PUBLISH_OPTIONS) {
+            return Err(Refusal::BadForm);
+        }
+        let config = &self.node.config;
+        let is_so = config.changed_by(Home::Service, &options).as_ref() == Ok(config);
+        if is_so { Ok(()) } else { Err(Refusal::PreconditionNotMet) }
+    }
+
+    /// The id and the payload of the item. The id may be missing. `None` for a node without items (4.3, 7.1.3.6).
+    fn read_item(&self, verb: Xml<'_>) -> Result<Option<Given>, Refusal> {
+        let config = &self.node.config;
+        let takes_items = config.keeps_items() || config.sends_payloads();
+        let mut items = verb.children();
+        let item = match (items.next(), items.next()) {
+            (None, _) if !takes_items => return Ok(None),
+            (Some(_), _) if !takes_items => return Err(Refusal::ItemForbidden),
+            (Some(item), None) => item,
+            _ => return Err(Refusal::ItemRequired),
+        };
+        let id = item.attribute("id").filter(|id| !id.is_empty());
+        if id.is_some_and(|id| !is_name(id)) {
+            return Err(Refusal::TooBig);
+        }
+        let mut payloads = item.children();
+        let xml = match (payloads.next(), payloads.next()) {
+            (Some(payload), None) => {
+                let namespace = config.payload_namespace();
+                if namespace.is_some_and(|namespace| namespace != payload.namespace()) {
+                    return Err(Refusal::InvalidPayload);
+                }
+                text_of(payload)
+            }
+            (None, _) if config.sends_payloads() => return Err(Refusal::PayloadRequired),
+            (None, _) => Box::default(),
+            _ => return Err(Refusal::InvalidPayload),
+        };
+        if xml.len() > config.payload_max() {
+            return Err(Refusal::TooBig);
+        }
+        Ok(Some((id.map(Into::into), xml)))
+    }
+
+    fn take_item(
+        &mut self,
+        now: Now,
+        id: &str,
+        mut item: Item,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let (size, replaced) = (item.xml.len(), self.items.get(id).map(|head| head.size as u64));
+        let mut dropped = Vec::new();
+        if !self.node.config.refuses_when_full() {
+            let needed = (size as u64).saturating_sub(replaced.unwrap_or(0));
+            while self.node.bytes + needed > BYTES_MAX
+                && self.items.oldest().is_some_and(|head| *head.id != *id)
+            {
+                dropped.extend(self.drop_oldest(effects));
+            }
+        }
+        let place = self.node.publish(id, size, replaced)?;
+        self.items.remove(id);
+        for _ in 0..place.removes {
+            dropped.extend(self.drop_oldest(effects));
+        }
+        item.position = place.position;
+        effects.put(ITEMS, item::key(&self.name, id), item.to_json());
+        self.items.insert(place.position, Head::of(id, &item));
+        self.settle(now, effects);
+        if self.node.config.notifies() {
+            let sent = Some(&item).filter(|_| self.node.config.sends_payloads());
+            self.notify(now, &event::published(&self.name, id, sent), effects);
+        }
+        if !dropped.is_empty() && self.node.config.retracts_oldest() {
+            self.notify(now, &event::retracted(&self.name, dropped.iter().map(AsRef::as_ref)), effects);
+        }
+        self.expire_later(now, effects);
+        Ok(())
+    }
+
+    fn drop_oldest(&mut self, effects: &mut Effects) -> Option<Box<str>> {
+        let id = self.items.oldest()?.id.clone();
+        self.drop_item(&id, effects);
+        Some(id)
+    }
+
+    fn drop_item(&mut self, id: &str, effects: &mut Effects) {
+        if let Some(head) = self.items.remove(id) {
+            self.node.removed(id, head.size as u64);
+            effects.delete(ITEMS, item::key(&self.name, id));
+        }
+    }
+
+    /// `<retract/>` (7.2): an owner may remove any item, a publisher only their own.
+    pub(super) fn retract(
+        &mut self,
+        request: &Request<'_>,
+        verb: Xml<'_>,
+        effects: &mut Effects,
+    ) -> Answered {
+        if !self.node.config.keeps_items() {
+            return Err(Refusal::Unsupported("persistent-items").into());
+        }
+        let affiliation = self.node.affiliation(request.who.as_str());
+        self.node.takes_from(request.who.as_str(), || self.is_subscribed(request.who))?;
+        let ids: Vec<&str> = verb.children().filter_map(|item| item.attribute("id")).collect();
+        if ids.is_empty() || ids.len() != verb.children().count() {
+            return Err(Refusal::ItemRequired.into());
+        }
+        // 12.14: either all of them are removed, or none.
+        for id in &ids {
+            let head = self.items.get(id).ok_or(Refusal::NoNode)?;
+            if affiliation != Some(Affiliation::Owner) && *head.by != *request.who.as_str() {
+                return Err(Refusal::Forbidden.into());
+            }
+        }
+        for id in &ids {
+            self.drop_item(id, effects);
+        }
+        let must_notify = verb.attribute("notify").and_then(forms::boolean).unwrap_or(false);
+        if must_notify || self.node.config.notifies_retract() {
+            self.notify(request.now, &event::retracted(&self.name, ids), effects);
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Removes expired items. Subscribers are not notified, since they could know the time (8.2,
+    /// `pubsub#item_expire`).
+    pub(super) fn expire(&mut self, now: Now, effects: &mut Effects) {
+        let Some(expiry) = self.node.config.expiry() else { return };
+        while self.items.oldest().is_some_and(|head| head.at.saturating_add(expiry) <= now.unix) {
+            self.drop_oldest(effects);
+        }
+        self.expire_later(now, effects);
+    }
+
+    /// The timer for expired items has run out. A timer that was set before the entity was reloaded expires at
+    /// another time, and is ignored. Otherwise, each reload would add one more timer.
+    pub(super) fn expiry_runs_out(&mut self, now: Now, effects: &mut Effects) {
+        if self.expiry_due.take_if(|due| *due <= now.monotonic + EXPIRE_EARLY).is_some() {
+            self.expire(now, effects);
+        }
+    }
+
+    /// Sets the timer for the time when the oldest item expires.
+    fn expire_later(&mut self, now: Now, effects: &mut Effects) {
+        let oldest = self.items.oldest().filter(|_| self.expiry_due.is_none());
+        if let Some((expiry, oldest)) = self.node.config.expiry().zip(oldest) {
+            let left = oldest.at.saturating_add(expiry).saturating_sub(now.unix);
+            // The node sets a timer each time that it is loaded, and cannot remove the earlier ones. So all of them
+            // expire at the same time of the hour. Then only the first one loads the node, and the others end.
+            let age = self.founded.as_ref().map_or(0, |founded| now.unix.saturating_sub(founded.at));
+            let wait = left.min(EXPIRE_EVERY.1 - age % EXPIRE_EVERY.1).max(EXPIRE_EVERY.0);
+            self.expiry_due = Some(now.monotonic + wait);
+            effects.timer(wait, timer::EXPIRE);
+        }
+    }
+
+    /// Removes the oldest items, if the configuration has become smaller.
+    pub(super) fn shrink(&mut self, now: Now, effects: &mut Effects) {
+        // The items may now expire at other times.
+        self.expiry_due = None;
+        while self.items.len() > self.node.config.items_max() {
+            self.drop_oldest(effects);
+        }
+        self.expire(now, effects);
+    }
+}
+
+/// The mark that identifies this publication. It is computed from the sender, the id of the request, and the content.
+fn mark_of(request: &Request<'_>, given: Option<&Given>) -> Mark {
+    let id = request.stanza.id().unwrap_or_default();
+    let (item, xml) = given.map_or(("", ""), |(item, xml)| (item.as_deref().unwrap_or_default(), &**xml));
+    Mark::of_texts([request.who.as_str(), id, item, xml])
+}

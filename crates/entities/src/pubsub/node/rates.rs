@@ -1,0 +1,53 @@
+//! Limits how often a person publishes at a node.
+
+use crate::pubsub::model::Refusal;
+use std::collections::HashMap;
+use stentor_engine::Now;
+use stentor_xmpp::BareJid;
+
+/// Milliseconds over which items are counted.
+const MINUTE: u64 = 60_000;
+/// Publishers that are counted. Publishers from an earlier minute make room for others.
+const PUBLISHERS_MAX: usize = 10_000;
+
+/// The number of items of each publisher in this minute.
+#[derive(Debug, Default)]
+pub(super) struct Rates {
+    minute: u64,
+    counts: HashMap<BareJid, u32>,
+}
+
+impl Rates {
+    /// Counts an item of this publisher, if one more is allowed.
+    pub(super) fn take(&mut self, now: Now, who: &BareJid, max: u32) -> Result<(), Refusal> {
+        let minute = now.monotonic / MINUTE;
+        if self.minute != minute {
+            self.minute = minute;
+            self.counts.clear();
+        }
+        let too_often = Refusal::TooOften((MINUTE - now.monotonic % MINUTE).div_ceil(1_000));
+        if self.counts.len() >= PUBLISHERS_MAX && !self.counts.contains_key(who) {
+            return Err(too_often);
+        }
+        let count = self.counts.entry(who.clone()).or_default();
+        if *count >= max {
+            return Err(too_often);
+        }
+        *count += 1;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn publisher_waits_for_the_next_minute() {
+        let (mut rates, who) = (Rates::default(), BareJid::parse("sensor@a.example").unwrap());
+        let mut take = |monotonic| rates.take(Now { monotonic, unix: 0 }, &who, 2);
+        assert_eq!((take(60_000), take(70_000)), (Ok(()), Ok(())));
+        assert_eq!(take(75_500), Err(Refusal::TooOften(45)));
+        assert_eq!(take(120_000), Ok(()));
+    }
+}

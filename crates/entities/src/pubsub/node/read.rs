@@ -1,0 +1,216 @@
+//! Reading items (XEP-0060 6.5) in pages (XEP-0059), and the last item for a person who subscribes (6.1.7). Payloads
+//! are only in the store.
+
+use super::ServiceNode;
+use super::items::Head;
+use super::requests::{Answer, Answered, Request};
+use crate::pubsub::model::item::{self, Item};
+use crate::pubsub::model::{Refusal, event};
+use crate::stanza::xep_0059_paging::{self as paging, Page};
+use crate::stanza::xep_0203_delay;
+use std::collections::{BTreeMap, HashMap};
+use stentor_engine::{Effects, Now, Query, Rows};
+use stentor_xml::{Element, ElementBuilder, Node as Xml};
+use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};
+
+/// Items in one answer.
+const PAGE_MAX: usize = 1_000;
+/// Bytes of payloads in one answer. This is limited because a client with too many unacknowledged bytes loses its
+/// stream.
+const ANSWER_BYTES_MAX: usize = 512 * 1024;
+/// Questions to the store that one node may have under way.
+const READS_MAX: usize = 1_000;
+
+/// The purpose of a question to the store.
+#[derive(Debug)]
+enum Read {
+    /// These items, for the sender of this request.
+    Items { request: Stanza, ids: Vec<Box<str>>, set: Option<Element> },
+    /// The last item, for a subscriber.
+    Last { id: Box<str>, to: Jid },
+}
+
+/// Questions to the store, by their tokens.
+#[derive(Debug, Default)]
+pub(super) struct Reads {
+    last: u64,
+    waiting: BTreeMap<u64, Read>,
+}
+
+impl Reads {
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Removes and returns all requests that wait for the store.
+    pub(super) fn take(&mut self) -> impl Iterator<Item = Stanza> + use<> {
+        std::mem::take(&mut self.waiting).into_values().filter_map(|read| match read {
+            Read::Items { request, .. } => Some(request),
+            Read::Last { .. } => None,
+        })
+    }
+}
+
+impl ServiceNode {
+    /// `<items/>` (6.5).
+    pub(super) fn retrieve(
+        &mut self,
+        request: &Request<'_>,
+        verb: Xml<'_>,
+        effects: &mut Effects,
+    ) -> Answered {
+        if !self.admit(request, effects)? {
+            return Ok(Answer::Later);
+        }
+        let named: Vec<&str> = verb.children().filter_map(|item| item.attribute("id")).collect();
+        let (ids, set) = match named.as_slice() {
+            [] => {
+                let newest = verb.attribute("max_items").and_then(|max| max.parse().ok());
+                self.page(newest, request.payload.child("set", ns::RESULT_SETS), |head| head.size)?
+            }
+            named => {
+                let found = named.iter().take(PAGE_MAX).filter(|id| self.items.get(id).is_some());
+                (found.map(|id| (*id).into()).collect(), None)
+            }
+        };
+        if ids.is_empty() {
+            return Ok(Answer::With(self.written(&[], &HashMap::new(), set.as_ref())));
+        }
+        let read = Read::Items { request: request.stanza.clone(), ids: ids.clone(), set };
+        self.read(&ids, read, effects)?;
+        Ok(Answer::Later)
+    }
+
+    /// The ids of the items on the requested page, oldest first, and the description of the page. Without a requested
+    /// page, these are the last items, and the description is there if it lacks some. `size` says how many bytes of an
+    /// item are in the answer.
+    pub(super) fn page(
+        &self,
+        newest: Option<usize>,
+        set: Option<Xml<'_>>,
+        size: fn(&Head) -> usize,
+    ) -> Result<(Vec<Box<str>>, Option<Element>), StanzaError> {
+        let known = |id: &str| self.items.place(id).ok_or(Condition::ItemNotFound);
+        let page = Page::parse(set, PAGE_MAX, known)?;
+        let newest = newest.filter(|max| *max > 0);
+        let most = newest.unwrap_or(PAGE_MAX).min(page.max);
+        let mut bytes = 0;
+        let mut fits = |size: usize| {
+            let is_first = bytes == 0;
+            bytes += size.max(1);
+            is_first || bytes <= ANSWER_BYTES_MAX
+        };
+        let is_within = |place: u64| {
+            page.after.is_none_or(|after| place > after) && page.before.is_none_or(|before| place < before)
+        };
+        let all = self.items.iter().filter(|(place, _)| is_within(*place));
+        let mut ids: Vec<Box<str>> = if set.is_none() || page.is_backward {
+            let ids = all.rev().take(most).take_while(|(_, head)| fits(size(head)));
+            ids.map(|(_, head)| head.id.clone()).collect()
+        } else {
+            let ids = all.take(most).take_while(|(_, head)| fits(size(head)));
+            ids.map(|(_, head)| head.id.clone()).collect()
+        };
+        if set.is_none() || page.is_backward {
+            ids.reverse();
+        }
+        let is_whole = ids.len() == self.items.len() as usize || newest.is_some_and(|max| ids.len() == max);
+        if set.is_none() && is_whole {
+            return Ok((ids, None));
+        }
+        let edges = ids.first().zip(ids.last()).map(|(first, last)| (first.to_string(), last.to_string()));
+        Ok((ids, Some(paging::set(edges, Some(self.items.len() as usize)))))
+    }
+
+    /// Asks the store for these items.
+    fn read(&mut self, ids: &[Box<str>], read: Read, effects: &mut Effects) -> Result<(), Condition> {
+        if self.reads.waiting.len() >= READS_MAX {
+            return Err(Condition::ResourceConstraint);
+        }
+        let count = self.items.len();
+        // If most of the items are needed, a single question for all of them is cheaper.
+        let queries: Vec<Query> = if ids.len() > 1 && ids.len() * 4 > count as usize {
+            vec![item::query_all(&self.name, count)]
+        } else {
+            ids.iter().map(|id| item::query(&self.name, id)).collect()
+        };
+        self.reads.last += 1;
+        self.reads.waiting.insert(self.reads.last, read);
+        effects.query(self.reads.last, queries);
+        Ok(())
+    }
+
+    /// Continues with the items that the store has read.
+    pub(super) fn found(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
+        let Some(read) = self.reads.waiting.remove(&token) else { return };
+        let is_failed = rows.iter().any(|rows| matches!(rows, Rows::Failed(_)));
+        match read {
+            Read::Items { request, .. } if is_failed => {
+                if let Some(reply) = request.error_reply(Condition::InternalServerError.into()) {
+                    self.hosts.send(reply, effects);
+                }
+            }
+            Read::Items { request, ids, set } => {
+                let items = self.read_rows(&ids, rows);
+                let answer = self.written(&ids, &items, set.as_ref());
+                self.hosts.send(request.result_reply(Some(&answer)), effects);
+            }
+            Read::Last { id, to } => {
+                // The item, or the node, may have been deleted meanwhile.
+                let is_there = self.items.get(&id).is_some();
+                let item = rows.first().and_then(|rows| item::read(Some(rows)));
+                if let Some(item) = item.filter(|_| is_there) {
+                    let sent = Some(&item).filter(|_| self.node.config.sends_payloads());
+                    let mut stanza = self.notification(now, &event::published(&self.name, &id, sent));
+                    stanza.set_to(Some(to));
+                    xep_0203_delay::stamp(&mut stanza, self.service.as_str(), item.at);
+                    self.hosts.send(stanza, effects);
+                }
+            }
+        }
+    }
+
+    fn read_rows(&self, ids: &[Box<str>], rows: Vec<Rows>) -> HashMap<Box<str>, Item> {
+        match rows.first() {
+            Some(Rows::Records(_)) => {
+                item::read_all(&self.name, rows.into_iter().next()).into_iter().collect()
+            }
+            _ => {
+                let read = ids.iter().zip(&rows);
+                read.filter_map(|(id, rows)| Some((id.clone(), item::read(Some(rows))?))).collect()
+            }
+        }
+    }
+
+    fn written(&self, ids: &[Box<str>], items: &HashMap<Box<str>, Item>, set: Option<&Element>) -> Element {
+        let list =
+            ElementBuilder::new("pubsub", ns::PUBSUB).open("items", ns::PUBSUB).attr("node", &*self.name);
+        let found = ids.iter().filter_map(|id| Some((id, items.get(id)?)));
+        let list = found.fold(list, |list, (id, item)| item.write(id, ns::PUBSUB, list)).close();
+        match set {
+            Some(set) => list.child(set.root()).build(),
+            None => list.build(),
+        }
+    }
+
+    /// Sends the last item to a person who has subscribed, if the node is configured to do so.
+    pub(super) fn send_last(&mut self, to: &Jid, effects: &mut Effects) {
+        let last = self.items.newest().filter(|_| self.node.config.sends_last_on_subscription());
+        if let Some(id) = last.map(|head| head.id.clone()) {
+            let read = Read::Last { id: id.clone(), to: to.clone() };
+            // If too many questions are under way, this is skipped.
+            let _ = self.read(&[id], read, effects);
+        }
+    }
+
+    /// The subscriber that an element names. It must be the sender of the request (6.1.3.1, 6.3.4).
+    pub(super) fn subscriber(
+        request: &Request<'_>,
+        verb: Xml<'_>,
+        stranger: Refusal,
+    ) -> Result<Jid, Refusal> {
+        let jid = verb.attribute("jid").ok_or(Refusal::JidRequired)?;
+        let jid = Jid::parse(jid).map_err(|_| Refusal::InvalidJid)?;
+        if jid.bare() == request.who.as_str() { Ok(jid) } else { Err(stranger) }
+    }
+}

@@ -1,0 +1,96 @@
+//! Subscriptions that wait for an owner's approval (XEP-0060 8.7). With an ad-hoc command (XEP-0050), an owner first
+//! asks for the list of his nodes, and then chooses one. The chosen node sends him its open requests again. The
+//! server stores nothing between the two steps.
+
+use super::people::owned;
+use super::reports::Record;
+use super::{Answer, NodeService};
+use crate::pubsub::model::{Refusal, address};
+use crate::stanza::xep_0004_forms::Submitted;
+use stentor_engine::{Effects, Event, Key};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, Stanza, StanzaError, ns};
+
+/// The node name of the command.
+const GET_PENDING: &str = "http://jabber.org/protocol/pubsub#get-pending";
+/// The type of the form with which an owner approves a subscription.
+pub(crate) const AUTHORIZATION: &str = "http://jabber.org/protocol/pubsub#subscribe_authorization";
+
+/// True if this name in a service discovery request means the service's commands, and not a node.
+pub(crate) fn is_command(name: &str) -> bool {
+    matches!(name, ns::COMMANDS | GET_PENDING)
+}
+
+/// The answer to service discovery about the service's commands (XEP-0050 2.2, 2.3).
+pub(super) fn discovered(payload: &Element, service: &str) -> Option<Element> {
+    let name = payload.attribute("node").filter(|name| is_command(name))?;
+    let about = ElementBuilder::new("query", payload.namespace()).attr("node", name);
+    if payload.namespace() == ns::DISCO_ITEMS {
+        let item = about.open("item", ns::DISCO_ITEMS).attr("jid", service).attr("node", GET_PENDING);
+        let item = item.attr("name", "Subscriptions that wait for your approval").close();
+        return Some(
+            if name == ns::COMMANDS { item } else { ElementBuilder::new("query", ns::DISCO_ITEMS) }.build(),
+        );
+    }
+    let kind = if name == ns::COMMANDS { "command-list" } else { "command-node" };
+    let about =
+        about.open("identity", ns::DISCO_INFO).attr("category", "automation").attr("type", kind).close();
+    let features = [ns::COMMANDS, ns::DATA_FORMS].into_iter();
+    let write =
+        |about: ElementBuilder, feature| about.open("feature", ns::DISCO_INFO).attr("var", feature).close();
+    Some(features.fold(about, write).build())
+}
+
+/// One stage of the command, with the form to fill in, if there is one.
+pub(crate) fn stage(status: &str, form: Option<&Element>) -> Element {
+    let command = ElementBuilder::new("command", ns::COMMANDS).attr("node", GET_PENDING);
+    let command = command.attr("sessionid", "pending").attr("status", status);
+    match form {
+        Some(form) => command.child(form.root()).build(),
+        None => command.build(),
+    }
+}
+
+/// The form that lists the nodes of an owner.
+pub(super) fn form(own: &[(&str, Option<Record>)]) -> Result<Element, StanzaError> {
+    let nodes: Vec<&str> = owned(own).collect();
+    if nodes.is_empty() {
+        return Err(Refusal::Forbidden.into());
+    }
+    let field = crate::stanza::xep_0004_forms::Field {
+        name: "pubsub#node",
+        kind: "list-single",
+        label: "Node",
+        options: &nodes,
+        values: Vec::new(),
+    };
+    let form = crate::stanza::xep_0004_forms::write("form", AUTHORIZATION, [field]);
+    Ok(stage("executing", Some(&form)))
+}
+
+impl NodeService {
+    /// Handles a `<command/>` request.
+    pub(super) fn command(
+        &mut self,
+        stanza: &Stanza,
+        payload: &Element,
+        effects: &mut Effects,
+    ) -> Result<Answer, StanzaError> {
+        if payload.attribute("node") != Some(GET_PENDING) {
+            return Err(Condition::ItemNotFound.into());
+        }
+        let form = Submitted::within(payload.root());
+        let is_cancelled = form.as_ref().is_some_and(Submitted::is_cancelled);
+        if is_cancelled || payload.attribute("action") == Some("cancel") {
+            return Ok(Answer::With(stage("canceled", None)));
+        }
+        let Some(form) = form else {
+            self.look_up(stanza, payload, effects)?;
+            return Ok(Answer::Later);
+        };
+        let node = form.value("pubsub#node").ok_or(Condition::BadRequest)?;
+        let node = address::of(&self.service, node).ok_or(Condition::ItemNotFound)?;
+        effects.send(Key::Node(node), Event::Relay(stanza.clone()));
+        Ok(Answer::Later)
+    }
+}

@@ -1,0 +1,207 @@
+//! The last messages of a room, from the end of its log. They are shown to clients that enter (XEP-0045 7.2.13,
+//! 7.2.14). They are kept in memory, so that the history ends exactly where live messages begin.
+
+use super::config::HISTORY_MAX;
+use crate::stanza::xep_0203_delay;
+use std::collections::VecDeque;
+use stentor_engine::LogId;
+use stentor_xml::Node;
+use stentor_xmpp::{BareJid, Jid, Stanza};
+
+/// The limit of bytes of the stored messages. An entering client gets them at once, after the end of the list of
+/// occupants. Both together must be less than a client may leave unacknowledged.
+const BYTES_MAX: usize = 96 * 1024;
+
+/// A message that was said in the room.
+#[derive(Clone, Debug)]
+pub(super) struct Said {
+    pub id: LogId,
+    /// Milliseconds since 1970 UTC.
+    pub at: u64,
+    /// The stanza as it is sent to occupants, without `to`.
+    pub stanza: Stanza,
+}
+
+impl Said {
+    /// The message as the room repeats it, with the time at which it was said.
+    pub(super) fn repeated(&self, room: &BareJid) -> Stanza {
+        let mut stanza = self.stanza.clone();
+        xep_0203_delay::stamp(&mut stanza, room.as_str(), self.at);
+        stanza
+    }
+}
+
+/// See the module. Oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Recent {
+    said: VecDeque<Said>,
+    bytes: usize,
+    /// The last entry of the log that is not kept in memory any more.
+    forgotten: LogId,
+}
+
+/// The part of the history that a client asks for when it enters (7.2.14).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Wanted {
+    characters: usize,
+    stanzas: usize,
+    /// Only messages since this time, in milliseconds since 1970 UTC.
+    since: u64,
+}
+
+impl Wanted {
+    /// Reads `<history/>` from the request to enter. Invalid values are ignored.
+    pub(super) fn of(join: Node<'_>, now: u64) -> Self {
+        let history = join.children().find(|child| child.name() == "history");
+        let text = |name: &str| history.and_then(|history| history.attribute(name));
+        let number = |name: &str| text(name).and_then(|text| text.trim().parse::<u64>().ok());
+        let count =
+            |name: &str| number(name).map_or(usize::MAX, |n| usize::try_from(n).unwrap_or(usize::MAX));
+        let by_age = number("seconds").map_or(0, |seconds| now.saturating_sub(seconds.saturating_mul(1_000)));
+        let by_date = text("since")
+            .and_then(|since| xep_0203_delay::parse_timestamp(since.trim()))
+            .map_or(0, |(since, _)| since);
+        Self { characters: count("maxchars"), stanzas: count("maxstanzas"), since: by_age.max(by_date) }
+    }
+}
+
+/// All messages that the room shows.
+impl Default for Wanted {
+    fn default() -> Self {
+        Self { characters: usize::MAX, stanzas: usize::MAX, since: 0 }
+    }
+}
+
+impl Recent {
+    /// Adds a message. Returns those that had to make room for it.
+    pub(super) fn push(&mut self, said: Said) -> Vec<LogId> {
+        self.bytes += said.stanza.size();
+        self.said.push_back(said);
+        let mut gone = Vec::new();
+        while self.said.len() > HISTORY_MAX || self.bytes > BYTES_MAX {
+            let Some(oldest) = self.said.pop_front() else { break };
+            self.bytes -= oldest.stanza.size();
+            self.forgotten = oldest.id;
+            gone.push(oldest.id);
+        }
+        gone
+    }
+
+    /// The oldest message that is kept in memory.
+    pub(super) fn oldest(&self) -> Option<LogId> {
+        self.said.front().map(|said| said.id)
+    }
+
+    /// Notes that the log has entries up to this one, which were not read.
+    pub(super) fn begins_after(&mut self, id: LogId) {
+        self.forgotten = id;
+    }
+
+    /// True if all messages after this entry of the log are kept in memory.
+    pub(super) fn has_all_after(&self, id: LogId) -> bool {
+        self.forgotten <= id
+    }
+
+    /// The messages after this entry of the log, oldest first.
+    pub(super) fn after(&self, id: LogId) -> impl Iterator<Item = &Said> {
+        self.said.iter().filter(move |said| said.id > id)
+    }
+
+    /// The last message before this time. If there is none, the last entry that is not kept in memory.
+    pub(super) fn last_before(&self, at: u64) -> LogId {
+        self.said.iter().rev().find(|said| said.at < at).map_or(self.forgotten, |said| said.id)
+    }
+
+    /// The last message with this sender and this id of the stanza.
+    pub(super) fn find(&self, from: Option<&Jid>, id: Option<&str>) -> Option<LogId> {
+        let is_it = |said: &&Said| said.stanza.from() == from && said.stanza.id() == id;
+        self.said.iter().rev().find(is_it).map(|said| said.id)
+    }
+
+    /// The message with this id in the log.
+    pub(super) fn get(&self, id: LogId) -> Option<&Said> {
+        self.said.iter().find(|said| said.id == id)
+    }
+
+    /// Removes a message that was retracted, or has left the log.
+    pub(super) fn remove(&mut self, id: LogId) {
+        if let Some(place) = self.said.iter().position(|said| said.id == id)
+            && let Some(said) = self.said.remove(place)
+        {
+            self.bytes -= said.stanza.size();
+        }
+    }
+
+    /// The messages that a client asks for, at most `most`, oldest first. The room stamps them with their times.
+    pub(super) fn wanted(&self, wanted: Wanted, most: usize, room: &BareJid) -> Vec<Stanza> {
+        let mut left = wanted.characters;
+        let mut chosen: Vec<Stanza> = Vec::new();
+        for said in self.said.iter().rev().take(most.min(wanted.stanzas)) {
+            let stanza = said.repeated(room);
+            let Some(rest) = left.checked_sub(stanza.size()).filter(|_| said.at >= wanted.since) else {
+                break;
+            };
+            left = rest;
+            chosen.push(stanza);
+        }
+        chosen.reverse();
+        chosen
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_xml::Element;
+
+    const NOW: u64 = 1_700_000_100_000;
+
+    fn room() -> BareJid {
+        BareJid::parse("coven@rooms.a").expect("an address")
+    }
+
+    /// Ten messages, ten seconds apart. The last one has the current time.
+    fn recent() -> Recent {
+        let mut recent = Recent::default();
+        for number in 1..=10 {
+            let text = format!("<message type='groupchat'><body>{number}</body></message>");
+            let stanza = Stanza::parse(&text).expect("a stanza");
+            recent.push(Said { id: LogId(number), at: NOW - (10 - number) * 10_000, stanza });
+        }
+        recent
+    }
+
+    #[test]
+    fn client_chooses_length_of_history() {
+        let check = |history: &str, first: u64| {
+            let join = format!("<x xmlns='http://jabber.org/protocol/muc'>{history}</x>");
+            let join = Element::parse(&join, "").expect("XML");
+            let got = recent().wanted(Wanted::of(join.root(), NOW), 8, &room());
+            let bodies: Vec<String> = got.iter().filter_map(|stanza| stanza.text_of("body")).collect();
+            let expected: Vec<String> = (first..=10).map(|number| number.to_string()).collect();
+            assert_eq!(bodies, expected, "{history}");
+        };
+        check("", 3);
+        check("<history/>", 3);
+        check("<history maxstanzas='2'/>", 9);
+        check("<history maxstanzas='0'/>", 11);
+        check("<history maxchars='0'/>", 11);
+        check("<history maxchars='400'/>", 9);
+        check("<history seconds='25'/>", 8);
+        check("<history since='2023-11-14T22:14:31Z'/>", 8);
+        check("<history since='1970-01-01T00:00:00Z'/>", 3);
+        check("<history seconds='25' maxstanzas='1'/>", 10);
+        check("<history maxstanzas='many'/>", 3);
+    }
+
+    #[test]
+    fn recent_messages_are_limited() {
+        let mut recent = Recent::default();
+        let text = format!("<message><body>{}</body></message>", "x".repeat(BYTES_MAX / 4));
+        let stanza = Stanza::parse(&text).expect("a stanza");
+        for number in 0..10 {
+            recent.push(Said { id: LogId(number), at: 0, stanza: stanza.clone() });
+        }
+        assert_eq!((recent.said.len(), recent.bytes), (3, 3 * stanza.size()));
+    }
+}

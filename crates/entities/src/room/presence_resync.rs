@@ -1,0 +1,87 @@
+//! Repeats presence that an occupant did not get, because his slot was about to move, or because a link between
+//! members was full. Presence is not in a log, so his list would stay wrong. A moment later, the room sends him the
+//! current state instead.
+
+use super::presence::Notice;
+use super::{Room, timer};
+use std::collections::BTreeSet;
+use stentor_engine::Effects;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, ns};
+
+/// The milliseconds until an entry is sent again. By then, a full link usually has room. If not, the stanza is refused
+/// and repeated again.
+const AGAIN_AFTER: u64 = 2_000;
+/// The limit of remembered entries. A client that misses more has to enter again to get the right list.
+const OWED_MAX: usize = 4_096;
+
+/// Clients, and what each did not get: the presence of a nickname, or a message ([`missed`](super::missed)).
+#[derive(Debug, Default)]
+pub(super) struct Owed<T>(BTreeSet<(FullJid, T)>);
+
+impl<T: Ord> Owed<T> {
+    /// Remembers an entry. The first one sets the timer.
+    pub(super) fn add(&mut self, client: FullJid, entry: T, timer: u64, effects: &mut Effects) {
+        if self.0.is_empty() {
+            effects.timer(AGAIN_AFTER, timer);
+        }
+        if self.0.len() < OWED_MAX {
+            self.0.insert((client, entry));
+        }
+    }
+
+    /// Removes the entries of a client after this one.
+    pub(super) fn forget_after(&mut self, client: &FullJid, last: &T) {
+        self.0.retain(|(of, entry)| of != client || entry <= last);
+    }
+
+    /// Removes all entries.
+    pub(super) fn take(&mut self) -> BTreeSet<(FullJid, T)> {
+        std::mem::take(&mut self.0)
+    }
+}
+
+impl Room {
+    /// Notes that this client did not get the presence of this address. The client must be in the room, or entering.
+    /// Otherwise, a stranger could fill the list.
+    pub(super) fn owe(&mut self, client: FullJid, address: Option<&Jid>, effects: &mut Effects) {
+        let Some(nick) = address.and_then(Jid::resource) else { return };
+        if self.occupants.of(&client).is_none() && !self.lists.lets_in(&client) {
+            return;
+        }
+        self.owed.add(client, nick.into(), timer::OWED, effects);
+    }
+
+    /// Sends the current state to these clients.
+    pub(super) fn show_owed(&mut self, effects: &mut Effects) {
+        for (client, nick) in self.owed.take() {
+            self.show_current(&client, &nick, effects);
+        }
+    }
+
+    /// Sends a client the current presence of a nickname.
+    pub(super) fn show_current(&self, client: &FullJid, nick: &str, effects: &mut Effects) {
+        // An entering client has no presence of its own yet.
+        let own = self.occupants.of(client).map(|own| &own.address);
+        let Some(address) = own.or_else(|| self.lists.address_of(client)) else { return };
+        let sees_addresses = self.sees_addresses(self.role_of(client, address));
+        let presence = match self.occupants.get(nick) {
+            Some(other) if own == Some(&other.address) || other.is_shown => {
+                let is_own = own == Some(&other.address);
+                self.presence_of(other, &Notice::default(), sees_addresses, is_own)
+            }
+            _ => self.absence_of(nick),
+        };
+        self.send_to(&presence, client, effects);
+    }
+
+    /// Presence that says that nobody has this nickname, without any detail.
+    fn absence_of(&self, nick: &str) -> Stanza {
+        let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        let x = x.attr("affiliation", "none").attr("role", "none").close();
+        let mut stanza = Stanza::presence(PresenceType::Unavailable);
+        stanza.set_from(self.jid.with_resource(nick).ok().map(Jid::from));
+        stanza.push(&x.build());
+        stanza
+    }
+}

@@ -1,0 +1,78 @@
+//! Accounts that an operator has disabled (RFC 6120 6.5.2). Their sessions and tokens end, and no login succeeds,
+//! with any mechanism. All data stays, and messages wait. A record stores this state, so it survives restarts and is
+//! part of backups.
+
+use crate::user::User;
+use crate::user::collection::{CLIENTS, STATE};
+use crate::user::iq::{Answer, Reply, Request};
+use serde::{Deserialize, Serialize};
+use stentor_auth::KnownClient;
+use stentor_engine::{Effects, Record};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, StreamCondition, StreamError, ns};
+
+/// The key of the record, in the collection `state`. An account without it is enabled.
+pub const DISABLED: &str = "disabled";
+
+/// When and why the account was disabled.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Disabled {
+    v: u8,
+    /// Milliseconds since 1970 UTC.
+    since: u64,
+    reason: Option<Box<str>>,
+}
+
+impl Disabled {
+    /// Reads the record. The account is disabled even if the record cannot be read.
+    pub(crate) fn recover(value: &[u8]) -> Self {
+        serde_json::from_slice(value).unwrap_or(Self { v: 1, since: 0, reason: None })
+    }
+}
+
+/// Disables the account. The records of its installations stay, but their tokens become invalid.
+pub(super) fn disable(
+    user: &mut User,
+    request: &Request<'_>,
+    records: Vec<Record>,
+    effects: &mut Effects,
+) -> Answer {
+    if user.account.is_none() {
+        return Err(Condition::ItemNotFound.into());
+    }
+    let reason = request.payload.attribute("reason");
+    let since = user.disabled.as_ref().map_or(request.now.unix, |disabled| disabled.since);
+    let disabled = Disabled { v: 1, since, reason: reason.map(Into::into) };
+    effects.put(STATE, DISABLED, serde_json::to_vec(&disabled).unwrap_or_default());
+    user.disabled = Some(Box::new(disabled));
+    for record in &records {
+        if let Some(mut client) = KnownClient::from_json(&record.value) {
+            client.end_tokens();
+            effects.put(CLIENTS, record.key.clone(), client.to_json());
+        }
+    }
+    let text =
+        reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
+    let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
+    user.end_all(request.now, None, &error, effects);
+    // Phones are no longer woken, because they could not fetch anything.
+    user.pushes.clients.clear();
+    user.record_pushes(effects);
+    Ok(Reply::Done)
+}
+
+/// Enables the account again.
+pub(super) fn enable(user: &mut User, effects: &mut Effects) -> Answer {
+    if user.disabled.take().is_some() {
+        effects.delete(STATE, DISABLED);
+    }
+    Ok(Reply::Done)
+}
+
+/// The answer that says whether the account is disabled.
+pub(crate) fn state(user: &User) -> Answer {
+    let state = ElementBuilder::new("state", ns::STENTOR_CLIENTS);
+    let Some(disabled) = &user.disabled else { return Ok(Reply::With(state.build())) };
+    let state = state.attr("disabled", disabled.since.to_string());
+    Ok(Reply::With(disabled.reason.iter().fold(state, |state, why| state.attr("reason", &**why)).build()))
+}

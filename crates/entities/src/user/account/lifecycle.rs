@@ -1,0 +1,167 @@
+//! The account itself, and commands of operators.
+
+use crate::user::User;
+use crate::user::collection::{ACCOUNT, STATE};
+use crate::user::contacts::{Item, State};
+use bytes::Bytes;
+use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo, Write};
+use stentor_xmpp::{BareJid, StreamCondition, StreamError};
+
+/// An existing account. Its credentials are not here. The login reads them from the store.
+#[derive(Debug)]
+pub(crate) struct Account;
+
+/// The name of the only record in [`ACCOUNT`].
+pub const CREDENTIALS: &str = "credentials";
+
+impl User {
+    /// Handles a command of an operator. The answer leaves after the writes of the command.
+    pub(crate) fn command(&mut self, now: Now, ask: Ask, command: Command, effects: &mut Effects) {
+        let reply = match command {
+            // The entity of a host has no account, but handles requests about its invitations.
+            Command::Request(_) if self.is_vacant() => Reply::NotFound,
+            Command::Request(stanza) => return self.serve_operator(now, ask, stanza, effects),
+            // XEP-0175 2: a guest's name is valid for one login only.
+            Command::CreateAccount(_) if stentor_xmpp::is_guest(&self.jid) => Reply::Exists,
+            Command::CreateAccount(credentials) => self.create(now, credentials, effects),
+            Command::SetCredentials(credentials, but) => {
+                self.set_credentials(now, credentials, but.as_deref(), effects)
+            }
+            Command::RemoveAccount => self.remove(now, effects),
+            Command::AddContact { jid, name } => self.add_contact(jid, &name, effects),
+            Command::Sessions if self.account.is_none() => Reply::NotFound,
+            Command::Sessions => Reply::Sessions(self.sessions()),
+            Command::Describe if self.account.is_none() => Reply::NotFound,
+            Command::Describe => {
+                let (contacts, waiting) = (self.roster.visible() as u64, self.inbox.len() as u64);
+                Reply::Account { contacts, waiting }
+            }
+            Command::Kick(name, text) => self.kick(now, name.as_deref(), &text, effects),
+            Command::Called => Reply::NotFound,
+            Command::Deliver(stanza) => self.deliver_foreign(now, stanza, effects),
+            Command::Settle => {
+                self.write_settled(now, effects);
+                Reply::Done
+            }
+            Command::RemoveArchived(_) if self.account.is_none() => Reply::NotFound,
+            Command::RemoveArchived(ids) => {
+                self.remove_archived(&ids, effects);
+                Reply::Done
+            }
+        };
+        effects.reply(ask, reply);
+    }
+
+    /// Creates the account. An earlier account may have had the same address, and others may remember its data. So
+    /// the names of forwards and the versions of the roster begin with the current time, and cannot match old ones.
+    pub(crate) fn create(&mut self, now: Now, credentials: Bytes, effects: &mut Effects) -> Reply {
+        if self.account.is_some() || self.host.is_none() || self.jid.local().is_none() {
+            return if self.account.is_some() { Reply::Exists } else { Reply::NotFound };
+        }
+        effects.put(ACCOUNT, CREDENTIALS, credentials);
+        effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{}}}", now.unix));
+        self.account = Some(Account);
+        self.mail.begin_at(now.unix);
+        self.expire(now, effects);
+        self.roster.version = now.unix;
+        self.put_roster_version(effects);
+        Reply::Done
+    }
+
+    /// Replaces the credentials. Sessions that logged in with the old ones end, except the one that asked.
+    pub(crate) fn set_credentials(
+        &mut self,
+        now: Now,
+        credentials: Bytes,
+        but: Option<&str>,
+        effects: &mut Effects,
+    ) -> Reply {
+        if self.account.is_none() {
+            return Reply::NotFound;
+        }
+        effects.put(ACCOUNT, CREDENTIALS, credentials);
+        let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
+        self.end_all(now, but, &error, effects);
+        Reply::Done
+    }
+
+    pub(crate) fn remove(&mut self, now: Now, effects: &mut Effects) -> Reply {
+        if self.account.take().is_none() {
+            return Reply::NotFound;
+        }
+        let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
+        self.end_all(now, None, &error, effects);
+        let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
+        for contact in contacts {
+            self.leave(now, &contact, effects);
+        }
+        effects.write(Write::Erase);
+        let memberships = std::mem::take(&mut self.memberships);
+        self.forget_all();
+        self.leave_rooms(now, memberships, effects);
+        self.leave_nodes(effects);
+        Reply::Done
+    }
+
+    fn add_contact(&mut self, jid: BareJid, name: &str, effects: &mut Effects) -> Reply {
+        if self.account.is_none() {
+            return Reply::NotFound;
+        }
+        let mut item = self.roster.get(&jid).cloned().unwrap_or_else(|| Item::new(jid));
+        item.name = Some(name).filter(|name| !name.is_empty()).map(Into::into);
+        item.is_listed = true;
+        item.subscription.state = State::Both;
+        self.change_item(item, true, effects);
+        Reply::Done
+    }
+
+    fn sessions(&self) -> Vec<SessionInfo> {
+        let info = |resource: &crate::user::Resource| SessionInfo {
+            jid: resource.jid.clone(),
+            is_connected: resource.session.is_some(),
+            priority: resource.priority(),
+            is_managed: resource.management.is_some(),
+            since: resource.since,
+            peer: resource.peer.filter(|_| resource.session.is_some()),
+        };
+        self.resources.iter().map(info).collect()
+    }
+
+    fn kick(&mut self, now: Now, name: Option<&str>, text: &str, effects: &mut Effects) -> Reply {
+        let error = StreamError::new(StreamCondition::Reset).with_text(text);
+        let mut reply = Reply::NotFound;
+        while let Some(index) = self.resources.iter().position(|r| name.is_none_or(|name| r.name() == name)) {
+            reply = Reply::Done;
+            self.end_resource(now, index, Some(error.clone()), effects);
+        }
+        reply
+    }
+
+    pub(super) fn end_all(
+        &mut self,
+        now: Now,
+        but: Option<&str>,
+        error: &StreamError,
+        effects: &mut Effects,
+    ) {
+        while let Some(index) = self.resources.iter().position(|r| Some(r.name()) != but) {
+            self.end_resource(now, index, Some(error.clone()), effects);
+        }
+    }
+
+    /// Remembers when the last resource ended (XEP-0012).
+    pub(crate) fn note_last_activity(
+        &mut self,
+        now: Now,
+        stanza: &stentor_xmpp::Stanza,
+        effects: &mut Effects,
+    ) {
+        if self.resources.iter().any(|resource| resource.presence.is_some()) {
+            return;
+        }
+        let status = stanza.text_of("status").unwrap_or_default();
+        self.last_activity = Some((now.unix, status.clone().into()));
+        let value = serde_json::json!({ "v": 1, "at": now.unix, "status": status });
+        effects.put(STATE, "last", value.to_string());
+    }
+}

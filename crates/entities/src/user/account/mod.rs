@@ -1,0 +1,23 @@
+//! The account itself: its life, its devices and their tokens, guests, and invitations.
+
+mod devices;
+mod disabled;
+mod lifecycle;
+mod xep_0077_registration;
+mod xep_0175_guests;
+mod xep_0401_invitations;
+mod xep_0401_invite_command;
+mod xep_0484_clients;
+
+pub(crate) use devices::{LIST, REMOVE};
+pub use disabled::DISABLED;
+pub(crate) use disabled::Disabled;
+pub(crate) use lifecycle::Account;
+pub use lifecycle::CREDENTIALS;
+pub(crate) use xep_0077_registration::{FEATURE as REGISTRATION, PasswordChange};
+pub use xep_0175_guests::GUEST;
+pub(crate) use xep_0175_guests::{FEATURE as GUESTS, LEFT};
+pub(crate) use xep_0401_invitations::FEATURE as INVITATIONS;
+pub(crate) use xep_0401_invite_command::INVITE;
+pub use xep_0401_invite_command::{Inviting, invitation_uri};
+pub(crate) use xep_0484_clients::FEATURE as CLIENTS;

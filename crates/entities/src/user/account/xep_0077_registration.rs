@@ -1,0 +1,120 @@
+//! XEP-0077 In-Band Registration, version 2.4: changing the password and removing the account, by the account's own
+//! client. An account is created before authentication, so the stream handles that. There are no data forms (4),
+//! since only username and password are needed. Errors have no numbers (9), because XEP-0086, which defines them, is
+//! deprecated.
+
+use crate::user::User;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request};
+use bytes::Bytes;
+use stentor_engine::{Effects, Now};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, FullJid, IqType, Stanza, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[ns::REGISTER],
+    requests: &[
+        // The specification says `to` is the server; clients also leave it out.
+        (Asked::OwnAccount, ns::REGISTER, User::registration),
+        (Asked::Server, ns::REGISTER, User::registration),
+    ],
+    ..Feature::named("XEP-0077", "In-Band Registration", "2.4")
+};
+
+/// The instructions for a user who is registered already.
+const INSTRUCTIONS: &str =
+    "You have an account. To change its password, give your username and the new password.";
+
+/// Changes of password of one account that may be under way.
+const CHANGES_MAX: usize = 4;
+
+/// A change of password that waits for its keys. They are derived elsewhere.
+#[derive(Debug)]
+pub(crate) struct PasswordChange {
+    token: u64,
+    /// The client that asked. It keeps its session.
+    by: FullJid,
+    request: Stanza,
+}
+
+impl User {
+    /// Handles a request for the registration (3.1), or a change to it.
+    fn registration(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        if request.to_domain != self.jid.domain() || request.index == usize::MAX {
+            // Users of other servers have no account here.
+            return Err(Condition::ServiceUnavailable.into());
+        }
+        if request.kind == IqType::Set {
+            return self.change_registration(request, effects);
+        }
+        let query = ElementBuilder::new("query", ns::REGISTER).open("registered", ns::REGISTER).close();
+        let query = query.open("instructions", ns::REGISTER).text(INSTRUCTIONS).close();
+        let query = query.open("username", ns::REGISTER).text(self.jid.local().unwrap_or_default()).close();
+        Ok(Reply::With(query.open("password", ns::REGISTER).close().build()))
+    }
+
+    /// Removes the account (3.2) or changes the password (3.3). Both handlers answer by themselves. The answer to a
+    /// removal is the last stanza on the stream. The other one follows after the keys are derived.
+    fn change_registration(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        let Request { now, index, stanza, payload, .. } = request;
+        let is_removal = payload.child("remove", ns::REGISTER).is_some();
+        if is_removal && payload.children().count() > 1 {
+            // 3.2: `<remove/>` must be the only child.
+            return Err(Condition::BadRequest.into());
+        }
+        if is_removal {
+            self.reply(*index, &stanza.result_reply(None), effects);
+            self.remove(*now, effects);
+        } else {
+            self.change_password(*index, stanza, payload, effects)?;
+        }
+        Ok(Reply::Itself)
+    }
+
+    fn change_password(
+        &mut self,
+        index: usize,
+        stanza: &Stanza,
+        payload: &Element,
+        effects: &mut Effects,
+    ) -> Result<(), Condition> {
+        let text = |name| payload.child(name, ns::REGISTER).map(|field| field.text());
+        let (Some(username), Some(password)) = (text("username"), text("password")) else {
+            return Err(Condition::BadRequest);
+        };
+        // 3.3: users can only change their own password.
+        if stentor_xmpp::prepare_localpart(&username).ok().as_deref() != self.jid.local() {
+            return Err(Condition::Forbidden);
+        }
+        if password.is_empty() || stentor_xmpp::prepare_password(&password).is_err() {
+            return Err(Condition::NotAcceptable);
+        }
+        if self.changes.len() >= CHANGES_MAX {
+            return Err(Condition::ResourceConstraint);
+        }
+        let Some(by) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return Ok(()) };
+        let token = self.changes.last().map_or(0, |change| change.token + 1);
+        self.changes.push(PasswordChange { token, by, request: stanza.clone() });
+        effects.derive(token, password);
+        Ok(())
+    }
+
+    /// The keys of a password are derived. `None` if it cannot be used as one.
+    pub(crate) fn derived(
+        &mut self,
+        now: Now,
+        token: u64,
+        credentials: Option<Bytes>,
+        effects: &mut Effects,
+    ) {
+        let Some(at) = self.changes.iter().position(|change| change.token == token) else { return };
+        let PasswordChange { by, request, .. } = self.changes.remove(at);
+        let Some(index) = self.resources.iter().position(|resource| resource.jid == by) else { return };
+        let Some(credentials) = credentials else {
+            return self.refuse(index, &request, Condition::NotAcceptable, effects);
+        };
+        self.reply(index, &request.result_reply(None), effects);
+        self.set_credentials(now, credentials, Some(by.resource()), effects);
+    }
+}

@@ -1,0 +1,53 @@
+//! XEP-0175 Best Practices for Use of SASL ANONYMOUS, version 1.2: guests, if a host accepts them. A guest has an
+//! account for as long as a client is connected or may return. Then everything of it is deleted. A guest cannot reach
+//! other servers, store files, or create rooms and nodes.
+
+use crate::user::User;
+use crate::user::feature::{Feature, Passing};
+use crate::user::sessions::RESTING;
+use stentor_engine::{Effects, Key, Now, Reply};
+use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, is_guest, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    guard: Some(refused),
+    ..Feature::named("XEP-0175", "Best Practices for Use of SASL ANONYMOUS", "1.2")
+};
+
+/// The record of a guest in place of credentials. Nobody can log in with it.
+pub const GUEST: &str = "{\"v\":1,\"guest\":true}";
+/// The name of a record that marks a guest. After a crash, it shows which guests have to be removed.
+pub(crate) const LEFT: &str = "guest";
+
+/// 2: guests can only reach local addresses, and use no more resources than a conversation needs.
+fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
+    if !is_guest(&user.jid) {
+        return None;
+    }
+    let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
+    let is_foreign = other.is_some_and(|other| matches!(user.hosts.entity_of(other), Some(Key::Domain(_))));
+    let wants_more = passing == Passing::Sent
+        && stanza.iq_type() == IqType::Set
+        && stanza.children().any(|child| child.namespace == ns::REGISTER);
+    let wants_file = stanza.children().any(|child| child.namespace == ns::UPLOAD);
+    (is_foreign || wants_more || wants_file).then(|| Condition::Forbidden.into())
+}
+
+impl User {
+    /// Creates the account of a guest whose session wants a resource, if the host accepts guests.
+    pub(crate) fn receives_guest(&mut self, now: Now, effects: &mut Effects) -> bool {
+        if !is_guest(&self.jid) || !self.hosts.guests.contains(self.jid.domain()) {
+            return false;
+        }
+        effects.put(RESTING, LEFT, "{}");
+        self.create(now, GUEST.into(), effects) == Reply::Done
+    }
+
+    /// Removes a guest that has no clients left, after its sent messages have arrived.
+    pub(crate) fn end_guest(&mut self, now: Now, effects: &mut Effects) {
+        let is_left = self.resources.is_empty() && self.gathering.is_none() && self.mail.is_quiet();
+        if is_left && self.account.is_some() && is_guest(&self.jid) {
+            self.remove(now, effects);
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! The command (XEP-0050) with which a person invites somebody as a contact (XEP-0401 Ad-hoc Account Invitation
+//! Generation, version 0.6.0, section 4.1). If the host allows it, the guest can also create an account there.
+//!
+//! Not here: `create-account`, which is for operators. They have `stentor invite`.
+
+use crate::stanza::xep_0004_forms::{self as forms, Field};
+use crate::stanza::xep_0203_delay::timestamp;
+use crate::user::User;
+use crate::user::iq::{Answer, Reply, Request};
+use crate::user::services::{Command, completed};
+use core::hash::Hasher;
+use siphasher::sip128::{Hasher128, SipHasher24};
+use stentor_engine::{Effects, Event, Key};
+use stentor_upload::escaped;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Stanza, ns};
+
+/// See the module.
+pub(crate) const INVITE: Command =
+    Command { node: "urn:xmpp:invite#invite", name: "Invite somebody", run: invite };
+
+/// The milliseconds for which an invitation is valid.
+const GOOD_FOR: u64 = 7 * 24 * 3_600 * 1_000;
+/// The type of the form with the invitation.
+const INVITATION: &str = "urn:xmpp:invite#invitation";
+
+/// A host's rules for invitations by its users.
+#[derive(Clone, Debug, Default)]
+pub struct Inviting {
+    /// True if the guests can create an account.
+    pub with_account: bool,
+    /// The beginning of the addresses of invitation pages: `https://example.org:5443/invite/example.org`. `None` if
+    /// there are no pages.
+    pub pages: Option<Box<str>>,
+}
+
+/// The address that opens an invitation in an app (XEP-0401 4.1, 4.4). If `name` is set, the guest gets the account
+/// `name` at the host. Otherwise, the guest becomes a contact of `contact`, and can also create an account at the
+/// host if `with_account` is set. RFC 5122 2.2: names are percent-encoded.
+pub fn invitation_uri(
+    host: &str,
+    token: &str,
+    name: Option<&str>,
+    contact: Option<&str>,
+    with_account: bool,
+) -> String {
+    match (name, contact) {
+        (Some(name), _) => format!("xmpp:{}@{host}?register;preauth={token}", escaped(name)),
+        (None, Some(contact)) => {
+            let ibr = if with_account { ";ibr=y" } else { "" };
+            let (local, domain) = contact.split_once('@').unwrap_or(("", contact));
+            format!("xmpp:{}@{domain}?roster;preauth={token}{ibr}", escaped(local))
+        }
+        (None, None) => format!("xmpp:{host}?register;preauth={token}"),
+    }
+}
+
+fn invite(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    let (token, ends) = (fresh_token(user, request), request.now.unix + GOOD_FOR);
+    user.expect_contact(request.now, &token, ends, effects);
+    let (host, contact) = (user.jid.to_domain(), user.jid.clone());
+    let uri =
+        |with_account| invitation_uri(host.as_str(), &token, None, Some(contact.as_str()), with_account);
+    let inviting = user.hosts.invitations.get(host.as_str()).filter(|it| it.with_account).cloned();
+    let Some(inviting) = inviting else {
+        let form = shown(&uri(false), None, ends);
+        return Ok(Reply::With(completed(user, request, &form)));
+    };
+    let page = inviting.pages.as_ref().map(|pages| format!("{pages}/{token}"));
+    let form = shown(&uri(true), page.as_deref(), ends);
+    let answer = completed(user, request, &form);
+    // The host's entity stores invitations that include an account. It also answers the client, with this answer or
+    // with an error.
+    let order = ElementBuilder::new("invite", ns::STENTOR_INVITATIONS).attr("token", &token);
+    let order = order.attr("ends", ends.to_string()).child(answer.root()).build();
+    let mut stanza = Stanza::iq(request.kind, request.stanza.id().unwrap_or_default());
+    stanza.push(&order);
+    stanza.set_from(Some(request.from.clone()));
+    stanza.set_to(Some(host.to_jid()));
+    effects.send(Key::User(host), Event::Relay(stanza));
+    Ok(Reply::Itself)
+}
+
+/// Creates a token. Entities have no random numbers, so it is computed from the secret seed of the process and from
+/// data that is unique to this request.
+fn fresh_token(user: &mut User, request: &Request<'_>) -> String {
+    let number =
+        user.resources.get_mut(request.index).map(crate::user::Resource::next_iq_id).unwrap_or_default();
+    let (seed, other) = user.hosts.seed.split_at(16);
+    let mut hasher = SipHasher24::new_with_key(&seed.try_into().unwrap_or_default());
+    hasher.write(other);
+    hasher.write(&request.now.unix.to_be_bytes());
+    hasher.write(format!("invitation\0{}\0{number}", user.jid).as_bytes());
+    format!("{:032x}", hasher.finish128().as_u128())
+}
+
+fn shown(uri: &str, page: Option<&str>, ends: u64) -> Element {
+    let ends = timestamp(ends);
+    let fields = [
+        ("uri", "Invitation", Some(uri)),
+        ("landing-url", "Web page", page),
+        ("expire", "Ends", Some(&ends)),
+    ];
+    let given = fields.into_iter().filter_map(|(name, label, value)| Some((name, label, value?)));
+    let fields = given.map(|(name, label, value)| Field {
+        name,
+        kind: "text-single",
+        label,
+        values: vec![value],
+        ..Field::default()
+    });
+    forms::write("result", INVITATION, fields)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_of_invitations() {
+        let check = |name, contact, with_account, expected: &str| {
+            assert_eq!(invitation_uri("example.org", "TOKEN", name, contact, with_account), expected);
+        };
+        check(None, None, true, "xmpp:example.org?register;preauth=TOKEN");
+        check(Some("juliet"), None, true, "xmpp:juliet@example.org?register;preauth=TOKEN");
+        let romeo = Some("romeo#1@example.org");
+        check(None, romeo, true, "xmpp:romeo%231@example.org?roster;preauth=TOKEN;ibr=y");
+        check(None, romeo, false, "xmpp:romeo%231@example.org?roster;preauth=TOKEN");
+    }
+}

@@ -1,0 +1,143 @@
+//! The installations of clients that log in to an account with an id (XEP-0388 2.3), and their tokens (XEP-0484 Fast
+//! Authentication Streamlining Tokens, version 0.2.0). Each installation has a record. Sessions check tokens with
+//! these records, and have them updated here. Operators use them to list the devices with access, and to remove one
+//! or all of them ([`super::disabled`]).
+
+use super::disabled;
+use crate::stanza::xep_0203_delay::timestamp;
+use crate::user::collection::CLIENTS;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request};
+use crate::user::{User, sessions};
+use stentor_auth::limits::TOKEN_MILLISECONDS;
+use stentor_auth::{KnownClient, TokenRecord};
+use stentor_engine::{Effects, Now, Query, Record, Rows};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, StreamCondition, StreamError, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    requests: &[(Asked::Operator, ns::STENTOR_CLIENTS, answer)],
+    ..Feature::named("XEP-0484", "Fast Authentication Streamlining Tokens", "0.2.0")
+};
+
+/// Installations of one account. When there are more, the one that has been away longest is forgotten with its
+/// tokens.
+const CLIENTS_MAX: usize = 50;
+
+/// Each request reads the records before it changes them, so they are handled in turn.
+fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    match request.payload.name() {
+        "login" => Ok(Reply::InTurn(|_, _, _| with_all(login))),
+        "remove" => Ok(Reply::InTurn(|_, _, _| with_all(remove))),
+        "disable" => Ok(Reply::InTurn(|_, _, _| with_all(disabled::disable))),
+        "enable" => disabled::enable(user, effects),
+        "begin" => sessions::begin_session(user, request, effects),
+        "state" => disabled::state(user),
+        _ => with_all(|_, _, records, _| list(&records)),
+    }
+}
+
+/// Reads the records of all installations, and passes them to `next`.
+pub(super) fn with_all(next: fn(&mut User, &Request<'_>, Vec<Record>, &mut Effects) -> Answer) -> Answer {
+    let all = Query::Records { collection: CLIENTS, after: None, limit: CLIENTS_MAX as u32 };
+    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+        let Some(Rows::Records(records)) = rows.into_iter().next() else {
+            return Err(Condition::InternalServerError.into());
+        };
+        next(user, request, records, effects)
+    };
+    Ok(Reply::Ask(vec![all], Box::new(next)))
+}
+
+/// A client has logged in. If it gets a new token, the answer has its expiry time.
+fn login(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: &mut Effects) -> Answer {
+    if user.disabled.is_some() {
+        return Err(Condition::NotAllowed.into());
+    }
+    let given = |name| request.payload.attribute(name);
+    let id = given("id").ok_or(Condition::BadRequest)?;
+    let now = request.now.unix;
+    let known = records.iter().find(|record| &*record.key == id);
+    let known = known.and_then(|record| KnownClient::from_json(&record.value));
+    if known.is_none() && records.len() >= CLIENTS_MAX {
+        let seen = |record: &&Record| KnownClient::from_json(&record.value).map_or(0, |client| client.seen);
+        if let Some(oldest) = records.iter().min_by_key(seen) {
+            effects.delete(CLIENTS, oldest.key.clone());
+        }
+    }
+    let mut client = known.unwrap_or_else(|| KnownClient::new(now));
+    client.seen = now;
+    client.software = given("software").map(Into::into);
+    client.device = given("device").map(Into::into);
+    client.resource = given("resource").unwrap_or_default().into();
+    match (given("used"), given("forget")) {
+        (Some(number), Some(_)) => client.forget(number),
+        (Some(number), None) => client.used(number),
+        (None, _) => {}
+    }
+    let mut answer = ElementBuilder::new("login", ns::STENTOR_CLIENTS);
+    if let (Some(number), Some(mechanism), Some(credential)) =
+        (given("token"), given("mechanism"), given("credential"))
+    {
+        let ends = now + TOKEN_MILLISECONDS;
+        let (number, mechanism, credential) = (number.into(), mechanism.into(), credential.into());
+        client.new = Some(TokenRecord { number, mechanism, ends, credential });
+        answer = answer.attr("ends", timestamp(ends));
+    }
+    effects.put(CLIENTS, id, client.to_json());
+    Ok(Reply::With(answer.build()))
+}
+
+fn remove(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: &mut Effects) -> Answer {
+    let id = request.payload.attribute("id").ok_or(Condition::BadRequest)?;
+    remove_client(user, request.now, id, &records, effects)?;
+    Ok(Reply::Done)
+}
+
+/// True if a resource belongs to this installation.
+pub(super) fn is_of(resource: &str, client: &KnownClient) -> bool {
+    !client.resource.is_empty() && resource.ends_with(&*client.resource)
+}
+
+/// Removes a client with its tokens, its sessions and its push registration.
+pub(super) fn remove_client(
+    user: &mut User,
+    now: Now,
+    id: &str,
+    records: &[Record],
+    effects: &mut Effects,
+) -> Result<(), Condition> {
+    let known = records.iter().find(|record| &*record.key == id).ok_or(Condition::ItemNotFound)?;
+    effects.delete(CLIENTS, id);
+    let Some(client) = KnownClient::from_json(&known.value) else { return Ok(()) };
+    while let Some(index) = user.resources.iter().position(|resource| is_of(resource.name(), &client)) {
+        user.end_resource(now, index, Some(removed()), effects);
+    }
+    user.pushes.clients.retain(|push| !is_of(&push.resource, &client));
+    user.record_pushes(effects);
+    Ok(())
+}
+
+/// The error that ends the sessions of a removed device.
+pub(crate) fn removed() -> StreamError {
+    StreamError::new(StreamCondition::NotAuthorized).with_text("this device was removed from the account")
+}
+
+fn list(records: &[Record]) -> Answer {
+    let mut list = ElementBuilder::new("clients", ns::STENTOR_CLIENTS);
+    for record in records {
+        let Some(client) = KnownClient::from_json(&record.value) else { continue };
+        let tokens = [&client.current, &client.new].into_iter().flatten();
+        let ends = tokens.map(|token| token.ends).max();
+        let mut item = list.open("client", ns::STENTOR_CLIENTS).attr("id", &*record.key);
+        let texts = [("software", &client.software), ("device", &client.device)];
+        for (name, text) in texts {
+            item = text.iter().fold(item, |item, text| item.attr(name, &**text));
+        }
+        item = item.attr("resource", &*client.resource).attr("since", client.since.to_string());
+        item = item.attr("seen", client.seen.to_string());
+        list = ends.iter().fold(item, |item, ends| item.attr("token-ends", ends.to_string())).close();
+    }
+    Ok(Reply::With(list.build()))
+}

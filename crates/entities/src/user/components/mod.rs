@@ -1,0 +1,9 @@
+//! The rights of components over a user: delegated namespaces and privileges.
+
+mod xep_0355_delegation;
+mod xep_0355_discovery;
+mod xep_0356_privileges;
+
+pub(crate) use xep_0355_delegation::{Delegated, FEATURE as DELEGATION, announced_delegations};
+pub(crate) use xep_0355_discovery::Place;
+pub(crate) use xep_0356_privileges::{FEATURE as PRIVILEGES, OnBehalf, announced_privileges};

@@ -1,0 +1,360 @@
+//! RFC 6121 section 4: presence. Broadcast, probes, directed presence, priorities.
+
+use super::presence_resync::{AGAIN, THERE};
+use crate::Responsible;
+use crate::user::User;
+use crate::user::feature::Decision;
+use crate::user::pep::ContactClients;
+use crate::user::sessions::{Available, Source};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use stentor_engine::{Effects, Key, Now};
+use stentor_xmpp::{BareJid, Condition, Jid, PresenceType, Stanza};
+
+/// Recipients of one resource's directed presence. All of them must be notified when it ends.
+const DIRECTED_MAX: usize = 1_000;
+
+impl User {
+    /// A resource becomes available, or changes its presence (4.2, 4.4).
+    pub(crate) fn becomes_available(
+        &mut self,
+        now: Now,
+        index: usize,
+        mut stanza: Stanza,
+        effects: &mut Effects,
+    ) {
+        let decisions = self.decide_on_presence(&stanza);
+        self.add_decided(&mut stanza);
+        let Some(available) = Available::of(stanza.clone()) else {
+            return self.refuse(index, &stanza, Condition::BadRequest, effects);
+        };
+        let priority = available.priority;
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let is_initial = resource.presence.is_none();
+        let took_messages = resource.takes_messages();
+        resource.presence = Some(Box::new(available));
+        self.ended.retain(|ended| *ended != resource.jid);
+        if priority >= 0 && !took_messages {
+            resource.reached = self.mail.tail();
+        }
+        resource.show(effects);
+        self.record_online(now, index, is_initial, effects);
+        self.broadcast(&stanza, effects);
+        if is_initial {
+            self.show_components(&stanza, effects);
+            self.show_to_nodes(&stanza, effects);
+            self.contact_clients.begin();
+            self.probe_contacts(index, effects);
+            self.show_own(index, effects);
+            self.offer_requests(index, effects);
+        }
+        if is_initial || (priority >= 0 && !took_messages) {
+            self.arrived(index, effects);
+            self.begin_reading(index, effects);
+        }
+        if decisions.iter().any(|decision| matches!(decision, Decision::LearnInterests)) {
+            self.learn_interests(index, effects);
+        }
+    }
+
+    /// A resource becomes unavailable, or ends (4.5).
+    pub(crate) fn becomes_unavailable(
+        &mut self,
+        now: Now,
+        index: usize,
+        stanza: Option<Stanza>,
+        effects: &mut Effects,
+    ) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        resource.has_last_items = false;
+        let directed = resource.directed.take();
+        self.leaves_seat(index, None);
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let was_available = resource.presence.take().is_some();
+        let is_by_client = stanza.is_some();
+        if is_by_client {
+            resource.show(effects);
+        }
+        let stanza =
+            stanza.unwrap_or_else(|| bare_presence(PresenceType::Unavailable, resource.jid.clone().into()));
+        if self.resources.iter().all(|resource| resource.presence.is_none()) {
+            self.contact_clients = ContactClients::default();
+        }
+        self.record_online(now, index, false, effects);
+        if was_available && is_by_client {
+            // 4.5.2: the resource that sent it gets it too.
+            let mut own = stanza.clone();
+            own.set_to(Some(self.jid.to_jid()));
+            self.reply(index, &own, effects);
+        }
+        self.take_back(now, &stanza, was_available, directed, effects);
+    }
+
+    /// Notifies everybody who has presence of a resource that it is unavailable.
+    pub(crate) fn take_back(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        was_available: bool,
+        directed: Option<Arc<BTreeSet<Jid>>>,
+        effects: &mut Effects,
+    ) {
+        if was_available {
+            self.note_ended(stanza);
+            self.broadcast(stanza, effects);
+            self.show_components(stanza, effects);
+            self.note_last_activity(now, stanza, effects);
+        }
+        for to in directed.iter().flat_map(|directed| directed.iter()) {
+            if was_available && self.sees_presence(to) {
+                // This recipient has subscribed in the meantime, and was notified already.
+                continue;
+            }
+            self.send_copy(stanza, to.clone(), effects);
+        }
+    }
+
+    /// Sends presence to every subscribed contact (4.2.2, 4.4.2, 4.5.2), and to the user's own available resources.
+    pub(crate) fn broadcast(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        self.send_to(self.roster.subscribers(), stanza, effects);
+        let mut own = stanza.clone();
+        own.set_to(Some(self.jid.to_jid()));
+        self.reply_to_available(&own, effects);
+    }
+
+    /// Sends a probe to each contact to whom the user is subscribed (4.3.1).
+    fn probe_contacts(&self, index: usize, effects: &mut Effects) {
+        let Some(resource) = self.resources.get(index) else { return };
+        let probe = bare_presence(PresenceType::Probe, resource.jid.clone().into());
+        self.send_to(self.roster.subscriptions(), &probe, effects);
+    }
+
+    /// Sends the same stanza to each contact.
+    pub(crate) fn send_to<'a>(
+        &self,
+        contacts: impl Iterator<Item = &'a BareJid>,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
+        contacts.for_each(|contact| self.send_copy(stanza, contact.to_jid(), effects));
+    }
+
+    /// Sends a stanza to one more address.
+    pub(crate) fn send_copy(&self, stanza: &Stanza, to: Jid, effects: &mut Effects) {
+        let mut stanza = stanza.clone();
+        stanza.set_to(Some(to));
+        self.route(stanza, effects);
+    }
+
+    /// Shows the user's other resources to one that has become available (4.2.2).
+    fn show_own(&mut self, index: usize, effects: &mut Effects) {
+        let others = self.resources.iter().enumerate().filter(|(other, _)| *other != index);
+        let presences: Vec<Stanza> =
+            others.filter_map(|(_, other)| other.presence.as_ref().map(|p| p.stanza.clone())).collect();
+        for mut presence in presences {
+            presence.set_to(Some(self.jid.to_jid()));
+            self.reply(index, &presence, effects);
+        }
+    }
+
+    /// True if this entity's account gets broadcast presence, because it is subscribed, or is the user itself.
+    pub(crate) fn sees_presence(&self, entity: &Jid) -> bool {
+        let bare = entity.to_bare();
+        let is_subscribed = || self.roster.get(&bare).is_some_and(|item| item.subscription.state.is_from());
+        self.account.is_some() && (bare == self.jid || is_subscribed())
+    }
+
+    /// Answers a probe from a contact (4.3.2), or from a recipient of directed presence (4.6.6).
+    pub(crate) fn probed(&mut self, now: Now, probe: &Stanza, effects: &mut Effects) {
+        let Some(from) = probe.from() else { return };
+        let asked = probe.to().and_then(Jid::resource);
+        let answers = if self.sees_presence(from) {
+            match asked {
+                // If nobody is available, the contact's clients already know since when.
+                None if probe.id() == Some(THERE) => self.shown().collect(),
+                None if probe.id() == Some(AGAIN) => {
+                    let all: Vec<Stanza> = self.shown().chain(self.ended()).collect();
+                    // Another server that has lost its knowledge needs an answer in any case.
+                    let is_remote = matches!(self.hosts.entity_of(from), Some(Key::Domain(_)));
+                    if all.is_empty() && is_remote { self.whole_presence(probe) } else { all }
+                }
+                None => self.whole_presence(probe),
+                Some(name) => self.mere_presence(probe, |resource| resource.name() == name),
+            }
+        } else {
+            self.mere_presence(probe, |resource| {
+                resource.has_shown_itself(from) && asked == Some(resource.name())
+            })
+        };
+        for mut answer in answers {
+            if let Some(heard) = answer.from().and_then(|client| self.last_heard(client, from)) {
+                answer.push(&heard);
+            }
+            answer.set_to(Some(from.clone()));
+            let is_contact = self.roster.get(&from.to_bare()).is_some();
+            if answer.presence_type() == PresenceType::Unsubscribed && is_contact {
+                // This changes the stored state on the other side, so it must not overtake an earlier approval.
+                answer.set_to(Some(from.to_bare().to_jid()));
+                self.send_subscription(now, answer, effects);
+            } else {
+                self.route(answer, effects);
+            }
+        }
+    }
+
+    fn shown(&self) -> impl Iterator<Item = Stanza> {
+        self.resources.iter().filter_map(|resource| Some(resource.presence.as_ref()?.stanza.clone()))
+    }
+
+    /// The last presence of each available resource (4.3.2, 4). If there is none, the time since which nobody is
+    /// available (3).
+    fn whole_presence(&self, probe: &Stanza) -> Vec<Stanza> {
+        let presences: Vec<Stanza> = self.shown().collect();
+        if !presences.is_empty() {
+            return presences;
+        }
+        let mut away = bare_presence(PresenceType::Unavailable, self.jid.to_jid());
+        away.set_id(probe.id());
+        if let Some((at, _)) = &self.last_activity {
+            crate::stanza::xep_0203_delay::stamp(&mut away, self.jid.as_str(), *at);
+        }
+        vec![away]
+    }
+
+    /// Presence that only shows that a resource is available (4.3.2 for a full JID, 4.6.6). If it is not, or the
+    /// sender may not know it, the answer is the same as for an account that does not exist (4.3.2, 1).
+    fn mere_presence(
+        &self,
+        probe: &Stanza,
+        is_meant: impl Fn(&crate::user::Resource) -> bool,
+    ) -> Vec<Stanza> {
+        let from = probe.from();
+        if let Some(resource) = self.resources.iter().find(|resource| is_meant(resource)) {
+            let is_there =
+                resource.presence.is_some() || from.is_some_and(|from| resource.has_shown_itself(from));
+            let kind = if is_there { PresenceType::Available } else { PresenceType::Unavailable };
+            let mut answer = bare_presence(kind, resource.jid.clone().into());
+            answer.set_id(probe.id());
+            return vec![answer];
+        }
+        let is_known = from.is_some_and(|from| self.sees_presence(from));
+        let kind = if is_known { PresenceType::Unavailable } else { PresenceType::Unsubscribed };
+        let mut answer = bare_presence(kind, self.jid.to_jid());
+        if let (true, Some(to)) = (is_known, probe.to()) {
+            answer.set_from(Some(to.clone()));
+        }
+        answer.set_id(probe.id());
+        vec![answer]
+    }
+
+    /// Handles presence from a contact, or directed presence (8.5.2.1.2, 8.5.3.1).
+    /// `hidden` are names of resources that must not get it.
+    pub(crate) fn notified(&mut self, stanza: &Stanza, hidden: &[String], effects: &mut Effects) {
+        if let (PresenceType::Unavailable, Some(from)) = (stanza.presence_type(), stanza.from()) {
+            // 4.6.1: a recipient that has become unavailable needs no notice when we do. It may be unavailable to one
+            // resource only, as a room is.
+            let named = stanza.to().and_then(Jid::resource);
+            for resource in self.resources.iter_mut().filter(|r| named.is_none_or(|named| r.name() == named))
+            {
+                if resource.forget_directed(from) {
+                    resource.show(effects);
+                }
+            }
+        }
+        match stanza.to().and_then(Jid::resource) {
+            None if hidden.is_empty() => self.reply_to_available(stanza, effects),
+            None => {
+                for index in 0..self.resources.len() {
+                    let is_shown = |resource: &&crate::user::Resource| {
+                        resource.presence.is_some() && hidden.iter().all(|name| name != resource.name())
+                    };
+                    if self.resources.get(index).filter(is_shown).is_some() {
+                        self.reply(index, stanza, effects);
+                    }
+                }
+            }
+            Some(name) => {
+                if let Some(index) = self.resources.iter().position(|resource| resource.name() == name) {
+                    self.reply(index, stanza, effects);
+                }
+            }
+        }
+    }
+
+    /// Sends a stanza to every available resource, whatever its priority.
+    pub(crate) fn reply_to_available(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        let bytes = stanza.to_bytes();
+        for index in 0..self.resources.len() {
+            let Some(resource) = self.resources.get_mut(index) else { break };
+            if resource.presence.is_some() {
+                resource.deliver(bytes.clone(), Source::Passing, effects);
+                self.check_queue(index, effects);
+            }
+        }
+    }
+
+    /// Handles directed presence of a resource (4.6).
+    pub(crate) fn sent_directed(
+        &mut self,
+        now: Now,
+        index: usize,
+        mut stanza: Stanza,
+        effects: &mut Effects,
+    ) {
+        let Some(to) = stanza.to().cloned() else { return };
+        match stanza.presence_type() {
+            PresenceType::Available => {
+                self.add_decided(&mut stanza);
+                self.takes_seat(now, index, &stanza, effects);
+                self.listens_to(index, &to);
+            }
+            _ => self.leaves_seat(index, Some(&to)),
+        }
+        let is_subscribed = self.sees_presence(&to);
+        let is_served = self.hosts.responsible(&to) != Responsible::Nobody;
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        if stanza.presence_type() == PresenceType::Unavailable {
+            if resource.forget_directed(&to) {
+                resource.show(effects);
+                self.record_online(now, index, true, effects);
+            }
+        } else {
+            let gets_broadcast = is_subscribed && resource.presence.is_some();
+            if !gets_broadcast && is_served {
+                if !resource.note_directed(to, DIRECTED_MAX) {
+                    return self.refuse(index, &stanza, Condition::ResourceConstraint, effects);
+                }
+                resource.show(effects);
+                self.record_online(now, index, true, effects);
+            }
+        }
+        self.relay_or_refuse(index, stanza, effects);
+    }
+
+    /// Sends the current presence of every available resource to a contact that was just approved, or `unavailable`
+    /// to one whose subscription ends (3.1.6, 3.2.2).
+    pub(crate) fn show_to(&self, contact: &BareJid, is_available: bool, effects: &mut Effects) {
+        self.show_to_address(&contact.to_jid(), is_available, effects);
+    }
+
+    /// The same for a contact or one of its clients.
+    pub(crate) fn show_to_address(&self, to: &Jid, is_available: bool, effects: &mut Effects) {
+        for resource in &self.resources {
+            let Some(presence) = &resource.presence else { continue };
+            let mut stanza = if is_available {
+                presence.stanza.clone()
+            } else {
+                bare_presence(PresenceType::Unavailable, resource.jid.clone().into())
+            };
+            stanza.set_to(Some(to.clone()));
+            self.route(stanza, effects);
+        }
+    }
+}
+
+/// Presence with nothing but its type and sender.
+pub(crate) fn bare_presence(kind: PresenceType, from: Jid) -> Stanza {
+    let mut stanza = Stanza::presence(kind);
+    stanza.set_from(Some(from));
+    stanza
+}

@@ -1,0 +1,228 @@
+//! RFC 6121 section 3: subscription requests, approvals and cancellations, sent and received.
+//! [`super::rfc_6121_subscription`] has the states and their tables. This module carries out the results.
+
+use super::rfc_6121_subscription::{Notify, Subscription, SubscriptionType};
+use super::roster::Item;
+use crate::Responsible;
+use crate::user::User;
+use stentor_engine::{Effects, Event, Now};
+use stentor_xmpp::{BareJid, Condition, Kind, PresenceType, Stanza};
+
+/// Requests that may wait for the user's answer, without those of contacts on the roster. Further ones are ignored,
+/// so that mass requests cannot exhaust the server (3.1.3).
+const REQUESTS_MAX: usize = 500;
+/// Bytes of a request that is stored completely. Of a longer one, only its existence is stored.
+const REQUEST_BYTES_MAX: usize = 8 * 1024;
+
+impl User {
+    /// Handles a subscription stanza from one of the user's own clients (A.2).
+    pub(crate) fn sent_subscription(
+        &mut self,
+        now: Now,
+        index: usize,
+        kind: SubscriptionType,
+        mut stanza: Stanza,
+        effects: &mut Effects,
+    ) {
+        let Some(contact) = stanza.to().map(|to| to.to_bare()) else { return };
+        if contact == self.jid {
+            // 4.2.2: users are always subscribed to themselves.
+            return;
+        }
+        let target = match self.hosts.responsible(&contact.to_jid()) {
+            Responsible::Entity(target) => target,
+            // 3.1.2: a server has no presence.
+            Responsible::Server => {
+                return self.refuse(index, &stanza, Condition::ServiceUnavailable, effects);
+            }
+            Responsible::Nobody => {
+                return self.refuse(index, &stanza, Condition::RemoteServerNotFound, effects);
+            }
+        };
+        let known = self.roster.get(&contact);
+        let is_new = known.is_none_or(|item| !item.is_visible());
+        let item = known.cloned().unwrap_or_else(|| Item::new(contact.clone()));
+        let change = item.subscription.outbound(kind);
+        let limits = &self.hosts.limits;
+        let is_full =
+            is_new && change.subscription.needs_item() && self.roster.visible() >= limits.roster_items_max;
+        if is_full || (change.route && self.mail.is_full(limits, &target)) {
+            return self.refuse(index, &stanza, Condition::ResourceConstraint, effects);
+        }
+        // 3.1.2: from bare JID to bare JID. This comes last, since an error must go to the full JID that sent the
+        // stanza (RFC 6120 8.3.1).
+        stanza.set_from(Some(self.jid.to_jid()));
+        stanza.set_to(Some(contact.to_jid()));
+        if change.notify == Some(Notify::Unavailable) {
+            self.show_to(&contact, false, effects);
+        }
+        if change.route {
+            self.send_subscription(now, stanza, effects);
+        }
+        self.move_to(item, change.subscription, change.push, effects);
+        if change.notify == Some(Notify::Available) && !self.keeps_sent() {
+            self.show_to(&contact, true, effects);
+        }
+    }
+
+    /// Handles a subscription stanza from a contact (A.3).
+    pub(crate) fn received_subscription(
+        &mut self,
+        now: Now,
+        kind: SubscriptionType,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
+        let Some(contact) = stanza.from().map(|from| from.to_bare()) else { return };
+        if self.account.is_none() {
+            // 8.5.1: there is no answer. This looks the same as a request that waits for an answer.
+            return;
+        }
+        let mut stanza = stanza.clone();
+        // 3.1.3: it is treated as if it were sent to the bare JID.
+        stanza.set_to(Some(self.jid.to_jid()));
+        let mut item = self.roster.get(&contact).cloned().unwrap_or_else(|| Item::new(contact.clone()));
+        let is_expected = kind == SubscriptionType::Subscribe && self.is_expected(now, &stanza, effects);
+        // The token works like a pre-approval by the user (3.4).
+        item.subscription.approved |= is_expected;
+        let change = item.subscription.inbound(kind);
+        if change.deliver && kind == SubscriptionType::Subscribe {
+            if !item.is_visible() && self.roster.requests() >= REQUESTS_MAX {
+                return;
+            }
+            if stanza.size() > REQUEST_BYTES_MAX {
+                stanza.remove(|_| true);
+            }
+            item.set_request(Some(text(&stanza)));
+        }
+        if change.notify == Some(Notify::Unavailable) {
+            self.show_to(&contact, false, effects);
+        }
+        if let Some(reply) = change.reply {
+            self.tell(now, &contact, reply, effects);
+        }
+        match (change.deliver, kind) {
+            (true, SubscriptionType::Subscribe) => {
+                self.reply_to_available(&stanza, effects);
+                self.wake_for(now.unix, &stanza, effects);
+            }
+            (true, _) => self.reply_to_interested(&stanza, effects),
+            (false, _) => {}
+        }
+        self.move_to(item, change.subscription, change.push, effects);
+        if change.notify == Some(Notify::Available) && !self.keeps_sent() {
+            self.show_to(&contact, true, effects);
+        }
+        if is_expected {
+            self.subscribe_back(now, &contact, effects);
+        }
+        if kind == SubscriptionType::Subscribed && change.deliver {
+            // XEP-0163 4.3.4: new subscribers get the last items too.
+            self.sees_contact(&contact, effects);
+        }
+    }
+
+    pub(super) fn move_to(
+        &mut self,
+        mut item: Item,
+        next: Subscription,
+        is_pushed: bool,
+        effects: &mut Effects,
+    ) {
+        let is_same = item.subscription == next;
+        item.subscription = next;
+        // An item that clients have seen stays on the roster until they remove it, even if a request was denied.
+        item.is_listed |= next.needs_item();
+        if !next.state.is_pending_in() {
+            item.set_request(None);
+        }
+        if item.is_empty() {
+            if self.roster.get(&item.jid).is_some() {
+                self.forget_item(&item.jid, effects);
+            }
+        } else if !is_same || is_pushed || self.roster.get(&item.jid).is_none() {
+            self.change_item(item, is_pushed, effects);
+        }
+    }
+
+    /// Ends both subscriptions of a contact that is removed from the roster (2.5.2).
+    pub(crate) fn leave(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
+        let Some(subscription) = self.roster.get(contact).map(|item| item.subscription) else { return };
+        if subscription.state.is_from() {
+            self.show_to(contact, false, effects);
+        }
+        for kind in subscription.removal() {
+            self.tell(now, contact, kind, effects);
+        }
+    }
+
+    /// Sends a contact a request or an answer in the user's name.
+    pub(super) fn tell(
+        &mut self,
+        now: Now,
+        contact: &BareJid,
+        kind: SubscriptionType,
+        effects: &mut Effects,
+    ) {
+        let mut stanza = Stanza::presence(kind.into());
+        stanza.set_from(Some(self.jid.to_jid()));
+        stanza.set_to(Some(contact.to_jid()));
+        self.send_subscription(now, stanza, effects);
+    }
+
+    /// Requests and answers change the stored state of both sides, so they are sent by mail.
+    pub(crate) fn send_subscription(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+        let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) else { return };
+        if self.keeps_sent() {
+            self.mail.post(now, target, stanza, effects);
+        } else {
+            effects.send(target, Event::Relay(stanza));
+        }
+    }
+
+    /// True if there is an account, and its host stores what it sends.
+    pub(crate) fn keeps_sent(&self) -> bool {
+        self.account.is_some() && self.keeps()
+    }
+
+    /// A request or an answer has arrived at the contact. After an approval, presence follows (3.1.5). It cannot be
+    /// sent earlier. Before the contact has the approval, its clients do not ask for presence when they come online,
+    /// and do not get any.
+    pub(crate) fn subscription_arrived(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        let is_approval =
+            stanza.kind() == Kind::Presence && stanza.presence_type() == PresenceType::Subscribed;
+        if let Some(to) = stanza.to().filter(|to| is_approval && self.sees_presence(to)) {
+            // A single server has records only of clients that are seen elsewhere. This contact may be the first one.
+            (0..self.resources.len()).for_each(|index| self.record_online(now, index, false, effects));
+            self.show_to(&to.to_bare(), true, effects);
+            self.welcome_contact(now, &to.to_bare(), effects);
+        }
+    }
+
+    /// Shows open requests to a resource that becomes available (3.1.3).
+    pub(crate) fn offer_requests(&mut self, index: usize, effects: &mut Effects) {
+        for request in self.requests() {
+            self.reply(index, &request, effects);
+        }
+    }
+
+    /// The open requests of people who are not blocked.
+    pub(crate) fn requests(&self) -> Vec<Stanza> {
+        let waiting = self.roster.iter().filter_map(|item| item.more.request.as_deref());
+        let requests = waiting.filter_map(|request| Stanza::parse(request).ok());
+        requests.filter(|request| !self.is_of_blocked(request)).collect()
+    }
+
+    /// Sends answers and cancellations to every resource that asked for the roster (3.1.6, 3.2.3, 3.3.3).
+    fn reply_to_interested(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        for index in 0..self.resources.len() {
+            if self.resources.get(index).is_some_and(|resource| resource.is_interested) {
+                self.reply(index, stanza, effects);
+            }
+        }
+    }
+}
+
+fn text(stanza: &Stanza) -> Box<str> {
+    String::from_utf8_lossy(&stanza.to_bytes()).into()
+}

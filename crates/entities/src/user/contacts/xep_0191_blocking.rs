@@ -1,0 +1,309 @@
+//! XEP-0191 Blocking Command, version 1.3. A blocked address cannot reach the account, and sees it as offline. Its
+//! stanzas are not archived, copied or forwarded. A block can contain a report to the operator
+//! ([`super::xep_0377_reports`]).
+//!
+//! Messages that have arrived before the block, and that no client has, are not delivered any more. They stay in the
+//! archive. Errors for the account's own messages still arrive.
+
+use super::rfc_6121_presence::bare_presence;
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::feature::{Asked, Feature, Passing};
+use crate::user::iq::{Answer, Reply, Request};
+use crate::user::sessions::{Pending, Source};
+use core::ops::Bound;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, Key};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{
+    BareJid, Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, Unacknowledged, ns,
+};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[ns::BLOCKING],
+    requests: &[(Asked::OwnAccount, ns::BLOCKING, answer)],
+    guard: Some(refused),
+    ..Feature::named("XEP-0191", "Blocking Command", "1.3")
+};
+
+/// The name of the record with the list, in the collection `state`.
+pub(crate) const BLOCKED: &str = "blocked";
+/// Blocked addresses of one account.
+const BLOCKED_MAX: usize = 1_000;
+/// The switch of a client that has asked for the list, and so gets its changes.
+const WATCHES: &str = "blocklist";
+
+/// The element with which presence to an account of this server names clients that must not get it.
+const HIDDEN: &str = "urn:stentor:hidden:1";
+
+/// The blocked addresses: full and bare ones, and domains.
+#[derive(Debug, Default)]
+pub(crate) struct Blocked(BTreeSet<Box<str>>);
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    jids: BTreeSet<Box<str>>,
+}
+
+impl Blocked {
+    /// Restores the list from its record.
+    pub(crate) fn recover(value: &[u8]) -> Self {
+        let stored = serde_json::from_slice::<Stored>(value).ok().filter(|stored| stored.v == 1);
+        Self(stored.map(|stored| stored.jids).unwrap_or_default())
+    }
+
+    /// 5: whether the resource, the account, the domain's resource, or the domain is blocked.
+    pub(crate) fn has(&self, jid: &Jid) -> bool {
+        !self.0.is_empty()
+            && (self.0.contains(jid.as_str())
+                || self.0.contains(jid.to_bare().as_str())
+                || self.0.contains(jid.domain()))
+    }
+
+    /// The blocked clients of a contact, if the contact itself is not blocked.
+    fn clients_of(&self, contact: &Jid) -> Vec<Jid> {
+        if self.0.is_empty() || !contact.is_bare() || self.has(contact) {
+            return Vec::new();
+        }
+        let prefix = format!("{contact}/");
+        let from = (Bound::Included(&*prefix), Bound::Unbounded);
+        let clients = self.0.range::<str, _>(from).take_while(|jid| jid.starts_with(&prefix));
+        clients.filter_map(|jid| Jid::parse(jid).ok()).collect()
+    }
+}
+
+/// 3.3: refuses stanzas from and to blocked addresses.
+fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
+    let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
+    other.is_some_and(|other| user.is_blocked(other)).then(|| match passing {
+        Passing::Received => Condition::ServiceUnavailable.into(),
+        Passing::Sent => {
+            let mut error = StanzaError::from(Condition::NotAcceptable);
+            error.kind = stentor_xmpp::ErrorType::Cancel;
+            error.application = Some(format!("<blocked xmlns='{}'/>", ns::BLOCKING_ERRORS).into());
+            error
+        }
+    })
+}
+
+fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    match (request.payload.name(), request.kind) {
+        ("blocklist", IqType::Get) => {
+            let resource = user.resources.get_mut(request.index).ok_or(Condition::NotAllowed)?;
+            resource.switches.set(WATCHES, Some("1"));
+            resource.show(effects);
+            Ok(Reply::With(list("blocklist", &user.blocked.0)))
+        }
+        ("block", IqType::Set) => {
+            let items = items(&request.payload)?;
+            if items.is_empty() {
+                return Err(Condition::BadRequest.into());
+            }
+            let answer = user.block(items, effects)?;
+            user.report_blocked(request, effects);
+            Ok(answer)
+        }
+        ("unblock", IqType::Set) => {
+            let items = items(&request.payload)?;
+            user.unblock(&items, effects)
+        }
+        _ => Err(Condition::BadRequest.into()),
+    }
+}
+
+/// Presence from a contact, and the names of this account's clients that the contact has blocked alone.
+pub(crate) fn hidden_from(presence: &Stanza) -> (Cow<'_, Stanza>, Vec<String>) {
+    if !presence.has_child("hidden", HIDDEN) {
+        return (Cow::Borrowed(presence), Vec::new());
+    }
+    let hidden = presence.children().filter(|child| child.namespace == HIDDEN);
+    let names =
+        hidden.filter_map(|child| presence.element(child).attribute("from").map(Into::into)).collect();
+    let mut shown = presence.clone();
+    shown.remove(|child| child.namespace == HIDDEN);
+    (Cow::Owned(shown), names)
+}
+
+fn items(payload: &Element) -> Result<BTreeSet<Box<str>>, Condition> {
+    let items = payload.children().filter(|child| child.is("item", ns::BLOCKING));
+    let jid = |text: Option<&str>| Jid::parse(text?).ok().map(|jid| jid.as_str().into());
+    items.map(|item| jid(item.attribute("jid")).ok_or(Condition::JidMalformed)).collect()
+}
+
+fn list(name: &str, jids: &BTreeSet<Box<str>>) -> Element {
+    let item = |list: ElementBuilder, jid| list.open("item", ns::BLOCKING).attr("jid", jid).close();
+    jids.iter().fold(ElementBuilder::new(name, ns::BLOCKING), item).build()
+}
+
+impl User {
+    /// 3.3: blocks addresses. They first get unavailable presence, while that is still possible.
+    fn block(&mut self, items: BTreeSet<Box<str>>, effects: &mut Effects) -> Answer {
+        if self.blocked.0.union(&items).count() > BLOCKED_MAX {
+            return Err(Condition::ResourceConstraint.into());
+        }
+        let news = Blocked(items.difference(&self.blocked.0).cloned().collect());
+        for to in self.subscribers_of(&news) {
+            self.show_to_address(&to, false, effects);
+        }
+        self.blocked.0.extend(news.0);
+        self.withdraw_unacknowledged(effects);
+        self.blocking_changed(&list("block", &items), effects);
+        Ok(Reply::Done)
+    }
+
+    /// 3.4, 3.5: unblocks these addresses, or all if none is named.
+    fn unblock(&mut self, items: &BTreeSet<Box<str>>, effects: &mut Effects) -> Answer {
+        let gone = if items.is_empty() {
+            std::mem::take(&mut self.blocked.0)
+        } else {
+            self.blocked.0.extract_if(.., |jid| items.contains(jid)).collect()
+        };
+        let gone = Blocked(gone);
+        for to in self.subscribers_of(&gone) {
+            self.show_to_address(&to, true, effects);
+        }
+        // Clients that became available during the block have not seen the requests of these people.
+        let is_of_gone = |request: &Stanza| request.from().is_some_and(|from| gone.has(from));
+        for request in self.requests().into_iter().filter(is_of_gone) {
+            self.reply_to_available(&request, effects);
+        }
+        // The user's clients missed the presence of these contacts while they were blocked. So it is requested again.
+        let is_seen_again = |contact: &Jid| gone.has(contact) || !gone.clients_of(contact).is_empty();
+        let seen = self.roster.subscriptions().filter(|contact| is_seen_again(&contact.to_jid()));
+        let seen: Vec<BareJid> = seen.cloned().collect();
+        for resource in self.resources.iter().filter(|resource| resource.presence.is_some()) {
+            let probe = bare_presence(PresenceType::Probe, resource.jid.clone().into());
+            self.send_to(seen.iter(), &probe, effects);
+        }
+        self.blocking_changed(&list("unblock", items), effects);
+        Ok(Reply::Done)
+    }
+
+    /// The addresses in the list that get the user's presence: contacts, and clients of contacts.
+    fn subscribers_of(&self, blocked: &Blocked) -> Vec<Jid> {
+        let of = |contact: Jid| match blocked.has(&contact) {
+            true => vec![contact],
+            false => blocked.clients_of(&contact),
+        };
+        self.roster.subscribers().flat_map(|contact| of(contact.to_jid())).collect()
+    }
+
+    /// True if stanzas from and to this address are refused. The user's own clients are never blocked (6). They need
+    /// their own server to change the list, even if its domain is blocked.
+    pub(crate) fn is_blocked(&self, other: &Jid) -> bool {
+        let is_own = || match other.local() {
+            Some(_) => other.bare() == self.jid.as_str(),
+            None => other.domain() == self.jid.domain(),
+        };
+        self.blocked.has(other) && !is_own()
+    }
+
+    /// True if a stanza for this user is from a blocked sender. Errors do not count: they answer the user's own
+    /// stanzas, and the server writes most of them.
+    pub(crate) fn is_of_blocked(&self, stanza: &Stanza) -> bool {
+        !stanza.is_error() && stanza.from().is_some_and(|from| self.is_blocked(from))
+    }
+
+    /// 3.3: a stream that is resumed would bring stanzas of blocked senders that its client has not acknowledged. The
+    /// client counts them, so empty messages take their place.
+    fn withdraw_unacknowledged(&mut self, effects: &mut Effects) {
+        for index in 0..self.resources.len() {
+            let Some(resource) = self.resources.get_mut(index) else { return };
+            let (jid, is_connected) = (resource.jid.clone(), resource.session.is_some());
+            let Some(management) = &mut resource.management else { continue };
+            let queue = std::mem::take(&mut management.queue);
+            let mut left = Unacknowledged::starting_at(queue.acknowledged());
+            for mut pending in queue {
+                let stanza =
+                    Stanza::from_bytes(&pending.bytes).filter(|stanza| self.is_shown_blocked(stanza));
+                // A connected client is about to answer the request.
+                if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != Kind::Iq) {
+                    self.refuse_request(&pending.bytes, effects);
+                    let mut empty = Stanza::message(MessageType::Headline);
+                    empty.set_from(Some(self.jid.to_jid()));
+                    empty.set_to(Some(jid.clone().into()));
+                    let source = pending.source.waiting().map_or(Source::Passing, Source::Log);
+                    pending = Pending { bytes: empty.to_bytes(), source };
+                }
+                let size = pending.bytes.len();
+                left.push(pending, size);
+            }
+            if let Some(management) = self.resources.get_mut(index).and_then(|r| r.management.as_mut()) {
+                management.queue = left;
+            }
+        }
+    }
+
+    /// True if a stanza is from a blocked sender, or is a copy of such a message (XEP-0280).
+    fn is_shown_blocked(&self, stanza: &Stanza) -> bool {
+        let copied = || {
+            let copy = stanza.child("received", ns::CARBONS)?;
+            let message = copy.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?;
+            Jid::parse(message.attribute("from")?).ok()
+        };
+        self.is_of_blocked(stanza) || copied().is_some_and(|from| self.is_blocked(&from))
+    }
+
+    /// 5: presence to a contact must not reach those of its clients that are blocked. An account of this server gets
+    /// their names. Other servers deliver the presence to all clients, so unavailable presence to these follows.
+    pub(crate) fn hide_from_clients(&self, stanza: &mut Stanza, target: &Key) -> Vec<(Key, Stanza)> {
+        let is_shown = stanza.kind() == Kind::Presence && stanza.presence_type() == PresenceType::Available;
+        let contact = stanza.to().filter(|_| is_shown);
+        let clients = contact.map(|contact| self.blocked.clients_of(contact)).unwrap_or_default();
+        if matches!(target, Key::User(_)) {
+            for name in clients.iter().filter_map(|client| client.resource()) {
+                stanza.push(&ElementBuilder::new("hidden", HIDDEN).attr("from", name).build());
+            }
+            return Vec::new();
+        }
+        let from = stanza.from().cloned();
+        let gone = |client: Jid| {
+            let mut gone = bare_presence(PresenceType::Unavailable, from.clone()?);
+            gone.set_to(Some(client));
+            Some((target.clone(), gone))
+        };
+        clients.into_iter().filter_map(gone).collect()
+    }
+
+    /// Stores the list, and notifies the clients that have asked for it.
+    fn blocking_changed(&mut self, push: &Element, effects: &mut Effects) {
+        let stored = Stored { v: 1, jids: self.blocked.0.clone() };
+        effects.put(STATE, BLOCKED, serde_json::to_vec(&stored).unwrap_or_default());
+        for index in 0..self.resources.len() {
+            let watches = |resource: &&mut crate::user::Resource| resource.switches.get(WATCHES).is_some();
+            let Some(resource) = self.resources.get_mut(index).filter(watches) else { continue };
+            let mut stanza = Stanza::iq(IqType::Set, &resource.next_iq_id());
+            stanza.set_to(Some(resource.jid.clone().into()));
+            stanza.push(push);
+            self.reply(index, &stanza, effects);
+        }
+    }
+
+    /// True if a message comes from a blocked occupant, through a room that is not blocked and that one of the user's
+    /// clients is in. The message is dropped without an error: an error from the client would remove it from the room
+    /// (XEP-0045 16.1.2). A room of this server sends its messages by its mail (`is_kept`). These may be refused: the
+    /// error goes to the occupant, and nobody is removed.
+    pub(crate) fn is_of_blocked_occupant(&self, message: &Stanza, is_kept: bool) -> bool {
+        let Some(from) = message.from().filter(|from| !from.is_bare()) else { return false };
+        let room = from.to_bare();
+        let is_in = |resource: &crate::user::Resource| {
+            let mut directed = resource.directed.iter().flat_map(|directed| directed.iter());
+            directed.any(|to| !to.is_bare() && to.to_bare() == room)
+        };
+        !(is_kept && self.hosts.has_rooms(room.domain()))
+            && self.blocked.has(from)
+            && !self.blocked.has(&room.to_jid())
+            && self.resources.iter().any(is_in)
+    }
+
+    /// True if a stanza must not be sent, since its recipient is blocked. This holds for presence and for
+    /// notifications of the user's nodes, but not for errors.
+    pub(crate) fn hides_from(&self, stanza: &Stanza) -> bool {
+        let is_news = stanza.kind() == Kind::Presence || stanza.kind() == Kind::Message && !stanza.is_error();
+        is_news && stanza.to().is_some_and(|to| self.is_blocked(to))
+    }
+}

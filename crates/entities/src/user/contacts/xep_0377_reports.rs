@@ -1,0 +1,149 @@
+//! XEP-0377 Blocking Command Reports, version 0.4.1: a user blocks an address, and reports it to the operator. The
+//! server logs and counts each report. If the host has an XMPP address as its contact for abuse, that address gets a
+//! message with what the user wrote in the report.
+//!
+//! The reported messages themselves stay in the user's archive. The operator gets their times, by which he can find
+//! them there. Not here: forwarding reports to other servers and third parties.
+
+use crate::mail::time_of;
+use crate::pubsub::model::address::unescaped;
+use crate::stanza::xep_0203_delay::timestamp;
+use crate::user::User;
+use crate::user::feature::Feature;
+use crate::user::iq::Request;
+use stentor_engine::{AbuseReason, AbuseReport, Effects, Event, Now};
+use stentor_xml::{ElementBuilder, Node};
+use stentor_xmpp::{Jid, MessageType, Stanza, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[ns::REPORTING],
+    ..Feature::named("XEP-0377", "Blocking Command Reports", "0.4.1")
+};
+
+/// Reports in one request. Further addresses are blocked, but not reported. Clients report one address at a time.
+const REPORTS_MAX: usize = 10;
+/// Messages that the operator finds in one report. More are only counted.
+const MESSAGES_MAX: usize = 20;
+/// Bytes of the user's comment, and of a short text such as the id of a message. The rest is cut.
+const COMMENT_BYTES_MAX: usize = 2_000;
+const WORD_BYTES_MAX: usize = 128;
+
+impl User {
+    /// Reports the addresses of a blocking request that have a `<report/>`. A mistake in a report never prevents the
+    /// blocking.
+    pub(super) fn report_blocked(&mut self, request: &Request<'_>, effects: &mut Effects) {
+        let items = request.payload.children().filter(|item| item.is("item", ns::BLOCKING));
+        let reports = items.filter_map(|item| {
+            let reported = Jid::parse(item.attribute("jid")?).ok()?;
+            Some((reported, item.child("report", ns::REPORTING)?))
+        });
+        for (reported, report) in reports.take(REPORTS_MAX) {
+            for contact in self.abuse_contacts() {
+                let text = self.written(&reported, report);
+                self.write_to_operator(request.now, contact, &text, effects);
+            }
+            let reason = match report.attribute("reason") {
+                Some(ns::REPORTING_SPAM) => AbuseReason::Spam,
+                Some(ns::REPORTING_ABUSE) => AbuseReason::Abuse,
+                _ => AbuseReason::Other,
+            };
+            let (reporter, messages) = (self.jid.clone(), ids(report).count());
+            effects.report(AbuseReport { reporter, reported, reason, messages });
+        }
+    }
+
+    /// The XMPP addresses among the host's contacts for abuse (XEP-0157).
+    fn abuse_contacts(&self) -> Vec<Jid> {
+        let contacts = self.host.iter().flat_map(|host| &host.contacts);
+        let abuse = contacts.filter(|(field, _)| field == "abuse-addresses");
+        abuse.flat_map(|(_, addresses)| addresses).filter_map(|address| jid_of(address)).collect()
+    }
+
+    /// A report as text.
+    fn written(&self, reported: &Jid, report: Node<'_>) -> String {
+        let reason = match report.attribute("reason") {
+            Some(ns::REPORTING_SPAM) => "spam",
+            Some(ns::REPORTING_ABUSE) => "abuse",
+            reason => reason.map_or("none", |reason| cut(reason, WORD_BYTES_MAX)),
+        };
+        let mut written = format!("{} blocked and reported {reported}.\nReason: {reason}", self.jid);
+        let comments = report.children().filter(|child| child.is("text", ns::REPORTING));
+        let comments: Vec<String> = comments.map(|text| text.text().trim().to_owned()).collect();
+        let comment = comments.join("\n");
+        if !comment.is_empty() {
+            written.push_str("\nComment: ");
+            written.push_str(cut(&comment, COMMENT_BYTES_MAX));
+        }
+        let messages = ids(report).take(MESSAGES_MAX).map(|id| match self.ids.parse(id) {
+            Some(id) => timestamp(time_of(id)),
+            None => cut(id, WORD_BYTES_MAX).to_owned(),
+        });
+        let messages: Vec<String> = messages.collect();
+        if !messages.is_empty() {
+            written.push_str("\nMessages: ");
+            written.push_str(&messages.join(", "));
+        }
+        match ids(report).count().saturating_sub(MESSAGES_MAX) {
+            0 => written,
+            more => format!("{written}, and {more} more"),
+        }
+    }
+
+    /// Sends a text to the operator in the server's name. If too many of the user's messages are under way, the report
+    /// is only in the log.
+    fn write_to_operator(&mut self, now: Now, to: Jid, text: &str, effects: &mut Effects) {
+        let Some(target) = self.hosts.entity_of(&to) else { return };
+        let mut message = Stanza::message(MessageType::Chat);
+        message.set_from(Some(self.jid.to_domain().to_jid()));
+        message.set_to(Some(to));
+        message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
+        if !self.keeps_sent() || target == self.key {
+            effects.send(target, Event::Relay(message));
+        } else if !self.mail.is_full(&self.hosts.limits, &target) {
+            self.mail.post(now, target, message, effects);
+        }
+    }
+}
+
+/// The ids of the reported messages.
+fn ids(report: Node<'_>) -> impl Iterator<Item = &str> {
+    report
+        .children()
+        .filter(|child| child.is("stanza-id", ns::STANZA_IDS))
+        .filter_map(|id| id.attribute("id"))
+}
+
+fn cut(text: &str, bytes_max: usize) -> &str {
+    text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default()
+}
+
+/// The account in an address such as `xmpp:abuse@example.org`. `None` for other addresses, and for those that ask for
+/// more than a message, such as `xmpp:room@rooms.example.org?join`. RFC 5122 2.2: bytes can be percent-encoded.
+fn jid_of(uri: &str) -> Option<Jid> {
+    let uri = uri.strip_prefix("xmpp:")?;
+    let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
+    if !query.is_empty() && !query.starts_with("message") {
+        return None;
+    }
+    Jid::parse(&unescaped(path, '%')?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_of_contacts() {
+        let check = |uri: &str, expected: Option<&str>| {
+            assert_eq!(jid_of(uri).as_ref().map(Jid::as_str), expected, "{uri}");
+        };
+        check("xmpp:abuse@a.example", Some("abuse@a.example"));
+        check("xmpp:abuse@a.example?message;subject=Spam", Some("abuse@a.example"));
+        check("xmpp:hilfe%c3%bc@a.example", Some("hilfeü@a.example"));
+        check("xmpp:help@rooms.a.example?join", None);
+        check("xmpp:%zz@a.example", None);
+        check("xmpp:%e", None);
+        check("mailto:abuse@a.example", None);
+    }
+}

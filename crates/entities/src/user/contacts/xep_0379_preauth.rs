@@ -1,0 +1,91 @@
+//! XEP-0379 Pre-Authenticated Roster Subscription, version 0.3.3: a person whom a user has invited becomes a contact
+//! without a question. The person's request has the token from the invitation link. Each token works once.
+
+use super::rfc_6121_subscription::SubscriptionType;
+use super::roster::Item;
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request};
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Effects, Now};
+use stentor_xmpp::{BareJid, Condition, Stanza, ns};
+use subtle::ConstantTimeEq;
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    requests: &[(Asked::Operator, ns::PARS, expect)],
+    ..Feature::named("XEP-0379", "Pre-Authenticated Roster Subscription", "0.3.3")
+};
+
+/// The name of the record of all tokens, in the collection `state`.
+pub(crate) const EXPECTED: &str = "expected contacts";
+/// Tokens of one account. When there are more, the oldest is removed.
+const TOKENS_MAX: usize = 100;
+
+/// Tokens that an account has given out, each with its expiry time.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Expected {
+    v: u8,
+    tokens: Vec<(Box<str>, u64)>,
+}
+
+impl Expected {
+    /// Restores the tokens from their record.
+    pub(crate) fn recover(value: &[u8]) -> Self {
+        serde_json::from_slice(value).ok().filter(|expected: &Self| expected.v == 1).unwrap_or_default()
+    }
+}
+
+/// Stores a token, after an operator has invited somebody in the account's name.
+fn expect(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    let (token, ends) = (request.payload.attribute("token"), request.payload.attribute("ends"));
+    let ends = ends.and_then(|ends| ends.parse().ok()).ok_or(Condition::BadRequest)?;
+    user.expect_contact(request.now, token.ok_or(Condition::BadRequest)?, ends, effects);
+    Ok(Reply::Done)
+}
+
+impl User {
+    /// Makes a contact of anybody who uses this token before it expires.
+    pub(crate) fn expect_contact(&mut self, now: Now, token: &str, ends: u64, effects: &mut Effects) {
+        let tokens = &mut self.expected.tokens;
+        tokens.retain(|(_, ends)| *ends > now.unix);
+        if tokens.len() >= TOKENS_MAX {
+            tokens.remove(0);
+        }
+        tokens.push((token.into(), ends));
+        self.record_expected(effects);
+    }
+
+    fn record_expected(&mut self, effects: &mut Effects) {
+        self.expected.v = 1;
+        effects.put(STATE, EXPECTED, serde_json::to_vec(&self.expected).unwrap_or_default());
+    }
+
+    /// True if a subscription request has one of the account's tokens. This uses up the token. A request with an
+    /// unknown token is treated as if it had none (4.1).
+    pub(super) fn is_expected(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> bool {
+        if self.expected.tokens.is_empty() {
+            return false;
+        }
+        let Some(preauth) = request.child("preauth", ns::PARS) else { return false };
+        let token = preauth.attribute("token").unwrap_or_default();
+        let is_it = |known: &str| known.as_bytes().ct_eq(token.as_bytes()).into();
+        let at = self.expected.tokens.iter().position(|(known, ends)| is_it(known) && *ends > now.unix);
+        if let Some(at) = at {
+            self.expected.tokens.remove(at);
+            self.record_expected(effects);
+        }
+        at.is_some()
+    }
+
+    /// 3.5: the account also asks for the contact's presence.
+    pub(super) fn subscribe_back(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
+        let item = self.roster.get(contact).cloned().unwrap_or_else(|| Item::new(contact.clone()));
+        let change = item.subscription.outbound(SubscriptionType::Subscribe);
+        if change.route {
+            self.tell(now, contact, SubscriptionType::Subscribe, effects);
+        }
+        self.move_to(item, change.subscription, change.push, effects);
+    }
+}

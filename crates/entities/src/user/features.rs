@@ -1,0 +1,38 @@
+//! The features of users, one line for each. Service discovery, the dispatch of requests and the README's table use
+//! this list.
+
+use super::{Feature, account, components, contacts, messages, pep, push, services};
+
+/// The features of users, in the order in which they see a stanza.
+pub(crate) const FEATURES: &[&Feature] = &[
+    // First, so that a blocked sender leaves no trace.
+    &contacts::BLOCKING,
+    &account::GUESTS,
+    &contacts::ROSTER,
+    &contacts::LAST_ACTIVITY,
+    &services::DISCO,
+    &pep::PRIVATE_STORAGE,
+    &services::COMMANDS,
+    &pep::VCARD,
+    &account::REGISTRATION,
+    &services::VERSION,
+    &pep::PEP,
+    &services::PING,
+    &services::TIME,
+    &services::EXTERNAL_SERVICES,
+    &messages::CARBONS,
+    &pep::VCARD4,
+    &messages::ARCHIVE,
+    &components::DELEGATION,
+    &components::PRIVILEGES,
+    &push::PUSH,
+    &messages::STANZA_IDS,
+    &pep::AVATARS,
+    &pep::BOOKMARKS,
+    &account::CLIENTS,
+    &pep::DISPLAYED,
+    &services::UPLOAD,
+    &contacts::REPORTS,
+    &contacts::PREAUTH,
+    &account::INVITATIONS,
+];

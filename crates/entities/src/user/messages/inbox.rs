@@ -1,0 +1,296 @@
+//! Received messages that are not settled: the log entries with `way='in'`.
+
+use super::rfc_6121_delivery::Delivery;
+use super::xep_0359_stanza_ids::Whispered;
+use crate::mail::entry::{Entry, For, Way};
+use crate::mail::{Mark, Settled};
+use crate::user::User;
+use bytes::Bytes;
+use core::ops::RangeBounds;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use stentor_engine::{Confirm, Effects, Forward, Key, LogId, Now, StreamId};
+use stentor_xmpp::{Condition, Kind, Stanza};
+
+/// Entries that one client has, and that stay in the log for the account's other clients. When there are more, the
+/// oldest are removed, and slower clients miss them. Entries that are under way to a client still arrive, unless the
+/// user is lost.
+pub(crate) const TAKEN_MAX: usize = 1_000;
+/// The key of the record of such entries, in the collection `state`.
+pub(crate) const TAKEN: &str = "taken";
+
+/// Received entries that are not settled, by position in the log.
+#[derive(Debug, Default)]
+pub(crate) struct Inbox {
+    pub(crate) waiting: BTreeMap<LogId, Waiting>,
+    /// The number of entries that a client has.
+    taken: usize,
+    /// The number of these that the record lacks.
+    unrecorded: usize,
+    /// True if the record exists.
+    is_recorded: bool,
+    /// Bytes of the entries that no client has.
+    bytes: usize,
+    /// The last private message from a room.
+    pub(super) whispered: Option<Box<Whispered>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Waiting {
+    bytes: usize,
+    /// The number of resources that were sent it, and may still acknowledge it.
+    pub(crate) holders: u32,
+    /// True if a client has the message. Then it only stays for others that still have to read or acknowledge it.
+    pub(super) is_taken: bool,
+    /// The resource in its address. While that resource exists, no other gets the entry.
+    pub(crate) named: Option<Box<str>>,
+    /// True if no other resource may get the entry, even if that one does not exist.
+    pub(super) is_of_device: bool,
+    /// True if the entry is the error for a message that this user sent.
+    pub(crate) is_error: bool,
+    /// True if the entry stays in the log after it is settled.
+    is_archived: bool,
+    /// For a message to oneself: the stream that brought it, and its number there.
+    counted: Option<(StreamId, u64)>,
+    /// For an error: the mark of the message that it answers.
+    answers: Option<Mark>,
+}
+
+impl Waiting {
+    /// True if no client has the message, and none may still acknowledge it.
+    pub(super) fn is_free(&self) -> bool {
+        self.holders == 0 && !self.is_taken
+    }
+}
+
+/// The record of entries that a client has. They are stored as runs of adjacent entries, each by its first and last
+/// id.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Taken {
+    v: u8,
+    runs: Vec<(u64, u64)>,
+}
+
+impl Inbox {
+    /// Restores a log entry. `bytes` is its size.
+    pub(crate) fn recover(&mut self, id: LogId, entry: &Entry, bytes: usize) {
+        let whom = match entry.way {
+            Way::In(whom) | Way::Own(whom, _) => whom,
+            Way::Out(_) | Way::Said(_) => return,
+        };
+        let named = entry.stanza.to().and_then(|to| to.resource()).filter(|_| whom != For::Any);
+        let (named, counted) = (named.map(Into::into), entry.way.counted());
+        let (is_error, is_archived, answers) = (entry.stanza.is_error(), entry.is_archived, entry.answers);
+        let waiting = Waiting {
+            bytes,
+            holders: 0,
+            is_taken: false,
+            named,
+            is_of_device: whom == For::Device,
+            is_error,
+            is_archived,
+            counted,
+            answers,
+        };
+        self.waiting.insert(id, waiting);
+        self.bytes += bytes;
+    }
+
+    /// Restores from the record which entries a client has. Returns the marks of messages whose errors are among
+    /// them.
+    pub(crate) fn recover_taken(&mut self, value: &[u8]) -> Vec<Mark> {
+        let mut answered = Vec::new();
+        let record = serde_json::from_slice::<Taken>(value).ok().filter(|record| record.v == 1);
+        for (first, last) in record.into_iter().flat_map(|record| record.runs) {
+            // The start alone, since a range panics if it ends before it begins.
+            let ids: Vec<LogId> =
+                self.waiting.range(LogId(first)..).map(|(id, _)| *id).take_while(|id| id.0 <= last).collect();
+            answered.extend(ids.into_iter().filter_map(|id| self.take(id)));
+        }
+        (self.unrecorded, self.is_recorded) = (0, true);
+        answered
+    }
+
+    /// The number of entries that a client has and the record lacks. It is 1 if the record exists and should not.
+    pub(crate) fn unrecorded(&self) -> usize {
+        if self.taken == 0 { usize::from(self.is_recorded) } else { self.unrecorded }
+    }
+
+    /// The content of the record. `None` if there should be no record.
+    pub(crate) fn record_taken(&mut self) -> Option<String> {
+        let mut runs: Vec<(u64, u64)> = Vec::new();
+        let mut goes_on = false;
+        for (id, waiting) in &self.waiting {
+            match runs.last_mut().filter(|_| goes_on) {
+                Some((_, last)) if waiting.is_taken => *last = id.0,
+                None if waiting.is_taken => runs.push((id.0, id.0)),
+                _ => {}
+            }
+            goes_on = waiting.is_taken;
+        }
+        (self.unrecorded, self.is_recorded) = (0, !runs.is_empty());
+        (!runs.is_empty()).then(|| serde_json::json!(Taken { v: 1, runs }).to_string())
+    }
+
+    /// The number of messages that no client has.
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len() - self.taken
+    }
+
+    /// The messages that no client has, and that only one device may get.
+    pub(crate) fn of_devices(&self) -> impl Iterator<Item = LogId> {
+        let is_one = |waiting: &Waiting| waiting.is_of_device && waiting.is_free();
+        self.waiting.iter().filter(move |(_, waiting)| is_one(waiting)).map(|(id, _)| *id)
+    }
+
+    /// Forgets an entry that cannot be read, so that it is not offered again. It stays in the log.
+    pub(crate) fn forget(&mut self, id: LogId) {
+        self.take(id);
+        if self.waiting.remove(&id).is_some() {
+            self.taken -= 1;
+        }
+    }
+
+    /// Entries that a client has, and that stay for others.
+    pub(crate) fn taken(&self) -> impl Iterator<Item = LogId> {
+        self.waiting.iter().filter(|(_, waiting)| waiting.is_taken).map(|(id, _)| *id)
+    }
+
+    /// A client has this entry. It only stays for other clients that need it. If it is an error, returns the mark of
+    /// the message that it answers.
+    pub(crate) fn take(&mut self, id: LogId) -> Option<Mark> {
+        if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_taken) {
+            waiting.is_taken = true;
+            self.bytes -= waiting.bytes;
+            self.taken += 1;
+            self.unrecorded += 1;
+            return waiting.answers;
+        }
+        None
+    }
+
+    /// Removes entries of a range that a client has and no other needs. Some resources still have to read what
+    /// follows `lagging`, so later entries stay. If there are too many entries that a client has, the oldest of all
+    /// are removed too. Returns the removed entries.
+    pub(super) fn sweep(&mut self, range: impl RangeBounds<LogId>, lagging: Option<LogId>) -> Vec<Settled> {
+        if self.taken == 0 {
+            return Vec::new();
+        }
+        let is_settled = |id: &LogId, waiting: &mut Waiting| {
+            waiting.is_taken && waiting.holders == 0 && lagging.is_none_or(|lagging| *id <= lagging)
+        };
+        let mut swept: Vec<_> = self.waiting.extract_if(range, is_settled).collect();
+        let excess = (self.taken - swept.len()).saturating_sub(TAKEN_MAX);
+        if excess > 0 {
+            swept.extend(self.waiting.extract_if(.., |_, waiting| waiting.is_taken).take(excess));
+        }
+        self.taken -= swept.len();
+        if self.taken == 0 {
+            self.unrecorded = 0;
+        }
+        let settled =
+            |(id, Waiting { is_archived, counted, .. })| Settled { id, is_archived, mark: None, counted };
+        swept.into_iter().map(settled).collect()
+    }
+}
+
+impl User {
+    /// Handles a stanza that must not be lost. It is decided once, and each repeat gets the same answer.
+    pub(crate) fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
+        let Forward { name, previous, stanza } = forward;
+        if self.account.is_none() {
+            // The answer for an account that does not exist is always the same, so it need not be remembered.
+            let outcome = self.received(now, stanza, true, effects);
+            return self.mail.confirm(name, outcome, effects);
+        }
+        match self.mail.known(&name, previous) {
+            Some(outcome) => self.mail.confirm(name, outcome, effects),
+            None => {
+                let outcome = self.received(now, stanza, true, effects);
+                self.mail.decided(name, previous, outcome, effects);
+            }
+        }
+    }
+
+    /// Handles the recipient's answer to one of our forwards.
+    pub(crate) fn confirmed(&mut self, now: Now, confirm: Confirm, effects: &mut Effects) {
+        if let Some(stanza) = self.mail.confirmed(now, confirm, effects) {
+            self.subscription_arrived(now, &stanza, effects);
+            let is_of_client =
+                stanza.kind() == Kind::Message && stanza.from().is_some_and(|from| !from.is_bare());
+            let target = stanza.to().and_then(|to| self.hosts.entity_of(to));
+            if is_of_client && matches!(target, Some(Key::Domain(_))) {
+                self.mail.may_be_refused(now, &stanza);
+            }
+        }
+        self.bounce_refused(now, effects);
+    }
+
+    /// Passes the errors of refused messages to clients, one for each, as long as there is room. An error is as safe
+    /// as its message was. One write settles the message and appends the error, and the error stays until a client
+    /// has it.
+    pub(crate) fn bounce_refused(&mut self, now: Now, effects: &mut Effects) {
+        while let Some((id, stanza, error)) = self.mail.first_refused() {
+            // Clients did not send messages that have the server's address, such as reports to the operator.
+            let is_own = stanza.from().is_none_or(|from| from.to_bare() == self.jid);
+            let reply = stanza.error_reply(error.clone()).filter(|_| is_own);
+            if reply.as_ref().is_some_and(|reply| !self.has_room_for_error(reply.size())) {
+                return;
+            }
+            // The same write appends the error.
+            let Some(settled) = self.mail.withdraw(id) else { return };
+            let mark = settled.mark;
+            self.settled.push(settled);
+            match reply {
+                Some(reply) => self.take_in(Entry::answering(now, reply, mark), effects),
+                None => mark.into_iter().for_each(|mark| self.mail.forget_mark(mark)),
+            }
+        }
+    }
+
+    /// True if there is room for one more message of this size that waits for an offline user.
+    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        self.inbox.len() < limits.offline_messages_max && self.inbox.bytes + bytes <= limits.offline_bytes_max
+    }
+
+    /// The same for a message that is delivered in this way. Connected clients get theirs even if nothing may wait for
+    /// an offline user.
+    pub(crate) fn has_room_for(&self, delivery: Delivery, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        let is_taken = delivery != Delivery::Offline
+            && self.inbox.len() < limits.online_messages_max
+            && self.inbox.bytes + bytes <= limits.online_bytes_max;
+        is_taken || self.has_room(bytes)
+    }
+
+    /// The same for an error to this user's own message. It has more room, so that messages from others do not
+    /// displace it.
+    pub(crate) fn has_room_for_error(&self, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        self.inbox.len() < limits.offline_messages_max + limits.outbox_max + limits.errors_max
+            && self.inbox.bytes + bytes <= 2 * limits.offline_bytes_max.max(limits.online_bytes_max)
+    }
+
+    /// Appends a message to the log.
+    pub(crate) fn append_in(&mut self, entry: &Entry, effects: &mut Effects) -> LogId {
+        self.make_ids(entry.at, effects);
+        let id = self.mail.next_id(entry.at);
+        let append = entry.append(id);
+        self.inbox.recover(id, entry, append.value.len());
+        effects.append(append);
+        id
+    }
+
+    /// Stores a message that was only in memory, and whose client has ended. Other clients read it from the log. If
+    /// the log is full, its sender gets an error. The message is parsed again from the sent bytes. This is rare, and
+    /// saves a second copy.
+    pub(crate) fn store_returned(&mut self, now: Now, bytes: &Bytes, effects: &mut Effects) {
+        let Some(stanza) = Stanza::from_bytes(bytes) else { return };
+        if self.has_room(stanza.size()) {
+            self.append_in(&Entry::new(now, Way::In(For::Any), stanza), effects);
+        } else if let Some(error) = stanza.error_reply(Condition::ServiceUnavailable.into()) {
+            self.route(error, effects);
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! XEP-0313 Message Archive Management, version 1.1.3: the account's log, as its clients can read it. This module
+//! decides what is archived. [`crate::archive`] answers the queries, as for any archive. Messages of rooms are in the
+//! rooms' archives (6.1.1 leaves that to the server).
+//!
+//! Section 8 recommends the error `forbidden` for the archive of somebody else. Here the error is
+//! `service-unavailable`, as for an address without an account (RFC 6121 8.5.1). So nobody learns who has an account.
+
+use super::xep_0359_stanza_ids::strip_own;
+use super::xep_0441_preferences::preferences;
+use crate::archive::{self, Archived, Expiry, IDS, Ids, Question, Step};
+use crate::mail::entry::{Entry, contact};
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::feature::{Asked, Feature, Handling, Passing};
+use crate::user::iq::{Answer, Reply, Request};
+use crate::user::sessions::Source;
+use crate::{Archive, Host};
+use stentor_engine::{Effects, LogId, LogRow, Now, Rows};
+use stentor_xmpp::{Condition, Jid, Stanza, ns};
+
+/// See the module. Some clients look for the features at the account, some at the server.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: archive::FEATURES,
+    account_features: archive::FEATURES,
+    requests: &[(Asked::OwnAccount, ns::ARCHIVE, answer)],
+    messages: Some(|user, passing, stanza| Handling {
+        is_archived: user.is_archived(passing, stanza),
+        ..Handling::default()
+    }),
+    is_on: Host::has_archive,
+    ..Feature::named("XEP-0313", "Message Archive Management", "1.1.3")
+};
+
+/// The token of the store's answer with old entries. No attachment and no request has it.
+pub(crate) const EXPIRED: u64 = 1 << 62;
+const EXPIRY: Expiry = Expiry { token: EXPIRED, timer: crate::user::timer::EXPIRE };
+
+fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    if request.payload.name() == "prefs" {
+        return preferences(user, request, effects);
+    }
+    let step = Question::ask(request.kind, &request.payload, user)?;
+    Ok(go_on(user, request, step, effects))
+}
+
+fn go_on(user: &mut User, request: &Request<'_>, step: Step, effects: &mut Effects) -> Reply {
+    match step {
+        Step::Ask(question, queries) => {
+            let next =
+                move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+                    let step = question.goes_on(user, rows)?;
+                    Ok(go_on(user, request, step, effects))
+                };
+            Reply::Ask(queries, Box::new(next))
+        }
+        Step::Answer(found, payload) => {
+            let account = user.jid.to_jid();
+            for found in found {
+                let source = user.page_source(request.index, found.id);
+                let Some(resource) = user.resources.get_mut(request.index) else { break };
+                let result = found.carried(&account, &resource.jid);
+                resource.deliver(result, source, effects);
+            }
+            Reply::With(payload)
+        }
+    }
+}
+
+impl Archived for User {
+    fn ids(&self) -> &Ids {
+        &self.ids
+    }
+
+    fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
+        let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
+        if let Some(with) = with {
+            let is_with = |jid: Option<&Jid>| {
+                jid.is_some_and(
+                    |jid| if with.is_bare() { jid.to_bare() == with.to_bare() } else { jid == with },
+                )
+            };
+            let (from, to) = (is_with(entry.stanza.from()), is_with(entry.stanza.to()));
+            // 4.1.1: for the own address, only messages from the account to itself.
+            let is_own = with.is_bare() && with.to_bare() == self.jid;
+            if !(if is_own { from && to } else { from || to }) {
+                return None;
+            }
+        }
+        let mut stanza = entry.stanza;
+        strip_own(&mut stanza, &self.jid);
+        Some(stanza)
+    }
+
+    fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, Condition> {
+        // 4.1.1: one of the account's clients has exchanged messages with any contact.
+        let is_own_client = !with.is_bare() && with.to_bare() == self.jid;
+        Ok((!is_own_client).then(|| contact(with)))
+    }
+}
+
+impl User {
+    /// A client gets a log entry in a page of the archive. If no client has acknowledged the entry yet, it is not
+    /// delivered to this one again. It waits again if the client does not acknowledge the page. Without stream
+    /// management, the next stanza of the client shows that it has read the page.
+    fn page_source(&mut self, index: usize, id: LogId) -> Source {
+        let waiting = self.inbox.waiting.get(&id).filter(|waiting| !waiting.is_taken);
+        let Some((waiting, resource)) = waiting.zip(self.resources.get(index)) else {
+            return Source::Passing;
+        };
+        let is_for_other = waiting.named.as_deref().is_some_and(|name| {
+            name != resource.name() && self.resources.iter().any(|other| other.name() == name)
+        });
+        if is_for_other {
+            return Source::Passing;
+        }
+        self.held(id);
+        match self.resources.get_mut(index) {
+            Some(resource) if resource.management.is_none() => {
+                resource.paged.push(id);
+                Source::Passing
+            }
+            _ => Source::Page(id),
+        }
+    }
+
+    /// True if the account has an archive.
+    pub(crate) fn has_archive(&self) -> bool {
+        self.host.as_deref().is_some_and(Host::has_archive)
+    }
+
+    /// 6.1.1: whether a message is archived. This holds for messages with content, and for errors to the account's
+    /// own messages. A message that must not be stored permanently still waits for its recipient (XEP-0334 3.2).
+    fn is_archived(&self, passing: Passing, stanza: &Stanza) -> bool {
+        let is_kept = crate::stanza::xep_0334_hints::is_kept(stanza) || stanza.is_error();
+        let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
+        is_kept
+            && !stanza.has_child("no-permanent-store", ns::HINTS)
+            && other.is_some_and(|other| self.wants_archived(other) && !self.is_blocked(other))
+    }
+
+    /// Asks the store for old entries.
+    pub(crate) fn expire(&self, now: Now, effects: &mut Effects) {
+        let archive =
+            self.host.as_ref().filter(|host| host.has_archive()).map_or(Archive::Off, |h| h.archive);
+        if let Some(oldest) = archive.oldest_kept(now).filter(|_| self.account.is_some()) {
+            EXPIRY.ask(oldest, effects);
+        }
+    }
+
+    /// Removes old entries, except those that are not delivered yet.
+    pub(crate) fn remove_expired(&mut self, now: Now, rows: &[Rows], effects: &mut Effects) {
+        // The accounts of a server do this at different times of the day.
+        let daily = u64::from(self.key.slot().number()) * 20_000;
+        EXPIRY.remove((now, daily), rows, |id| self.is_under_way(id), effects);
+    }
+
+    /// Removes entries by order of an operator.
+    pub(crate) fn remove_archived(&self, ids: &[LogId], effects: &mut Effects) {
+        ids.iter().filter(|id| !self.is_under_way(**id)).for_each(|id| effects.remove(*id));
+    }
+
+    fn is_under_way(&self, id: LogId) -> bool {
+        self.inbox.waiting.contains_key(&id)
+            || self.settled.iter().any(|settled| settled.id == id)
+            || self.mail.has_open(id)
+    }
+
+    /// Creates the key of the names that clients use for log entries, if the account has none yet.
+    pub(crate) fn make_ids(&mut self, unix: u64, effects: &mut Effects) {
+        if let Some(record) = self.ids.make(&self.hosts.seed, &self.jid, unix) {
+            effects.put(STATE, IDS, record);
+        }
+    }
+}

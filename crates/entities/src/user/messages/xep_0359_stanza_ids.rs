@@ -1,0 +1,90 @@
+//! XEP-0359 Unique and Stable Stanza IDs, version 0.7.0: the id that this account gives to a message. It is the same
+//! in every delivery, in copies and in the archive.
+
+use crate::Hosts;
+use crate::mail::Mark;
+use crate::mail::entry::{Entry, For, Way};
+use crate::user::User;
+use crate::user::feature::Feature;
+use stentor_engine::LogId;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[ns::STANZA_IDS],
+    account_features: &[ns::STANZA_IDS],
+    ..Feature::named("XEP-0359", "Unique and Stable Stanza IDs", "0.7.0")
+};
+
+/// Adds the id that a message has in the archive of `by`.
+pub(crate) fn add_stanza_id(stanza: &mut Stanza, by: &BareJid, id: &str) {
+    let element = ElementBuilder::new("stanza-id", ns::STANZA_IDS).attr("by", by.as_str()).attr("id", id);
+    stanza.push(&element.build());
+}
+
+/// Removes ids that pretend to be from this account (5, business rule 3).
+pub(crate) fn strip_own(stanza: &mut Stanza, by: &BareJid) {
+    strip(stanza, |claimed| BareJid::parse(claimed).map_or(true, |claimed| claimed == *by));
+}
+
+/// Removes ids that a client added in the name of a host or account of this server. This happens before the message
+/// goes anywhere.
+pub(crate) fn strip_forged(stanza: &mut Stanza, hosts: &Hosts) {
+    let is_ours = |by: &str| Jid::parse(by).map_or(true, |by| hosts.serves(by.domain()));
+    strip(stanza, is_ours);
+    crate::stanza::xep_0203_delay::strip(stanza, is_ours);
+}
+
+fn strip(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) {
+    if !stanza.has_child("stanza-id", ns::STANZA_IDS) {
+        return;
+    }
+    let whole = stanza.clone();
+    stanza.remove(|child| {
+        child.is("stanza-id", ns::STANZA_IDS) && whole.element(child).attribute("by").is_none_or(&is_ours)
+    });
+}
+
+/// A private message from a room (XEP-0045 7.5).
+#[derive(Debug)]
+pub(crate) struct Whispered {
+    /// The client in its address.
+    to: Jid,
+    /// Identifies the message.
+    mark: Mark,
+    id: LogId,
+}
+
+impl User {
+    /// A room sends a private message once to each client that has the nickname. The archive has the first one, and
+    /// clients get the others with the same id. This notes in an entry which earlier one has the same message.
+    pub(super) fn note_repeated(&self, entry: &mut Entry) {
+        let Some((mark, last)) = self.whisper(entry).zip(self.inbox.whispered.as_deref()) else { return };
+        if last.mark == mark && entry.stanza.to() != Some(&last.to) {
+            (entry.same, entry.is_archived) = (Some(last.id), false);
+        }
+    }
+
+    /// Remembers an entry that may have the first of these messages.
+    pub(super) fn note_whispered(&mut self, entry: &Entry, id: LogId) {
+        let has_id = entry.same.is_none() && (entry.is_archived || !self.has_archive());
+        let mark = if has_id { self.whisper(entry) } else { None };
+        if let Some((mark, to)) = mark.zip(entry.stanza.to().cloned()) {
+            self.inbox.whispered = Some(Box::new(Whispered { to, mark, id }));
+        }
+    }
+
+    /// Identifies a private message from a room. `None` for other messages, and if the account has only one client.
+    fn whisper(&self, entry: &Entry) -> Option<Mark> {
+        let stanza = &entry.stanza;
+        let is_whispered = self.resources.len() > 1
+            && entry.way == Way::In(For::Named)
+            && !stanza.is_error()
+            && stanza.has_child("x", ns::ROOM_USER);
+        let header = [stanza.from().map_or("", Jid::as_str), stanza.id().unwrap_or_default()];
+        // The room adds a hint to all but the first.
+        let payload = stanza.children().filter(|child| child.namespace != ns::HINTS).map(|child| child.bytes);
+        is_whispered.then(|| Mark::of_texts(header.into_iter().chain(payload)))
+    }
+}

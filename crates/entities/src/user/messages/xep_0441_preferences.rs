@@ -1,0 +1,102 @@
+//! XEP-0441 Message Archive Management Preferences, version 0.2.0: the addresses whose messages an account archives.
+//! They do not change delivery. A message that is not archived still waits for its recipient.
+
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::iq::{Answer, Reply, Request};
+use serde::{Deserialize, Serialize};
+use stentor_engine::Effects;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, IqType, Jid, ns};
+
+/// The name of their record, in the collection `state`.
+pub(crate) const PREFERENCES: &str = "archive";
+/// Addresses in both lists.
+const ADDRESSES_MAX: usize = 1_000;
+
+/// The archiving preferences of an account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Preferences {
+    v: u8,
+    default: Default,
+    always: Vec<Box<str>>,
+    never: Vec<Box<str>>,
+}
+
+/// 2.1.1: the rule for addresses that are in neither list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Default {
+    Always,
+    Never,
+    Roster,
+}
+
+impl Default {
+    const ALL: [(&'static str, Self); 3] =
+        [("always", Self::Always), ("never", Self::Never), ("roster", Self::Roster)];
+}
+
+impl Preferences {
+    /// The preferences of an account that has set none.
+    const UNSAID: Self = Self { v: 1, default: Default::Always, always: Vec::new(), never: Vec::new() };
+
+    /// Restores the record. One that cannot be read is ignored.
+    pub(crate) fn recover(value: &[u8]) -> Option<Box<Self>> {
+        serde_json::from_slice::<Self>(value).ok().filter(|stored| stored.v == 1).map(Box::new)
+    }
+
+    fn parse(payload: &Element) -> Option<Self> {
+        let default = payload.attribute("default")?;
+        let (_, default) = Default::ALL.into_iter().find(|(name, _)| *name == default)?;
+        let list = |name| -> Option<Vec<Box<str>>> {
+            let items = payload.child(name, ns::ARCHIVE).into_iter().flat_map(|list| list.children());
+            let address = |text: String| Jid::parse(text.trim()).ok().map(|jid| jid.as_str().into());
+            items.filter(|item| item.is("jid", ns::ARCHIVE)).map(|item| address(item.text())).collect()
+        };
+        Some(Self { v: 1, default, always: list("always")?, never: list("never")? })
+    }
+
+    fn to_element(&self) -> Element {
+        let named = Default::ALL.into_iter().find(|(_, default)| *default == self.default);
+        let mut prefs =
+            ElementBuilder::new("prefs", ns::ARCHIVE).attr("default", named.map_or("", |(name, _)| name));
+        for (name, addresses) in [("always", &self.always), ("never", &self.never)] {
+            let list = prefs.open(name, ns::ARCHIVE);
+            let item = |list: ElementBuilder, jid: &str| list.open("jid", ns::ARCHIVE).text(jid).close();
+            prefs = addresses.iter().map(|jid| &**jid).fold(list, item).close();
+        }
+        prefs.build()
+    }
+}
+
+/// 2.1: the answer has the preferences that apply.
+pub(crate) fn preferences(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    if request.kind == IqType::Set {
+        let given = Preferences::parse(&request.payload).ok_or(Condition::BadRequest)?;
+        if given.always.len() + given.never.len() > ADDRESSES_MAX {
+            return Err(Condition::ResourceConstraint.into());
+        }
+        effects.put(STATE, PREFERENCES, serde_json::to_vec(&given).unwrap_or_default());
+        user.preferences = Some(Box::new(given));
+    }
+    Ok(Reply::With(user.preferences.as_deref().unwrap_or(&Preferences::UNSAID).to_element()))
+}
+
+impl User {
+    /// 2.3: whether messages from and to this address are archived.
+    pub(crate) fn wants_archived(&self, other: &Jid) -> bool {
+        let Some(preferences) = &self.preferences else { return true };
+        let bare = other.to_bare();
+        let is_listed = |list: &[Box<str>]| {
+            list.iter().any(|listed| **listed == *other.as_str() || **listed == *bare.as_str())
+        };
+        match preferences.default {
+            _ if is_listed(&preferences.never) => false,
+            _ if is_listed(&preferences.always) => true,
+            Default::Always => true,
+            Default::Never => false,
+            Default::Roster => self.roster.get(&bare).is_some_and(|item| item.is_visible()),
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! A user's own nodes (PEP). They are records of the account, and are read for each request. Each kind of request has a
+//! file of its own. [`xep_0163_pep`] decides who may send which.
+
+mod answers;
+mod durable;
+mod followed;
+mod last;
+mod leaving;
+mod notify;
+mod owner;
+mod publish;
+mod read;
+mod relation;
+mod subscribe;
+mod xep_0049_private_storage;
+mod xep_0054_vcard;
+mod xep_0115_contacts;
+mod xep_0115_interests;
+mod xep_0163_pep;
+mod xep_0292_vcard4;
+mod xep_0398_avatars;
+mod xep_0402_bookmarks;
+mod xep_0490_displayed;
+
+use super::User;
+use super::collection::STATE;
+use super::iq::{Answer, Reply, Request};
+use crate::pubsub::model::item::{NODES, is_name};
+use crate::pubsub::model::{Config, Node, Refusal, Relation};
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Effects, Query, Rows};
+use stentor_xml::Node as Xml;
+use stentor_xmpp::{Condition, Jid, StanzaError};
+
+pub(crate) use answers::REMEMBERED;
+pub(crate) use followed::{FOLLOWED, Followed};
+pub(crate) use xep_0049_private_storage::FEATURE as PRIVATE_STORAGE;
+pub(crate) use xep_0054_vcard::FEATURE as VCARD;
+pub(crate) use xep_0115_contacts::ContactClients;
+pub(crate) use xep_0115_interests::{Capabilities, KnownHashes};
+pub(crate) use xep_0163_pep::FEATURE as PEP;
+pub(crate) use xep_0292_vcard4::FEATURE as VCARD4;
+pub(crate) use xep_0398_avatars::{AVATAR, FEATURE as AVATARS, read_avatar};
+pub(crate) use xep_0402_bookmarks::FEATURE as BOOKMARKS;
+pub(crate) use xep_0490_displayed::FEATURE as DISPLAYED;
+
+/// Nodes of one account. Each client that encrypts needs one.
+const NODES_MAX: u32 = 500;
+/// Bytes of all items of one account.
+const BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// The name of the record of [`Usage`].
+pub(crate) const USAGE: &str = "nodes";
+
+/// The space that an account's nodes use. It is kept in memory, so that an account without nodes never reads any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Usage {
+    pub nodes: u32,
+    pub bytes: u64,
+}
+
+/// The default configuration of nodes, by name. A name that ends in `*` is a prefix. Private data stay private, even
+/// if a client forgets to ask for that.
+const DEFAULTS: &[(&str, &[(&str, &str)])] = &[
+    // XEP-0402 5.2, XEP-0490 4.2.
+    ("urn:xmpp:bookmarks:1", PRIVATE_LIST),
+    ("urn:xmpp:mds:displayed:0", PRIVATE_LIST),
+    // XEP-0292 5.2.
+    ("urn:xmpp:contacts", PRIVATE_LIST),
+    // XEP-0223: private storage of clients.
+    ("storage:*", &[("access_model", "whitelist")]),
+    // XEP-0384: everybody who writes to the owner needs these.
+    ("eu.siacs.conversations.axolotl.*", &[("access_model", "open")]),
+    ("urn:xmpp:omemo:2:devices", &[("access_model", "open")]),
+    ("urn:xmpp:omemo:2:bundles", &[("access_model", "open"), ("max_items", "max")]),
+    // Rooms show them to people who do not see the owner's presence (XEP-0398).
+    ("urn:xmpp:avatar:*", &[("access_model", "open")]),
+];
+
+const PRIVATE_LIST: &[(&str, &str)] =
+    &[("access_model", "whitelist"), ("max_items", "max"), ("send_last_published_item", "never")];
+
+/// The default configuration of a node with this name.
+fn defaults(name: &str) -> Config {
+    let is_it = |pattern: &str| match pattern.strip_suffix('*') {
+        Some(start) => name.starts_with(start),
+        None => name == pattern,
+    };
+    let row = DEFAULTS.iter().find(|(pattern, _)| is_it(pattern));
+    row.map(|(_, options)| Config::with(options)).unwrap_or_default()
+}
+
+/// Asks for a node.
+pub(crate) fn query(name: &str) -> Query {
+    Query::Record { collection: NODES, key: name.into() }
+}
+
+/// The answer to [`query`].
+pub(crate) fn read(rows: Option<&Rows>) -> Option<Node> {
+    match rows? {
+        Rows::Record(record) => Node::parse(&record.as_ref()?.value),
+        _ => None,
+    }
+}
+
+/// Asks for all nodes.
+fn query_all(usage: Usage) -> Query {
+    Query::Records { collection: NODES, after: None, limit: usage.nodes }
+}
+
+/// The answer to [`query_all`].
+fn read_all(rows: Option<Rows>) -> Vec<(Box<str>, Node)> {
+    let Some(Rows::Records(records)) = rows else { return Vec::new() };
+    records.into_iter().filter_map(|record| Some((record.key, Node::parse(&record.value)?))).collect()
+}
+
+/// The node that an element of a request names.
+fn name_of(element: Xml<'_>) -> Result<&str, Refusal> {
+    let name = element.attribute("node").filter(|name| !name.is_empty()).ok_or(Refusal::NodeRequired)?;
+    if is_name(name) { Ok(name) } else { Err(Refusal::TooBig) }
+}
+
+/// Reads a node, which must exist, and continues with it.
+fn with_node(
+    name: &str,
+    next: impl FnOnce(&mut User, &Request<'_>, Node, &mut Effects) -> Answer + Send + 'static,
+) -> Answer {
+    let next = |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+        let node = read(rows.first()).ok_or_else(|| user.refused(request.from, Refusal::NoNode))?;
+        next(user, request, node, effects)
+    };
+    Ok(Reply::Ask(vec![query(name)], Box::new(next)))
+}
+
+impl User {
+    /// How the account's roster lists the sender.
+    fn relation(&self, who: &Jid) -> Relation<'_> {
+        let who = who.to_bare();
+        match self.roster.get(&who) {
+            _ if who == self.jid => Relation::Owner,
+            Some(item) if item.subscription.state.is_from() => Relation::Contact(&item.more.groups),
+            _ => Relation::Stranger,
+        }
+    }
+
+    /// Checks that this person may read the node.
+    pub(crate) fn admits(&self, node: &Node, who: &Jid) -> Result<(), StanzaError> {
+        let admitted = node.admits(who.to_bare().as_str(), &self.relation(who));
+        admitted.map_err(|refusal| self.refused(who, refusal))
+    }
+
+    /// The error for the sender. For a stranger, it is the same as for an account that does not exist (XEP-0030 8).
+    fn refused(&self, who: &Jid, refusal: Refusal) -> StanzaError {
+        match self.relation(who) {
+            Relation::Stranger => Condition::ServiceUnavailable.into(),
+            Relation::Owner | Relation::Contact(_) => refusal.into(),
+        }
+    }
+
+    /// Stores a node. `before` is its earlier size, if it existed.
+    fn put_node(&mut self, name: &str, before: Option<u64>, node: &Node, effects: &mut Effects) {
+        effects.put(NODES, name, node.to_json());
+        let nodes = self.usage.nodes + u32::from(before.is_none());
+        let bytes = self.usage.bytes.saturating_sub(before.unwrap_or(0)) + node.bytes;
+        self.use_nodes(Usage { nodes, bytes }, effects);
+    }
+
+    fn use_nodes(&mut self, usage: Usage, effects: &mut Effects) {
+        if self.usage != usage {
+            self.usage = usage;
+            let record = serde_json::json!({ "v": 1, "nodes": usage.nodes, "bytes": usage.bytes });
+            effects.put(STATE, USAGE, record.to_string());
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Notifications of a user's nodes (XEP-0163 4.3).
+//!
+//! A contact on this server gets one notification, to the bare JID. The contact's own [`User`] passes it to the
+//! clients that are interested in the node. So nobody needs to know the clients of their contacts, or what these
+//! want. Other servers do not filter notifications, so their users get them by client ([`ContactClients`]).
+//!
+//! Somebody can also subscribe to a node. Then an address that asked for no notifications gets one (4.3.2). For a contact
+//! on this server, the notification names these addresses, and the contact's [`User`] decides, so that no client gets it
+//! twice.
+//!
+//! [`ContactClients`]: super::xep_0115_contacts::ContactClients
+
+use super::xep_0115_interests::wants;
+use crate::pubsub::model::{Node, event};
+use crate::user::User;
+use crate::user::sessions::Source;
+use stentor_engine::{Effects, Key, Now};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
+
+/// The recipients of a notification among the clients of one account.
+#[derive(Clone, Copy, Debug)]
+struct Takers<'a> {
+    /// Addresses of the account that have subscribed to the node.
+    subscribed: &'a [Jid],
+    /// True if interested clients have the item already, because they got it when they came online.
+    is_last: bool,
+}
+
+impl User {
+    /// Notifies the user's own clients, contacts and subscribers of an event at a node, if they may read the node and
+    /// are interested.
+    pub(super) fn notify(
+        &mut self,
+        now: Now,
+        name: &str,
+        node: &Node,
+        event: &Element,
+        effects: &mut Effects,
+    ) {
+        let subscribed: Vec<Jid> = node.subscribers().filter_map(|jid| Jid::parse(jid).ok()).collect();
+        let of = |who: &BareJid| -> Vec<Jid> {
+            subscribed.iter().filter(|jid| jid.bare() == who.as_str()).cloned().collect()
+        };
+        let stanza = self.notification(now, event);
+        let own = of(&self.jid);
+        self.hand_to_clients(name, &stanza, Takers { subscribed: &own, is_last: false }, effects);
+        let admitted = |who: &BareJid| node.admits(who.as_str(), &self.relation(&who.to_jid())).is_ok();
+        for contact in self.roster.subscribers().filter(|contact| admitted(contact)) {
+            let own = if subscribed.is_empty() { Vec::new() } else { of(contact) };
+            match self.contact_clients.interested(contact, name) {
+                Some(clients) => {
+                    let clients: Vec<&Jid> = clients.collect();
+                    // 4.3.2, 3 and 4.
+                    let is_missed =
+                        |jid: &&Jid| !clients.contains(jid) && (!jid.is_bare() || clients.is_empty());
+                    let all = clients.iter().copied().chain(own.iter().filter(is_missed));
+                    all.for_each(|jid| self.send_copy(&stanza, jid.clone(), effects));
+                }
+                None => self.send_to_contact(&stanza, contact, &own, false, effects),
+            }
+        }
+        for subscriber in subscribed {
+            let who = subscriber.to_bare();
+            // Everybody who sees the presence was notified already.
+            if !self.sees_presence(&subscriber) && admitted(&who) {
+                self.send_copy(&stanza, subscriber, effects);
+            }
+        }
+    }
+
+    /// Sends a notification to the bare JID of a contact. If the contact is on this server, it names the contact's
+    /// addresses that have subscribed.
+    fn send_to_contact(
+        &self,
+        stanza: &Stanza,
+        contact: &BareJid,
+        subscribed: &[Jid],
+        is_last: bool,
+        effects: &mut Effects,
+    ) {
+        let is_here = || matches!(self.hosts.entity_of(&contact.to_jid()), Some(Key::User(_)));
+        if subscribed.is_empty() || !is_here() {
+            return self.send_copy(stanza, contact.to_jid(), effects);
+        }
+        let list = ElementBuilder::new("subscribed", ns::STENTOR_NODES);
+        let list = list.attr("last", if is_last { "1" } else { "0" });
+        let list = subscribed
+            .iter()
+            .fold(list, |list, jid| list.open("jid", ns::STENTOR_NODES).text(jid.as_str()).close());
+        let mut stanza = stanza.clone();
+        stanza.push(&list.build());
+        self.send_copy(&stanza, contact.to_jid(), effects);
+    }
+
+    /// Sends the last item of a node to a new subscriber, unless the client has it already because it asked for
+    /// notifications (4.3.4).
+    pub(super) fn welcome_subscriber(
+        &mut self,
+        who: &Jid,
+        name: &str,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
+        let (contact, subscribed) = (who.to_bare(), std::slice::from_ref(who));
+        if contact == self.jid {
+            return self.hand_to_clients(name, stanza, Takers { subscribed, is_last: true }, effects);
+        }
+        if !self.sees_presence(who) {
+            return self.send_copy(stanza, who.clone(), effects);
+        }
+        match self.contact_clients.interested(&contact, name) {
+            Some(mut clients) => {
+                if !clients.any(|client| client == who || who.is_bare()) {
+                    self.send_copy(stanza, who.clone(), effects);
+                }
+            }
+            None if matches!(self.hosts.entity_of(who), Some(Key::User(_))) => {
+                self.send_to_contact(stanza, &contact, subscribed, true, effects);
+            }
+            None => self.send_copy(stanza, who.clone(), effects),
+        }
+    }
+
+    fn notification(&mut self, now: Now, event: &Element) -> Stanza {
+        let mut stanza = Stanza::message(MessageType::Headline);
+        stanza.set_from(Some(self.jid.to_jid()));
+        self.events += 1;
+        stanza.set_id(Some(&format!("{:x}-{:x}", now.unix, self.events)));
+        stanza.push(event);
+        stanza
+    }
+
+    /// Notifies the user's own clients that are interested in the node.
+    pub(crate) fn tell_own_clients(&mut self, now: Now, name: &str, event: &Element, effects: &mut Effects) {
+        let stanza = self.notification(now, event);
+        self.hand_to_clients(name, &stanza, Takers { subscribed: &[], is_last: false }, effects);
+    }
+
+    /// True if one of the user's own clients is interested in the node.
+    pub(crate) fn is_wanted(&mut self, node: &str, effects: &mut Effects) -> bool {
+        (0..self.resources.len())
+            .any(|index| self.interests(index, effects).is_some_and(|all| wants(&all, node)))
+    }
+
+    /// Passes a notification from a contact's node to the clients that want it. Returns false for other stanzas.
+    pub(crate) fn is_contacts_event(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let is_of_bare = |jid: Option<&Jid>| jid.is_some_and(Jid::is_bare);
+        if stanza.message_type() != MessageType::Headline
+            || !is_of_bare(stanza.to())
+            || !is_of_bare(stanza.from())
+        {
+            return false;
+        }
+        // A notification from somebody else is for a client that has subscribed to the node itself. There can be very
+        // many of them, so they are not read here.
+        let is_contact =
+            |from: &Jid| self.roster.get(&from.to_bare()).is_some_and(|item| item.subscription.state.is_to());
+        if !stanza.has_child("event", ns::PUBSUB_EVENT) || !stanza.from().is_some_and(is_contact) {
+            return false;
+        }
+        let event = stanza.child("event", ns::PUBSUB_EVENT);
+        let Some(node) = event.as_ref().and_then(event::node_of) else { return false };
+        let Some(list) = stanza.child("subscribed", ns::STENTOR_NODES) else {
+            self.hand_to_clients(node, stanza, Takers { subscribed: &[], is_last: false }, effects);
+            return true;
+        };
+        let subscribed: Vec<Jid> = list.children().filter_map(|jid| Jid::parse(&jid.text()).ok()).collect();
+        let takers = Takers { subscribed: &subscribed, is_last: list.attribute("last") == Some("1") };
+        let mut stanza = stanza.clone();
+        stanza.remove(|child| child.is("subscribed", ns::STENTOR_NODES));
+        self.hand_to_clients(node, &stanza, takers, effects);
+        true
+    }
+
+    /// Sends a notification to each available client that is interested in this node, and to those that have
+    /// subscribed. If the account has subscribed with its bare JID, and no client is interested, all of them get it.
+    fn hand_to_clients(&mut self, node: &str, stanza: &Stanza, takers: Takers<'_>, effects: &mut Effects) {
+        let Takers { subscribed, is_last } = takers;
+        let is_for_account = subscribed.iter().any(Jid::is_bare) && !self.is_wanted(node, effects);
+        for index in 0..self.resources.len() {
+            let is_interested =
+                self.interests(index, effects).is_some_and(|interests| wants(&interests, node));
+            let Some(resource) = self.resources.get_mut(index) else { continue };
+            let is_named = || subscribed.iter().any(|jid| jid.as_str() == resource.jid.as_str());
+            let to = if is_interested && resource.presence.is_some() {
+                Some(resource.jid.clone().into()).filter(|_| !is_last)
+            } else if is_named() {
+                Some(resource.jid.clone().into())
+            } else {
+                Some(resource.jid.to_bare().to_jid()).filter(|_| is_for_account && resource.takes_messages())
+            };
+            if to.is_some() {
+                let mut stanza = stanza.clone();
+                stanza.set_to(to);
+                resource.deliver(stanza.to_bytes(), Source::Passing, effects);
+                self.check_queue(index, effects);
+            }
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Publishing and retracting items (XEP-0060 7).
+
+use super::{BYTES_MAX, NODES_MAX, defaults, name_of, query, read, with_node, xep_0402_bookmarks};
+use crate::pubsub::model::item::{self, ITEMS, Item, is_name, text_of};
+use crate::pubsub::model::{Home, Node, Refusal, event};
+use crate::stanza::xep_0004_forms::{self as forms, Submitted};
+use crate::user::User;
+use crate::user::iq::{Answer, Reply, Request};
+use stentor_engine::{Effects, Query, Rows};
+use stentor_xml::{ElementBuilder, Node as Xml};
+use stentor_xmpp::ns::PUBSUB;
+
+const PUBLISH_OPTIONS: &str = "http://jabber.org/protocol/pubsub#publish-options";
+
+/// An item to be published.
+#[derive(Debug)]
+pub(crate) struct Publication {
+    pub node: Box<str>,
+    /// `None` if the server has to choose one.
+    pub id: Option<Box<str>>,
+    /// The payload with all its namespaces.
+    pub xml: Box<str>,
+    /// The configuration that the node must have.
+    pub options: Option<Submitted>,
+}
+
+/// Called after an item was published, with the item's id.
+pub(crate) type Then = Box<dyn FnOnce(&mut User, &Request<'_>, &str, &mut Effects) -> Answer + Send>;
+
+/// `<publish/>` by the owner (7.1).
+pub(crate) fn publish(request: &Request<'_>, verb: Xml<'_>) -> Answer {
+    let publication = read_publication(request, verb)?;
+    let then = |user: &mut User, request: &Request<'_>, id: &str, effects: &mut Effects| {
+        let node = request.payload.child("publish", PUBSUB).and_then(|verb| verb.attribute("node"));
+        let result = ElementBuilder::new("pubsub", PUBSUB).open("publish", PUBSUB);
+        let result = result.attr("node", node.unwrap_or_default()).open("item", PUBSUB).attr("id", id);
+        let result = result.build();
+        xep_0402_bookmarks::tell_old_clients(user, node.unwrap_or_default(), Reply::With(result), effects)
+    };
+    put(publication, Box::new(then))
+}
+
+fn read_publication(request: &Request<'_>, verb: Xml<'_>) -> Result<Publication, Refusal> {
+    let node = name_of(verb)?.into();
+    let mut items = verb.children();
+    let (Some(item), None) = (items.next(), items.next()) else { return Err(Refusal::ItemRequired) };
+    let mut payloads = item.children();
+    let payload = payloads.next().ok_or(Refusal::PayloadRequired)?;
+    if payloads.next().is_some() {
+        return Err(Refusal::InvalidPayload);
+    }
+    let id = item.attribute("id").filter(|id| !id.is_empty());
+    if id.is_some_and(|id| !is_name(id)) {
+        return Err(Refusal::TooBig);
+    }
+    let options = request.payload.child("publish-options", PUBSUB).and_then(Submitted::within);
+    if options.as_ref().is_some_and(|options| options.form_type() != Some(PUBLISH_OPTIONS)) {
+        return Err(Refusal::BadForm);
+    }
+    Ok(Publication { node, id: id.map(Into::into), xml: text_of(payload), options })
+}
+
+/// Publishes an item for any feature. The request must have its turn.
+pub(crate) fn put(publication: Publication, then: Then) -> Answer {
+    let item = publication.id.as_deref().map(|id| item::query(&publication.node, id));
+    let queries = [query(&publication.node)].into_iter().chain(item).collect();
+    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+        user.take_item(request, publication, &rows, then, effects)
+    };
+    Ok(Reply::Ask(queries, Box::new(next)))
+}
+
+/// An item to be added, and the changes that make room for it.
+struct Change {
+    name: Box<str>,
+    /// The earlier size of the node in bytes. `None` if the node does not exist yet.
+    before: Option<u64>,
+    node: Node,
+    id: Box<str>,
+    item: Item,
+    then: Then,
+}
+
+impl User {
+    fn take_item(
+        &mut self,
+        request: &Request<'_>,
+        publication: Publication,
+        rows: &[Rows],
+        then: Then,
+        effects: &mut Effects,
+    ) -> Answer {
+        let Publication { node: name, id, xml, options } = publication;
+        let stored = read(rows.first());
+        let replaced = item::read(rows.get(1)).map(|item| item.xml.len() as u64);
+        let before = stored.as_ref().map(|node| node.bytes);
+        let mut node = match (stored, &options) {
+            // 7.1.5, 1 and 2.
+            (Some(node), Some(options))
+                if node.config.changed_by(Home::Account, options).as_ref() != Ok(&node.config) =>
+            {
+                return Err(Refusal::PreconditionNotMet.into());
+            }
+            (Some(node), _) => node,
+            (None, _) if self.usage.nodes >= NODES_MAX => return Err(Refusal::NoRoom.into()),
+            // 7.1.5, 3: the node is created with these options.
+            (None, Some(options)) => {
+                Node::new(defaults(&name).changed_by(Home::Account, options).map_err(Refusal::from)?)
+            }
+            (None, None) => Node::new(defaults(&name)),
+        };
+        if self.usage.bytes + xml.len() as u64 > BYTES_MAX {
+            return Err(Refusal::NoRoom.into());
+        }
+        let (count, bytes, last) = (node.count, node.bytes, node.last.clone());
+        let id = id.unwrap_or_else(|| node.next_id(request.now.unix));
+        let place = node.publish(&id, xml.len(), replaced)?;
+        let item = Item::new(place.position, request.now.unix, xml);
+        let change = Change { name, before, node, id, item, then };
+        match (place.removes, last) {
+            (0, _) => self.put_item(request, change, &[], effects),
+            // It is the only item of the node.
+            (1, Some(last)) if count == 1 => self.put_item(request, change, &[(last, bytes)], effects),
+            (removes, _) => {
+                let all = item::query_all(&change.name, count);
+                let next =
+                    move |user: &mut Self, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+                        let items = item::read_all(&change.name, rows.into_iter().next());
+                        let others = items.into_iter().filter(|(id, _)| *id != change.id);
+                        let oldest =
+                            others.take(removes as usize).map(|(id, item)| (id, item.xml.len() as u64));
+                        let oldest: Vec<_> = oldest.collect();
+                        user.put_item(request, change, &oldest, effects)
+                    };
+                Ok(Reply::Ask(vec![all], Box::new(next)))
+            }
+        }
+    }
+
+    fn put_item(
+        &mut self,
+        request: &Request<'_>,
+        change: Change,
+        removed: &[(Box<str>, u64)],
+        effects: &mut Effects,
+    ) -> Answer {
+        let Change { name, before, mut node, id, item, then } = change;
+        for (old, size) in removed {
+            node.removed(old, *size);
+            effects.delete(ITEMS, item::key(&name, old));
+        }
+        effects.put(ITEMS, item::key(&name, &id), item.to_json());
+        self.put_node(&name, before, &node, effects);
+        if node.config.notifies() {
+            let event = event::published(&name, &id, Some(&item).filter(|_| node.config.sends_payloads()));
+            self.notify(request.now, &name, &node, &event, effects);
+        }
+        self.item_changed(&name, Some(&item), effects);
+        then(self, request, &id, effects)
+    }
+}
+
+/// Items that change together: ids with their payloads, or with `None` to remove them.
+pub(crate) type Changes = Vec<(Box<str>, Option<Box<str>>)>;
+
+impl User {
+    /// Changes several items of a node at once. `items` are all that the node has.
+    pub(crate) fn change_items(
+        &mut self,
+        request: &Request<'_>,
+        name: &str,
+        node: Option<Node>,
+        items: &[(Box<str>, Item)],
+        changes: Changes,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let before = node.as_ref().map(|node| node.bytes);
+        let mut node = node.unwrap_or_else(|| Node::new(defaults(name)));
+        let mut changed = Vec::new();
+        for (id, xml) in changes {
+            let old = items.iter().find(|(other, _)| *other == id).map(|(_, item)| item.xml.len() as u64);
+            let item = match xml {
+                Some(xml) => {
+                    let place = node.publish(&id, xml.len(), old)?;
+                    Some(Item::new(place.position, request.now.unix, xml))
+                }
+                None => {
+                    node.removed(&id, old.unwrap_or(0));
+                    None
+                }
+            };
+            changed.push((id, item));
+        }
+        self.put_node(name, before, &node, effects);
+        for (id, item) in changed {
+            let event = match &item {
+                Some(item) => event::published(name, &id, Some(item)),
+                None => event::retracted(name, [&*id]),
+            };
+            match item {
+                Some(item) => effects.put(ITEMS, item::key(name, &id), item.to_json()),
+                None => effects.delete(ITEMS, item::key(name, &id)),
+            }
+            self.notify(request.now, name, &node, &event, effects);
+        }
+        Ok(())
+    }
+}
+
+/// `<retract/>` by the owner (7.2).
+pub(crate) fn retract(verb: Xml<'_>) -> Answer {
+    let name: Box<str> = name_of(verb)?.into();
+    let ids: Vec<Box<str>> =
+        verb.children().filter_map(|item| item.attribute("id")).map(Into::into).collect();
+    if ids.is_empty() || ids.iter().any(|id| !is_name(id)) {
+        return Err(Refusal::ItemRequired.into());
+    }
+    let must_notify = verb.attribute("notify").and_then(forms::boolean).unwrap_or(false);
+    remove(name, ids, must_notify)
+}
+
+/// Removes items of a node. If one of them does not exist, none is removed (12.15).
+pub(crate) fn remove(name: Box<str>, ids: Vec<Box<str>>, must_notify: bool) -> Answer {
+    let queries: Vec<Query> = ids.iter().map(|id| item::query(&name, id)).collect();
+    with_node(&name.clone(), move |_, _, mut node, _| {
+        let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+            let before = node.bytes;
+            for (id, rows) in ids.iter().zip(&rows) {
+                let item = item::read(Some(rows)).ok_or(Refusal::NoNode)?;
+                node.removed(id, item.xml.len() as u64);
+            }
+            ids.iter().for_each(|id| effects.delete(ITEMS, item::key(&name, id)));
+            user.put_node(&name, Some(before), &node, effects);
+            if must_notify || node.config.notifies_retract() {
+                let event = event::retracted(&name, ids.iter().map(AsRef::as_ref));
+                user.notify(request.now, &name, &node, &event, effects);
+            }
+            if node.last.is_none() {
+                user.item_changed(&name, None, effects);
+            }
+            xep_0402_bookmarks::tell_old_clients(user, &name, Reply::Done, effects)
+        };
+        Ok(Reply::Ask(queries, Box::new(next)))
+    })
+}

@@ -1,0 +1,47 @@
+//! Subscriptions to a node (XEP-0060 6.1, 6.2). They are for people who do not see the owner's presence, and for clients
+//! that do not say in their capabilities what they want. Others get notifications without one (XEP-0163 4.1).
+
+use super::{name_of, with_node};
+use crate::pubsub::model::{Refusal, event, item};
+use crate::user::User;
+use crate::user::iq::{Answer, Reply, Request};
+use stentor_engine::{Effects, Rows};
+use stentor_xml::{ElementBuilder, Node as Xml};
+use stentor_xmpp::Jid;
+use stentor_xmpp::ns::PUBSUB;
+
+/// `<subscribe/>` and `<unsubscribe/>`.
+pub(crate) fn subscribe(request: &Request<'_>, verb: Xml<'_>) -> Answer {
+    let name: Box<str> = name_of(verb)?.into();
+    let is_new = verb.name() == "subscribe";
+    let who = verb.attribute("jid").and_then(|jid| Jid::parse(jid).ok()).ok_or(Refusal::InvalidJid)?;
+    // 6.1.3.1, 6.2.3.3: a person can only subscribe and unsubscribe himself.
+    if who.to_bare() != request.from.to_bare() {
+        return Err(if is_new { Refusal::InvalidJid } else { Refusal::Forbidden }.into());
+    }
+    with_node(&name.clone(), move |user, request, mut node, effects| {
+        if is_new {
+            user.admits(&node, request.from)?;
+            node.subscribe(who.as_str())?;
+        } else {
+            node.unsubscribe(who.as_str()).map_err(|refusal| user.refused(request.from, refusal))?;
+        }
+        user.put_node(&name, Some(node.bytes), &node, effects);
+        let state = if is_new { "subscribed" } else { "none" };
+        let answer = ElementBuilder::new("pubsub", PUBSUB).open("subscription", PUBSUB).attr("node", &*name);
+        let answer = answer.attr("jid", who.as_str()).attr("subscription", state).build();
+        // XEP-0163 4.3.4: a new subscriber gets the last item.
+        let is_told = is_new && node.config.sends_last_on_subscription();
+        let Some(last) = node.last.clone().filter(|_| is_told) else { return Ok(Reply::With(answer)) };
+        let queries = vec![item::query(&name, &last)];
+        let next = move |user: &mut User, _: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+            if let Some(item) = item::read(rows.first()) {
+                let sent = Some(&item).filter(|_| node.config.sends_payloads());
+                let stanza = user.of_last(&event::published(&name, &last, sent), &item);
+                user.welcome_subscriber(&who, &name, &stanza, effects);
+            }
+            Ok(Reply::With(answer))
+        };
+        Ok(Reply::Ask(queries, Box::new(next)))
+    })
+}

@@ -1,0 +1,136 @@
+//! XEP-0049 Private XML Storage, version 1.2: elements that an account's clients store on the server, one for each
+//! name and namespace. Others get the same answer as for an account that does not exist.
+
+use super::xep_0402_bookmarks;
+use crate::user::User;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request};
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Collection, Effects, Query, Rows};
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{Condition, IqType, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[ns::PRIVATE],
+    requests: &[(Asked::OwnAccount, ns::PRIVATE, |_, request, _| private(request))],
+    ..Feature::named("XEP-0049", "Private XML Storage", "1.2")
+};
+
+/// The namespace of its requests.
+pub(crate) const NAMESPACE: &str = ns::PRIVATE;
+/// One record for each element.
+const PRIVATE: Collection = Collection("private");
+/// Elements of one account. Clients use only a few.
+const ELEMENTS_MAX: usize = 64;
+/// Bytes of all elements. The store reads all of them before it adds one.
+const BYTES_MAX: usize = 512 * 1024;
+
+/// An element as it is stored.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    xml: String,
+}
+
+fn private(request: &Request<'_>) -> Answer {
+    match request.kind {
+        IqType::Set => set(request),
+        _ => get(request),
+    }
+}
+
+/// Asks for the element of this name.
+pub(crate) fn query_of(name: &str, namespace: &str) -> Query {
+    Query::Record { collection: PRIVATE, key: format!("{name} {namespace}").into() }
+}
+
+/// The answer to [`query_of`].
+pub(crate) fn read(rows: Option<&Rows>) -> Option<Element> {
+    let Rows::Record(Some(record)) = rows? else { return None };
+    let stored = serde_json::from_slice::<Stored>(&record.value).ok().filter(|stored| stored.v == 1)?;
+    Element::parse(&stored.xml, ns::PRIVATE).ok()
+}
+
+/// Stores an element. It replaces the one with the same name and namespace.
+pub(crate) fn put(element: &Element, effects: &mut Effects) {
+    effects.put(PRIVATE, key(element.root()), json(element.root()));
+}
+
+/// 2.3, example 2: the requested element. It is empty if it was never stored.
+fn get(request: &Request<'_>) -> Answer {
+    let mut asked = request.payload.children();
+    let (Some(element), None) = (asked.next(), asked.next()) else {
+        // 2.3: one at a time.
+        return Err(Condition::BadRequest.into());
+    };
+    if !has_namespace(element) {
+        return Err(Condition::NotAcceptable.into());
+    }
+    if xep_0402_bookmarks::is_list(element) {
+        return xep_0402_bookmarks::for_private_storage();
+    }
+    let query = Query::Record { collection: PRIVATE, key: key(element) };
+    let next = |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+        let stored = read(rows.first());
+        let query = ElementBuilder::new("query", ns::PRIVATE);
+        let asked = request.payload.children().next().map(Node::to_element);
+        let answer = stored.or(asked).map(|element| query.child(element.root()).build());
+        answer.map(Reply::With).ok_or_else(|| Condition::BadRequest.into())
+    };
+    Ok(Reply::Ask(vec![query], Box::new(next)))
+}
+
+/// 2.3, example 1: each element replaces the one with its name and namespace.
+fn set(request: &Request<'_>) -> Answer {
+    let mut elements = request.payload.children().peekable();
+    if elements.peek().is_none() || !elements.all(has_namespace) {
+        // 2.3: "Not Acceptable" if there is nothing to store, or an element has no namespace of its own.
+        return Err(Condition::NotAcceptable.into());
+    }
+    if request.payload.children().any(xep_0402_bookmarks::is_list) {
+        return Ok(Reply::InTurn(set_bookmarks));
+    }
+    let all = Query::Records { collection: PRIVATE, after: None, limit: ELEMENTS_MAX as u32 };
+    let next = |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+        let Some(Rows::Records(stored)) = rows.into_iter().next() else {
+            return Err(Condition::InternalServerError.into());
+        };
+        let given: Vec<_> = request.payload.children().map(|element| (key(element), json(element))).collect();
+        let kept = stored.iter().filter(|record| given.iter().all(|(key, _)| *key != record.key));
+        let (count, bytes) =
+            kept.fold((given.len(), 0), |(count, bytes), record| (count + 1, bytes + record.value.len()));
+        let bytes = bytes + given.iter().map(|(_, json)| json.len()).sum::<usize>();
+        if count > ELEMENTS_MAX || bytes > BYTES_MAX {
+            return Err(Condition::ResourceConstraint.into());
+        }
+        given.into_iter().for_each(|(key, json)| effects.put(PRIVATE, key, json));
+        Ok(Reply::Done)
+    };
+    Ok(Reply::Ask(vec![all], Box::new(next)))
+}
+
+/// Stores the list of bookmarks, which clients send alone.
+fn set_bookmarks(_: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
+    let mut elements = request.payload.children();
+    match (elements.next(), elements.next()) {
+        (Some(list), None) => xep_0402_bookmarks::take_list(list.to_element(), |_, _, _, _| Ok(Reply::Done)),
+        _ => Err(Condition::BadRequest.into()),
+    }
+}
+
+/// True if an element has a namespace of its own.
+fn has_namespace(element: Node<'_>) -> bool {
+    !matches!(element.namespace(), "" | ns::PRIVATE)
+}
+
+/// The key has the name and the namespace. A name has no space, so the first space separates them.
+fn key(element: Node<'_>) -> Box<str> {
+    format!("{} {}", element.name(), element.namespace()).into()
+}
+
+fn json(element: Node<'_>) -> Vec<u8> {
+    let mut xml = String::new();
+    element.write_to(ns::PRIVATE, &mut xml);
+    serde_json::to_vec(&Stored { v: 1, xml }).unwrap_or_default()
+}

@@ -1,0 +1,217 @@
+//! XEP-0054 vcard-temp, version 1.3.0: an account's vCard, which everybody can read. Its picture is the one in the
+//! account's nodes (XEP-0398), and its text is also there as vCard4 (XEP-0292). So old and new clients see the same.
+
+use super::publish;
+use super::xep_0292_vcard4::{self, NODE};
+use super::xep_0398_avatars::{DATA, METADATA};
+use crate::pubsub::model::item;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request};
+use crate::user::{User, pep};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use sha1::{Digest, Sha1};
+use stentor_engine::{Collection, Effects, Query, Rows};
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{Condition, IqType, ns::VCARD};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[VCARD],
+    account_features: &[VCARD],
+    requests: &[
+        (Asked::OwnAccount, VCARD, |user, request, effects| match request.kind {
+            IqType::Set => Ok(Reply::InTurn(set)),
+            _ => get(user, request, effects),
+        }),
+        (Asked::Account, VCARD, get),
+    ],
+    ..Feature::named("XEP-0054", "vcard-temp", "1.3.0")
+};
+
+const CARDS: Collection = Collection("vcard");
+/// The record with the card.
+const CARD: &str = "vcard-temp";
+/// The record that exists if a client has written a vCard4 since. The card then only has what a vCard4 cannot express.
+const REPLACED: &str = "replaced";
+/// Bytes of a card without its picture.
+const BYTES_MAX: usize = 64 * 1024;
+
+/// A card as it is stored, without its picture.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    xml: String,
+}
+
+/// Asks for the card, and whether a vCard4 has replaced it.
+pub(crate) fn queries() -> [Query; 2] {
+    [CARD, REPLACED].map(|key| Query::Record { collection: CARDS, key: key.into() })
+}
+
+/// The answer to the second question.
+pub(super) fn is_replaced(rows: Option<&Rows>) -> bool {
+    matches!(rows, Some(Rows::Record(Some(_))))
+}
+
+/// The answer to the first question.
+pub(crate) fn read(rows: Option<&Rows>) -> Option<Element> {
+    let Some(Rows::Record(Some(record))) = rows else { return None };
+    let stored = serde_json::from_slice::<Stored>(&record.value).ok()?;
+    Element::parse(&stored.xml, VCARD).ok()
+}
+
+/// The vCard4 has changed, or there is none any more.
+pub(crate) fn replace(is_there: bool, effects: &mut Effects) {
+    if is_there {
+        effects.put(CARDS, REPLACED, "{}");
+    } else {
+        effects.delete(CARDS, CARD);
+        effects.delete(CARDS, REPLACED);
+    }
+}
+
+/// 3.1 and 3.3.
+fn get(user: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
+    if user.account.is_none() {
+        return Err(Condition::ServiceUnavailable.into());
+    }
+    if request.kind == IqType::Set {
+        // 3.2: only its owner can change a card.
+        return Err(Condition::Forbidden.into());
+    }
+    let mut queries = queries().to_vec();
+    queries.push(pep::query(NODE));
+    if let Some(hash) = &user.avatar {
+        queries.extend([pep::query(DATA), pep::query(METADATA)]);
+        queries.extend([item::query(DATA, hash), item::query(METADATA, hash)]);
+    }
+    let next = |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+        let photo = photo(user, request, rows.get(3..).unwrap_or_default());
+        let card = read(rows.first());
+        // A client has written the card as vCard4.
+        let is_newer = card.is_none() || is_replaced(rows.get(1));
+        let node = pep::read(rows.get(2)).filter(|node| is_newer && node.count > 0);
+        let Some(node) = node.filter(|node| user.admits(node, request.from).is_ok()) else {
+            return answer(user, request, card.as_ref().filter(|_| !is_newer), photo.as_ref());
+        };
+        let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+            let last = xep_0292_vcard4::read_last(rows);
+            let card = last.map(|last| xep_0292_vcard4::to_old(&last, card.as_ref()));
+            answer(user, request, card.as_ref(), photo.as_ref())
+        };
+        Ok(Reply::Ask(xep_0292_vcard4::query_last(Some(&node)), Box::new(next)))
+    };
+    Ok(Reply::Ask(queries, Box::new(next)))
+}
+
+fn answer(user: &User, request: &Request<'_>, card: Option<&Element>, photo: Option<&Element>) -> Answer {
+    if card.is_none() && photo.is_none() && !user.sees_presence(request.from) {
+        // The same answer as for an account that does not exist.
+        return Err(Condition::ServiceUnavailable.into());
+    }
+    let answer = ElementBuilder::new("vCard", VCARD);
+    let answer = card.into_iter().flat_map(Element::children).fold(answer, ElementBuilder::child);
+    let answer = photo.into_iter().map(Element::root).fold(answer, ElementBuilder::child);
+    Ok(Reply::With(answer.build()))
+}
+
+/// The account's picture, if the sender may read both of its nodes (XEP-0398 7).
+fn photo(user: &User, request: &Request<'_>, rows: &[Rows]) -> Option<Element> {
+    let [data_node, metadata_node, data, metadata] = rows else { return None };
+    for node in [data_node, metadata_node] {
+        user.admits(&pep::read(Some(node))?, request.from).ok()?;
+    }
+    let data = item::read(Some(data))?.payload()?.text();
+    let metadata = item::read(Some(metadata)).and_then(|item| item.payload());
+    let info = metadata.as_ref().and_then(|metadata| metadata.children().next());
+    let kind = info.and_then(|info| info.attribute("type")).unwrap_or("image/png");
+    let photo = ElementBuilder::new("PHOTO", VCARD).open("TYPE", VCARD).text(kind).close();
+    Some(photo.open("BINVAL", VCARD).text(&data).build())
+}
+
+/// 3.2: the card replaces the earlier one completely, and its picture becomes the account's. The vCard4 keeps what old
+/// clients cannot see.
+fn set(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
+    let next = |_: &mut User, _: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+        let next = |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+            store(user, request, xep_0292_vcard4::read_last(rows).as_ref(), effects)
+        };
+        let queries = xep_0292_vcard4::query_last(pep::read(rows.first()).as_ref());
+        Ok(Reply::Ask(queries, Box::new(next)))
+    };
+    Ok(Reply::Ask(vec![pep::query(NODE)], Box::new(next)))
+}
+
+/// Stores the card. `before` is the last vCard4.
+fn store(user: &mut User, request: &Request<'_>, before: Option<&Element>, effects: &mut Effects) -> Answer {
+    let card = &request.payload;
+    let others = card.children().filter(|child| child.name() != "PHOTO");
+    let others = others.fold(ElementBuilder::new("vCard", VCARD), ElementBuilder::child).build();
+    let mut xml = String::new();
+    others.write_to(VCARD, &mut xml);
+    if xml.len() > BYTES_MAX {
+        return Err(Condition::NotAcceptable.into());
+    }
+    // New clients get the card too. Its publication marks the record as replaced, so this comes first.
+    let publication_of_card = xep_0292_vcard4::publication(&others, before);
+    let record = move |_: &mut User, _: &Request<'_>, _: &str, effects: &mut Effects| {
+        let stored = serde_json::to_vec(&Stored { v: 1, xml }).unwrap_or_default();
+        effects.put(CARDS, CARD, stored);
+        effects.delete(CARDS, REPLACED);
+        Ok(Reply::Done)
+    };
+    let store = move |_: &mut User, _: &Request<'_>, _: &str, _: &mut Effects| {
+        publish::put(publication_of_card, Box::new(record))
+    };
+    let picture = card.child("PHOTO", VCARD).and_then(Picture::read);
+    if picture.as_ref().map(|picture| picture.hash.as_str()) == user.avatar.as_deref() {
+        return store(user, request, "", effects);
+    }
+    let publication = |node: &str, id: &str, payload: Element| publish::Publication {
+        node: node.into(),
+        id: Some(id.into()),
+        xml: item::text_of(payload.root()),
+        options: None,
+    };
+    let metadata = ElementBuilder::new("metadata", METADATA);
+    let Some(Picture { hash, kind, bytes, base64 }) = picture else {
+        // XEP-0084 3.5.
+        return publish::put(publication(METADATA, "none", metadata.build()), Box::new(store));
+    };
+    // XEP-0398 3.2: first the data, then the metadata.
+    let data = ElementBuilder::new("data", DATA).text(&base64).build();
+    let info = metadata.open("info", METADATA).attr("bytes", bytes.to_string()).attr("id", &hash);
+    let metadata = publication(METADATA, &hash, info.attr("type", kind).build());
+    publish::put(
+        publication(DATA, &hash, data),
+        Box::new(|_, _, _, _| publish::put(metadata, Box::new(store))),
+    )
+}
+
+/// The picture of a card.
+struct Picture {
+    /// SHA-1 of its data, in hexadecimal.
+    hash: String,
+    kind: &'static str,
+    bytes: usize,
+    base64: String,
+}
+
+impl Picture {
+    fn read(photo: Node<'_>) -> Option<Self> {
+        // XEP-0153 4.5: white space is ignored.
+        let base64: String = photo.child("BINVAL", VCARD)?.text().split_ascii_whitespace().collect();
+        let data = STANDARD.decode(&base64).ok().filter(|data| !data.is_empty())?;
+        let hash = Sha1::digest(&data).iter().map(|byte| format!("{byte:02x}")).collect();
+        // XEP-0153 5: the type of the picture comes from its data, not from the card.
+        let kind = match data.as_slice() {
+            [0xff, 0xd8, ..] => "image/jpeg",
+            [b'G', b'I', b'F', ..] => "image/gif",
+            [b'R', b'I', b'F', b'F', ..] => "image/webp",
+            _ => "image/png",
+        };
+        Some(Self { hash, kind, bytes: data.len(), base64 })
+    }
+}

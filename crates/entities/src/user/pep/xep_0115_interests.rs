@@ -1,0 +1,253 @@
+//! XEP-0115 Entity Capabilities, version 1.6.0, of a user's own clients: the nodes in which each is interested. A
+//! client names them by features that end in `+notify` (XEP-0060 9.2).
+//!
+//! A client is asked once for the meaning of its hash. If the answer matches the hash (5.4), it counts for all
+//! clients with that hash, else only for this one. Not here: hashes other than SHA-1, which are never shared.
+
+use crate::user::User;
+use crate::user::sessions::Source;
+use crate::xep_0115_caps::{Form, Identity, Info, verification_string};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use stentor_engine::Effects;
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{IqType, Stanza, ns};
+
+/// The names of nodes, sorted.
+pub(crate) type Interests = Arc<[Box<str>]>;
+
+/// Hashes that are remembered, in each of two generations.
+const HASHES_MAX: usize = 1_024;
+/// Nodes in which one client may be interested, and bytes of the name of each.
+const NODES_MAX: usize = 64;
+const NODE_BYTES_MAX: usize = 128;
+/// Bytes of a hash and of the name of a program.
+pub(super) const HASH_BYTES_MAX: usize = 256;
+
+/// The meaning of hashes, for all users of a process. A few hundred programs have nearly all of them. A lock protects
+/// them. It is held for one look-up, when a client comes online.
+#[derive(Debug, Default)]
+pub(crate) struct KnownHashes(Mutex<Generations>);
+
+/// Hashes that were used lately, and older ones.
+#[derive(Debug, Default)]
+struct Generations {
+    young: BTreeMap<Box<str>, Interests>,
+    old: BTreeMap<Box<str>, Interests>,
+}
+
+impl KnownHashes {
+    pub(crate) fn get(&self, hash: &str) -> Option<Interests> {
+        let mut generations = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(interests) = generations.young.get(hash) {
+            return Some(interests.clone());
+        }
+        let interests = generations.old.remove(hash)?;
+        generations.put(hash, interests.clone());
+        Some(interests)
+    }
+
+    pub(crate) fn put(&self, hash: &str, interests: Interests) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).put(hash, interests);
+    }
+}
+
+impl Generations {
+    fn put(&mut self, hash: &str, interests: Interests) {
+        if self.young.len() >= HASHES_MAX {
+            self.old = std::mem::take(&mut self.young);
+        }
+        self.young.insert(hash.into(), interests);
+    }
+}
+
+/// The known capabilities of a client.
+#[derive(Debug)]
+pub(crate) struct Capabilities {
+    /// The hash in the client's presence.
+    hash: Box<str>,
+    /// True if the hash is SHA-1, so that an answer can be checked against it.
+    is_checkable: bool,
+    interests: Learnt,
+}
+
+#[derive(Debug)]
+enum Learnt {
+    /// The client was asked, by a request with this id.
+    Asked(Box<str>),
+    Known(Interests),
+}
+
+impl User {
+    /// Finds out in which nodes the client at `index` is interested, if its presence has a hash that was not seen
+    /// before.
+    pub(crate) fn learn_interests(&mut self, index: usize, effects: &mut Effects) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let caps = resource.presence.as_ref().and_then(|presence| presence.stanza.child("c", ns::CAPS));
+        let Some((hash, node)) =
+            caps.as_ref().and_then(|c| Some((c.attribute("ver")?, c.attribute("node")?)))
+        else {
+            return resource.capabilities = None;
+        };
+        let is_same = resource.capabilities.as_ref().is_some_and(|known| *known.hash == *hash);
+        if is_same || hash.len() + node.len() > HASH_BYTES_MAX {
+            return;
+        }
+        let is_checkable = caps.as_ref().and_then(|c| c.attribute("hash")) == Some("sha-1");
+        let known = self.hosts.known_hashes.get(hash).filter(|_| is_checkable);
+        let interests = match known {
+            Some(interests) => Learnt::Known(interests),
+            None => {
+                let id = resource.next_iq_id();
+                // 6.2, example 5.
+                let query =
+                    ElementBuilder::new("query", ns::DISCO_INFO).attr("node", format!("{node}#{hash}"));
+                let mut question = Stanza::iq(IqType::Get, &id);
+                question.push(&query.build());
+                question.set_from(Some(self.jid.to_jid()));
+                question.set_to(Some(resource.jid.clone().into()));
+                resource.deliver(question.to_bytes(), Source::Passing, effects);
+                Learnt::Asked(id.into())
+            }
+        };
+        let is_known = matches!(interests, Learnt::Known(_));
+        resource.capabilities = Some(Box::new(Capabilities { hash: hash.into(), is_checkable, interests }));
+        if is_known {
+            self.interests_learnt(index, effects);
+        }
+    }
+
+    /// Handles a client's answer to a request of the server.
+    pub(crate) fn client_answered(&mut self, index: usize, answer: &Stanza, effects: &mut Effects) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let Some(capabilities) = &mut resource.capabilities else { return };
+        let Learnt::Asked(id) = &capabilities.interests else { return };
+        if answer.id() != Some(id) {
+            return;
+        }
+        let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
+        let interests = info.as_ref().map(interests_of).unwrap_or_default();
+        if capabilities.is_checkable && info.as_ref().and_then(hash_of).as_deref() == Some(&capabilities.hash)
+        {
+            self.hosts.known_hashes.put(&capabilities.hash, interests.clone());
+        }
+        capabilities.interests = Learnt::Known(interests);
+        self.interests_learnt(index, effects);
+    }
+
+    /// The nodes in which the client is interested, if they are known. If this user has not asked since it was
+    /// loaded, it asks.
+    pub(crate) fn interests(&mut self, index: usize, effects: &mut Effects) -> Option<Interests> {
+        if self.resources.get(index)?.capabilities.is_none() {
+            self.learn_interests(index, effects);
+        }
+        match &self.resources.get(index)?.capabilities.as_ref()?.interests {
+            Learnt::Known(interests) => Some(interests.clone()),
+            Learnt::Asked(_) => None,
+        }
+    }
+}
+
+/// True if the node is among these interests.
+pub(super) fn wants(interests: &Interests, node: &str) -> bool {
+    interests.binary_search_by(|interest| (**interest).cmp(node)).is_ok()
+}
+
+/// The nodes with a feature that ends in `+notify`.
+pub(super) fn interests_of(info: &Element) -> Interests {
+    let features = info.children().filter(|child| child.is("feature", ns::DISCO_INFO));
+    let nodes = features.filter_map(|feature| feature.attribute("var")?.strip_suffix("+notify"));
+    let nodes = nodes.filter(|node| !node.is_empty() && node.len() <= NODE_BYTES_MAX).take(NODES_MAX);
+    nodes.collect::<BTreeSet<&str>>().into_iter().map(Into::into).collect()
+}
+
+/// The hash of an answer; `None` if the answer is ill-formed (5.4, 3).
+pub(super) fn hash_of(info: &Element) -> Option<String> {
+    let mut read = Info::default();
+    let texts: Vec<_> =
+        info.children().filter(|child| child.is("x", ns::DATA_FORMS)).map(form_texts).collect();
+    for child in info.children() {
+        let attribute = |name| child.attribute(name).unwrap_or_default();
+        match child.name() {
+            "identity" => {
+                let lang = child.attribute_in(ns::XML, "lang").unwrap_or_default();
+                let (category, kind, name) = (attribute("category"), attribute("type"), attribute("name"));
+                let identity = Identity { category, kind, lang, name };
+                if read.identities.contains(&identity) {
+                    return None;
+                }
+                read.identities.push(identity);
+            }
+            "feature" if !read.features.insert(attribute("var")) => return None,
+            _ => {}
+        }
+    }
+    for (form_type, fields) in texts.iter().flatten() {
+        if read.forms.iter().any(|form| form.form_type == form_type) {
+            return None;
+        }
+        let fields =
+            fields.iter().map(|(name, values)| (name.as_str(), values.iter().map(String::as_str).collect()));
+        read.forms.push(Form { form_type, fields: fields.collect() });
+    }
+    Some(verification_string(read))
+}
+
+type Texts = (String, Vec<(String, Vec<String>)>);
+
+/// The `FORM_TYPE` of a form, and its other fields. `None` if the form has no hidden `FORM_TYPE`. A form without one
+/// is ignored (5.4, 3.6).
+fn form_texts(form: Node<'_>) -> Option<Texts> {
+    let values =
+        |field: Node<'_>| field.children().filter(|value| value.name() == "value").map(Node::text).collect();
+    let fields = || form.children().filter(|field| field.name() == "field");
+    let is_form_type = |field: &Node<'_>| field.attribute("var") == Some("FORM_TYPE");
+    let form_type =
+        fields().find(|field| is_form_type(field) && field.attribute("type") == Some("hidden"))?;
+    let form_type = Vec::into_iter(values(form_type)).next()?;
+    let others = fields().filter(|field| !is_form_type(field));
+    Some((
+        form_type,
+        others.map(|field| (field.attribute("var").unwrap_or_default().to_owned(), values(field))).collect(),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INFO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'>\
+        <identity xml:lang='en' category='client' name='Psi 0.11' type='pc'/>\
+        <identity xml:lang='el' category='client' name='Ψ 0.11' type='pc'/>\
+        <feature var='http://jabber.org/protocol/caps'/>\
+        <feature var='http://jabber.org/protocol/disco#info'/>\
+        <feature var='http://jabber.org/protocol/disco#items'/>\
+        <feature var='http://jabber.org/protocol/muc'/>\
+        <x xmlns='jabber:x:data' type='result'>\
+        <field var='FORM_TYPE' type='hidden'><value>urn:xmpp:dataforms:softwareinfo</value></field>\
+        <field var='ip_version' type='text-multi'><value>ipv4</value><value>ipv6</value></field>\
+        <field var='os'><value>Mac</value></field><field var='os_version'><value>10.5.1</value></field>\
+        <field var='software'><value>Psi</value></field>\
+        <field var='software_version'><value>0.11</value></field></x></query>";
+
+    /// 5.3 and 5.4.
+    #[test]
+    fn capabilities_hash_matches_the_specification() {
+        let hash = |xml: &str| hash_of(&Element::parse(xml, "").unwrap());
+        assert_eq!(hash(INFO).as_deref(), Some("q07IKJEyjvHSyhy//CH0CxmKi8w="));
+        let twice = INFO.replace("<x ", "<feature var='http://jabber.org/protocol/muc'/><x ");
+        assert_eq!(hash(&twice), None);
+    }
+
+    #[test]
+    fn remembered_hashes_are_limited() {
+        let known = KnownHashes::default();
+        known.put("first", [Box::from("node")].into());
+        for number in 0..10 * HASHES_MAX {
+            assert!(known.get("first").is_some(), "what is used stays");
+            known.put(&number.to_string(), Interests::default());
+        }
+        let generations = known.0.lock().unwrap();
+        assert!(generations.young.len() + generations.old.len() <= 2 * HASHES_MAX);
+    }
+}

@@ -1,0 +1,230 @@
+//! XEP-0402 PEP Native Bookmarks, version 1.2.0: each room is an item of a node. Old clients only know the list of
+//! XEP-0048, in a node of its own or in private storage (XEP-0049). They read and change the same rooms by that list.
+//!
+//! Other content of such a list stays in private storage.
+
+use super::xep_0049_private_storage as private;
+use crate::pubsub::model::{event, item};
+use crate::user::feature::Feature;
+use crate::user::iq::{Answer, Reply, Request};
+use crate::user::{User, pep};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, Rows};
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::Jid;
+use stentor_xmpp::ns::{BOOKMARKS, OLD_BOOKMARKS as OLD, PUBSUB};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    account_features: &[
+        "urn:xmpp:bookmarks:1#compat",
+        "urn:xmpp:bookmarks:1#compat-pep",
+        "urn:xmpp:bookmarks-conversion:0",
+    ],
+    ..Feature::named("XEP-0402", "PEP Native Bookmarks", "1.2.0")
+};
+
+/// The id of the item with the complete list (XEP-0048 4.1).
+const CURRENT: &str = "current";
+
+/// Continues with the complete list.
+type WithList = fn(&mut User, &Request<'_>, &Element, &mut Effects) -> Answer;
+
+/// True if the element is the complete list.
+pub(crate) fn is_list(element: Node<'_>) -> bool {
+    element.is("storage", OLD)
+}
+
+/// Answers a request to private storage with the complete list.
+pub(crate) fn for_private_storage() -> Answer {
+    with_list(|_, _, list, _| {
+        Ok(Reply::With(ElementBuilder::new("query", private::NAMESPACE).child(list.root()).build()))
+    })
+}
+
+/// Answers a request for the items of the node with the complete list.
+pub(crate) fn as_items() -> Answer {
+    with_list(|_, _, list, _| {
+        let items = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", OLD);
+        let item = items.open("item", PUBSUB).attr("id", CURRENT).child(list.root());
+        Ok(Reply::With(item.build()))
+    })
+}
+
+/// Notifies the user's old clients if the list has changed, because the node did. Then it answers with `reply`. An old
+/// client that is not told of a removed room brings it back with the next list that it saves.
+pub(crate) fn tell_old_clients(user: &mut User, node: &str, reply: Reply, effects: &mut Effects) -> Answer {
+    if node != BOOKMARKS || !user.is_wanted(OLD, effects) {
+        return Ok(reply);
+    }
+    let next = with_list(|user, request, list, effects| {
+        user.tell_list(request, list, effects);
+        Ok(Reply::Done)
+    });
+    let Ok(Reply::Ask(queries, next)) = next else { return Ok(reply) };
+    Ok(Reply::Ask(
+        queries,
+        Box::new(move |user, request, rows, effects| then(next(user, request, rows, effects), reply)),
+    ))
+}
+
+/// Continues until the store has no more answers, and then answers with `reply`.
+fn then(answer: Answer, reply: Reply) -> Answer {
+    match answer {
+        Ok(Reply::Ask(queries, next)) => Ok(Reply::Ask(
+            queries,
+            Box::new(move |user, request, rows, effects| then(next(user, request, rows, effects), reply)),
+        )),
+        _ => Ok(reply),
+    }
+}
+
+/// Reads all rooms, and the other content of the list.
+fn with_list(with: WithList) -> Answer {
+    let queries = vec![private::query_of("storage", OLD), pep::query(BOOKMARKS)];
+    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+        let rest = private::read(rows.first());
+        let count = pep::read(rows.get(1)).map_or(0, |node| node.count);
+        if count == 0 {
+            return with(user, request, &list(rest.as_ref(), &[]), effects);
+        }
+        let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+            let items = item::read_all(BOOKMARKS, rows.into_iter().next());
+            with(user, request, &list(rest.as_ref(), &items), effects)
+        };
+        Ok(Reply::Ask(vec![item::query_all(BOOKMARKS, count)], Box::new(next)))
+    };
+    Ok(Reply::Ask(queries, Box::new(next)))
+}
+
+/// The list of all rooms, with its other content (5.3.1).
+fn list(rest: Option<&Element>, items: &[(Box<str>, item::Item)]) -> Element {
+    let mut list = ElementBuilder::new("storage", OLD);
+    for (jid, item) in items {
+        // A room that cannot be read is left out, so that clients still see the others.
+        let Some(room) = item.payload() else { continue };
+        list = copy(list.open("conference", OLD).attr("jid", &**jid), room.root(), OLD).close();
+    }
+    rest.into_iter().flat_map(Element::children).fold(list, ElementBuilder::child).build()
+}
+
+/// Copies the content that both forms of a room have.
+fn copy(mut room: ElementBuilder, from: Node<'_>, namespace: &str) -> ElementBuilder {
+    for name in ["name", "autojoin"] {
+        if let Some(value) = from.attribute(name) {
+            room = room.attr(name, value);
+        }
+    }
+    for child in from.children().filter(|child| matches!(child.name(), "nick" | "password")) {
+        room = room.open(child.name(), namespace).text(&child.text()).close();
+    }
+    room
+}
+
+/// Stores a complete list. Changed rooms are published or retracted one by one (5.3.2). The request must have its
+/// turn.
+pub(crate) fn take_list(list: Element, with: WithList) -> Answer {
+    let next = move |_: &mut User, _: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+        let node = pep::read(rows.first());
+        let count = node.as_ref().map_or(0, |node| node.count);
+        let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+            let items = item::read_all(BOOKMARKS, rows.into_iter().next());
+            let changes = changes(&list, &items);
+            user.change_items(request, BOOKMARKS, node, &items, changes, effects)?;
+            let others = list.children().filter(|child| !child.is("conference", OLD));
+            private::put(
+                &others.fold(ElementBuilder::new("storage", OLD), ElementBuilder::child).build(),
+                effects,
+            );
+            user.tell_list(request, &list, effects);
+            with(user, request, &list, effects)
+        };
+        let all = if count == 0 { Vec::new() } else { vec![item::query_all(BOOKMARKS, count)] };
+        Ok(Reply::Ask(all, Box::new(next)))
+    };
+    Ok(Reply::Ask(vec![pep::query(BOOKMARKS)], Box::new(next)))
+}
+
+/// The changes that a list makes: rooms with their payloads, and rooms that are missing in it.
+fn changes(list: &Element, items: &[(Box<str>, item::Item)]) -> pep::publish::Changes {
+    let rooms = || list.children().filter(|child| child.is("conference", OLD));
+    let mut changes = pep::publish::Changes::new();
+    let mut named = BTreeSet::new();
+    for room in rooms() {
+        let Some(jid) = room.attribute("jid").and_then(|jid| Jid::parse(jid).ok()) else { continue };
+        let before = items.iter().find(|(id, _)| **id == *jid.as_str()).and_then(|(_, item)| item.payload());
+        let new = copy(ElementBuilder::new("conference", BOOKMARKS), room, BOOKMARKS);
+        // 4.3: data from other clients stay.
+        let kept = before
+            .iter()
+            .flat_map(Element::children)
+            .filter(|child| !matches!(child.name(), "nick" | "password"));
+        let new = kept.fold(new, ElementBuilder::child).build();
+        if before.as_ref() != Some(&new) && named.insert(jid.as_str().to_owned()) {
+            changes.push((jid.as_str().into(), Some(item::text_of(new.root()))));
+        }
+        named.insert(jid.as_str().to_owned());
+    }
+    // If a room of the list cannot be read, no missing room is removed.
+    if named.len() == rooms().count() {
+        let gone = items.iter().filter(|(id, _)| !named.contains(&**id));
+        changes.extend(gone.map(|(id, _)| (id.clone(), None)));
+    }
+    changes
+}
+
+impl User {
+    /// Sends the notification of the node with the complete list.
+    fn tell_list(&mut self, request: &Request<'_>, list: &Element, effects: &mut Effects) {
+        let item = item::Item::new(0, request.now.unix, item::text_of(list.root()));
+        self.tell_own_clients(request.now, OLD, &event::published(OLD, CURRENT, Some(&item)), effects);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn items(rooms: &[(&str, &str)]) -> Vec<(Box<str>, item::Item)> {
+        let item = |(number, (id, xml)): (usize, &(&str, &str))| {
+            ((*id).into(), item::Item::new(number as u64, 0, (*xml).into()))
+        };
+        rooms.iter().enumerate().map(item).collect()
+    }
+
+    const PLAY: (&str, &str) = (
+        "play@c.example",
+        "<conference xmlns='urn:xmpp:bookmarks:1' name='The Play' autojoin='true'><nick>JC</nick><extensions><x xmlns='x'/></extensions></conference>",
+    );
+    const ORCHARD: (&str, &str) = ("orchard@c.example", "<conference xmlns='urn:xmpp:bookmarks:1'/>");
+
+    #[test]
+    fn returned_bookmark_list_changes_nothing() {
+        let items = items(&[PLAY, ORCHARD]);
+        let list = list(None, &items);
+        assert_eq!(list.children().count(), 2);
+        assert_eq!(changes(&list, &items), Vec::new());
+    }
+
+    #[test]
+    fn only_changed_bookmarks_are_published() {
+        let items = items(&[PLAY, ORCHARD]);
+        let list = |rooms: &str| {
+            Element::parse(&format!("<storage xmlns='storage:bookmarks'>{rooms}</storage>"), "").unwrap()
+        };
+        let got = changes(
+            &list("<conference jid='play@c.example' name='Play'/><conference jid='new@c.example'/>"),
+            &items,
+        );
+        let play = "<conference xmlns='urn:xmpp:bookmarks:1' name='Play'><extensions><x xmlns='x'/></extensions></conference>";
+        let new = "<conference xmlns='urn:xmpp:bookmarks:1'/>";
+        let expected = vec![
+            ("play@c.example".into(), Some(play.into())),
+            ("new@c.example".into(), Some(new.into())),
+            ("orchard@c.example".into(), None),
+        ];
+        assert_eq!(got, expected);
+        // A broken list removes nothing.
+        assert_eq!(changes(&list("<conference/>"), &items), Vec::new());
+    }
+}

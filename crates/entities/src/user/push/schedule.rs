@@ -1,0 +1,306 @@
+//! Decides when sleeping clients are woken (XEP-0357). Messages that a person wants to see wake a client once, until
+//! it is back. Each call wakes it, without delay.
+//!
+//! A client sleeps if its resource has ended, or waits to be resumed. It does not matter who else is online. A client
+//! that seems connected has some seconds to acknowledge the message. Muted chats (XEP-0492) wake nobody.
+
+use super::filter::{Notable, notable};
+use super::xep_0357_push::Registration;
+use super::xep_0492_muted::is_muted;
+use crate::pubsub::model::item;
+use crate::stanza::xep_0004_forms::{self as forms, Field};
+use crate::user::User;
+use crate::user::sessions::Resource;
+use stentor_engine::{Effects, Now, Rows};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, Counter, ErrorType, IqType, Jid, Kind, MessageType, Stanza, StanzaError, ns};
+
+/// Milliseconds that a connected client has to acknowledge a message.
+const ACKNOWLEDGED_WITHIN: u64 = 10_000;
+/// Milliseconds after which a client that did not come back is woken again. It may have missed the first time.
+const WOKEN_FOR: u64 = 24 * 3_600 * 1_000;
+/// Permanent refusals in a row after which a service is not used any more.
+const REFUSALS_MAX: u8 = 3;
+/// Chats that are remembered while one client has to acknowledge messages. Further chats do not wake it.
+const AWAITED_MAX: usize = 8;
+/// Messages for which the store is asked at once whether their chats are muted. Further ones wake nobody.
+const CONSIDERED_MAX: usize = 32;
+/// The prefix of the ids of publications.
+const ID: &str = "push-";
+/// The first timer token of clients that have to acknowledge a message.
+pub(crate) const AWAITED: u64 = 16;
+/// The last of these tokens. There is one for each number of a registration.
+pub(crate) const AWAITED_LAST: u64 = AWAITED + u8::MAX as u64;
+/// Questions to the store about muted chats have tokens from here on.
+const QUESTION: u64 = crate::user::messages::EXPIRED;
+
+/// Messages that a client was sent and has not acknowledged.
+#[derive(Clone, Debug)]
+pub(crate) struct Awaited {
+    /// The counts of the stream that acknowledge the first and the last of them.
+    first: Counter,
+    last: Counter,
+    /// One message of each chat.
+    stanzas: Vec<Stanza>,
+}
+
+/// Messages for which clients are woken, unless the chats are muted.
+#[derive(Debug)]
+pub(crate) struct Considered {
+    question: u64,
+    clients: Vec<u8>,
+    stanzas: Vec<Stanza>,
+}
+
+impl Registration {
+    fn is_woken(&self, at: u64) -> bool {
+        self.woken.is_some_and(|woken| at < woken.saturating_add(WOKEN_FOR))
+    }
+
+    /// True if a message of this kind has to wake the client.
+    fn is_to_be_woken(&self, notable: Notable, at: u64) -> bool {
+        !self.is_off && (notable == Notable::Call || !self.is_woken(at))
+    }
+}
+
+/// The last count that a connected client has acknowledged, and the last that it was sent. `None` if its stream is
+/// not managed.
+fn progress(resource: &Resource) -> Option<(Counter, Counter)> {
+    let management = resource.management.as_ref()?;
+    Some((management.queue.acknowledged(), management.queue.sent()))
+}
+
+/// True if `by` is at or after `count`.
+fn is_reached(count: Counter, by: Counter) -> bool {
+    by.since(count) < u32::MAX / 2
+}
+
+impl User {
+    /// Wakes clients for a stanza that has just arrived, and was delivered where possible.
+    pub(crate) fn wake_for(&mut self, at: u64, stanza: &Stanza, effects: &mut Effects) {
+        if self.pushes.clients.is_empty() {
+            return;
+        }
+        let Some(notable) = notable(&self.jid, stanza) else { return };
+        // Messages in rooms and requests are only for the client in the address. Of other messages, all clients get
+        // copies.
+        let is_for_one = match stanza.kind() {
+            Kind::Message => stanza.message_type() == MessageType::Groupchat,
+            Kind::Iq => true,
+            Kind::Presence => false,
+        };
+        let named = stanza.to().and_then(Jid::resource).filter(|_| is_for_one);
+        let mut sleeping = Vec::new();
+        for client in &mut self.pushes.clients {
+            let is_meant = named.is_none_or(|name| name == &*client.resource);
+            if !is_meant || !client.is_to_be_woken(notable, at) {
+                continue;
+            }
+            let resource = self.resources.iter().find(|resource| resource.name() == &*client.resource);
+            let connected = resource.filter(|resource| resource.session.is_some());
+            match connected {
+                Some(resource) if notable != Notable::Call => {
+                    if let Some((_, sent)) = progress(resource) {
+                        client.awaits(sent, stanza, effects);
+                    }
+                }
+                _ => sleeping.push(client.number),
+            }
+        }
+        self.wake_unless_muted(at, sleeping, vec![stanza.clone()], effects);
+    }
+
+    /// The time in which a client had to acknowledge its messages is over.
+    pub(crate) fn check_awaited(&mut self, now: Now, token: u64, effects: &mut Effects) {
+        let number = u8::try_from(token - AWAITED).unwrap_or(u8::MAX);
+        let Some(client) = self.pushes.client(number) else { return };
+        let Some(mut awaited) = client.awaited.take() else { return };
+        let name = client.resource.clone();
+        let resource = self.resources.iter().find(|resource| resource.name() == &*name);
+        let acknowledged = resource.and_then(progress).map(|(acknowledged, _)| acknowledged);
+        let has = |count| acknowledged.is_some_and(|acknowledged| is_reached(count, acknowledged));
+        if has(awaited.last) {
+            return;
+        }
+        if has(awaited.first) {
+            awaited.first = awaited.last;
+            effects.timer(ACKNOWLEDGED_WITHIN, token);
+            if let Some(client) = self.pushes.client(number) {
+                client.awaited = Some(awaited);
+            }
+            return;
+        }
+        self.wake_unless_muted(now.unix, vec![number], awaited.stanzas, effects);
+    }
+
+    /// Wakes these clients, unless the chats of all these messages are muted.
+    fn wake_unless_muted(&mut self, at: u64, clients: Vec<u8>, stanzas: Vec<Stanza>, effects: &mut Effects) {
+        if clients.is_empty() {
+            return;
+        }
+        if self.usage.nodes == 0 {
+            // Without bookmarks nothing is muted.
+            return self.wake(at, &clients, &stanzas, effects);
+        }
+        if self.pushes.considered.len() >= CONSIDERED_MAX {
+            return;
+        }
+        self.pushes.questions += 1;
+        let question = QUESTION | self.pushes.questions;
+        let chat = |stanza: &Stanza| stanza.from().map(|from| from.to_bare());
+        let queries = stanzas.iter().filter_map(chat).map(|chat| item::query(ns::BOOKMARKS, chat.as_str()));
+        effects.query(question, queries.collect());
+        self.pushes.considered.push(Considered { question, clients, stanzas });
+    }
+
+    /// Continues with the bookmarks of the chats, which the store has read.
+    pub(crate) fn considered(&mut self, now: Now, question: u64, rows: &[Rows], effects: &mut Effects) {
+        let at = self.pushes.considered.iter().position(|considered| considered.question == question);
+        let Some(at) = at else { return };
+        let Considered { clients, mut stanzas, .. } = self.pushes.considered.swap_remove(at);
+        let mut bookmarks = rows.iter().map(|row| item::read(Some(row)).and_then(|item| item.payload()));
+        stanzas.retain(|stanza| {
+            let bookmark = bookmarks.next().flatten();
+            bookmark.is_none_or(|bookmark| !is_muted(self, &bookmark, stanza))
+        });
+        self.wake(now.unix, &clients, &stanzas, effects);
+    }
+
+    /// Publishes a notification to the push services of these clients.
+    fn wake(&mut self, at: u64, clients: &[u8], stanzas: &[Stanza], effects: &mut Effects) {
+        let reasons: Vec<Notable> = stanzas.iter().filter_map(|stanza| notable(&self.jid, stanza)).collect();
+        let reason = reasons.iter().find(|reason| **reason == Notable::Call).or(reasons.first());
+        let Some(reason) = reason.copied() else { return };
+        let mut publications = Vec::new();
+        for number in clients {
+            // The client may have been woken while the store was asked.
+            let client = self.pushes.client(*number).filter(|client| client.is_to_be_woken(reason, at));
+            let Some(client) = client else { continue };
+            let Ok(service) = Jid::parse(&client.service) else { continue };
+            client.woken = Some(at);
+            client.awaited = None;
+            let mut publication = Stanza::iq(IqType::Set, &format!("{ID}{number}"));
+            publication.push(&client.publication(reason));
+            publication.set_to(Some(service));
+            publications.push(publication);
+        }
+        if publications.is_empty() {
+            return;
+        }
+        for mut publication in publications {
+            publication.set_from(Some(self.jid.to_jid()));
+            if publication.to().is_some_and(|to| self.hosts.entity_of(to).is_none()) {
+                // No entity answers for the service.
+                let error = StanzaError::from(Condition::RemoteServerNotFound);
+                if let Some(answer) = publication.error_reply(error) {
+                    self.push_answered(at, &answer, effects);
+                }
+                continue;
+            }
+            self.route(publication, effects);
+        }
+        self.record_pushes(effects);
+    }
+
+    /// Handles a service's answer to a publication (7.1).
+    pub(crate) fn push_answered(&mut self, at: u64, stanza: &Stanza, effects: &mut Effects) {
+        let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse().ok());
+        let Some(client) = number.and_then(|number| self.pushes.client(number)) else { return };
+        if stanza.from().is_none_or(|from| from.as_str() != &*client.service) {
+            return;
+        }
+        if stanza.iq_type() == IqType::Result {
+            let is_news =
+                client.refusals > 0 || client.answer.as_ref().is_some_and(|(_, error)| error.is_some());
+            client.refusals = 0;
+            client.answer = Some((at, None));
+            // A success is only stored after an error.
+            if is_news {
+                self.record_pushes(effects);
+            }
+            return;
+        }
+        let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
+        let error = error.unwrap_or_else(|| Condition::UndefinedCondition.into());
+        client.answer = Some((at, Some(error.condition.name().into())));
+        // The client was not woken, so the next message tries again.
+        client.woken = None;
+        client.refusals =
+            if is_for_good(&error) { client.refusals.saturating_add(1) } else { client.refusals };
+        client.is_off = client.refusals >= REFUSALS_MAX;
+        self.record_pushes(effects);
+    }
+
+    /// The client with this resource is awake.
+    pub(crate) fn is_awake(&mut self, name: &str, effects: &mut Effects) {
+        if self.pushes.clients.is_empty() {
+            return;
+        }
+        let mut was_woken = false;
+        for client in self.pushes.clients.iter_mut().filter(|client| &*client.resource == name) {
+            was_woken |= client.woken.take().is_some();
+        }
+        if was_woken {
+            self.record_pushes(effects);
+        }
+    }
+}
+
+/// True if the refusal of a service is permanent. An unreachable service is not a permanent refusal.
+fn is_for_good(error: &StanzaError) -> bool {
+    use Condition::{
+        InternalServerError, RecipientUnavailable, RemoteServerNotFound, RemoteServerTimeout,
+        ResourceConstraint, ServiceUnavailable, UndefinedCondition,
+    };
+    let is_passing = matches!(
+        error.condition,
+        InternalServerError
+            | RecipientUnavailable
+            | RemoteServerNotFound
+            | RemoteServerTimeout
+            | ResourceConstraint
+            | ServiceUnavailable
+            | UndefinedCondition
+    );
+    error.kind != ErrorType::Wait && !is_passing
+}
+
+impl Registration {
+    /// The client was sent a message. This count of the stream acknowledges it.
+    fn awaits(&mut self, count: Counter, stanza: &Stanza, effects: &mut Effects) {
+        let awaited = self.awaited.get_or_insert_with(|| {
+            effects.timer(ACKNOWLEDGED_WITHIN, AWAITED + u64::from(self.number));
+            Awaited { first: count, last: count, stanzas: Vec::new() }
+        });
+        awaited.last = count;
+        let chat = stanza.from().map(Jid::bare);
+        let is_known = awaited.stanzas.iter().any(|other| other.from().map(Jid::bare) == chat);
+        if !is_known && awaited.stanzas.len() < AWAITED_MAX {
+            awaited.stanzas.push(stanza.clone());
+        }
+    }
+
+    /// 7: the notification has neither the sender nor the content. It only has the reason as text, since the push
+    /// services of apps decide by a text whether to show anything.
+    fn publication(&self, reason: Notable) -> Element {
+        let text = match reason {
+            Notable::Call => "Incoming call",
+            Notable::Message => "New message",
+            Notable::Contact => "New contact request",
+        };
+        let count = if reason == Notable::Contact { "pending-subscription-count" } else { "message-count" };
+        let fields = [(count, "1"), ("last-message-body", text)];
+        let fields = fields.map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
+        let summary = forms::write("form", "urn:xmpp:push:summary", fields);
+        let publish = ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB);
+        let publish = publish.attr("node", &*self.node).open("item", ns::PUBSUB);
+        let publish = publish.open("notification", ns::PUSH).child(summary.root()).close().close().close();
+        let options = self.options.as_ref().and_then(|options| Element::parse(options, "").ok());
+        match options {
+            Some(options) => {
+                publish.open("publish-options", ns::PUBSUB).child(options.root()).close().build()
+            }
+            None => publish.build(),
+        }
+    }
+}

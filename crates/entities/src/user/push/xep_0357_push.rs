@@ -1,0 +1,188 @@
+//! XEP-0357 Push Notifications, version 0.4.1: a client names a service that can wake it. The server publishes there
+//! when something arrives that a person wants to see. The account stores one registration for each client.
+//! [`super::schedule`] decides when to wake a client, and [`super::filter`] for which stanzas.
+//!
+//! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
+
+use super::schedule::Awaited;
+use crate::pubsub::model::item::text_of;
+use crate::seldom::Empty;
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request};
+use serde::{Deserialize, Serialize};
+use stentor_engine::Effects;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, IqType, Jid, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    account_features: &[ns::PUSH],
+    requests: &[
+        (Asked::OwnAccount, ns::PUSH, answer),
+        (Asked::Operator, ns::PUSH, |user, _, _| Ok(Reply::With(user.pushes.report(user)))),
+    ],
+    ..Feature::named("XEP-0357", "Push Notifications", "0.4.1")
+};
+
+/// The name of the record of all registrations, in the collection `state`.
+pub(crate) const PUSHES: &str = "push";
+/// Registrations of one account. When there are more, the oldest is removed.
+const CLIENTS_MAX: usize = 10;
+/// Bytes of the options that a service wants with each publication.
+const OPTIONS_BYTES_MAX: usize = 4 * 1024;
+/// Bytes of the name of a service's node.
+const NODE_BYTES_MAX: usize = 1_024;
+
+/// The clients of an account that can be woken.
+#[derive(Debug, Default)]
+pub(crate) struct Pushes {
+    pub clients: Vec<Registration>,
+    /// Messages that wait until the store has read whether their chats are muted.
+    pub considered: Vec<super::schedule::Considered>,
+    /// The number of the last such question.
+    pub questions: u64,
+}
+
+impl Empty for Pushes {
+    const EMPTY: &'static Self = &Self { clients: Vec::new(), considered: Vec::new(), questions: 0 };
+}
+
+/// A client that can be woken.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Registration {
+    /// Distinguishes it from the account's other registrations.
+    pub number: u8,
+    pub service: Box<str>,
+    pub node: Box<str>,
+    /// The resource of the client.
+    pub resource: Box<str>,
+    /// The options that the service wants with each publication, as a form.
+    pub options: Option<Box<str>>,
+    /// When it was made. All times here are in milliseconds since 1970 UTC.
+    pub since: u64,
+    /// When the client was woken. `None` if it has come back since.
+    pub woken: Option<u64>,
+    /// Permanent refusals of the service in a row.
+    pub refusals: u8,
+    /// True if the service has refused too often. Then it is not used until the client registers again.
+    pub is_off: bool,
+    /// When the service last answered, and the error condition, if it was an error.
+    pub answer: Option<(u64, Option<Box<str>>)>,
+    /// Messages that the client was sent and has not acknowledged.
+    #[serde(skip)]
+    pub awaited: Option<Awaited>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    clients: Vec<Registration>,
+}
+
+fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    let payload = &request.payload;
+    let service = payload.attribute("jid").and_then(|jid| Jid::parse(jid).ok());
+    let service = service.ok_or(Condition::JidMalformed)?;
+    let node = payload.attribute("node");
+    match (payload.name(), request.kind) {
+        ("enable", IqType::Set) => {
+            let resource = user.resources.get(request.index).ok_or(Condition::NotAllowed)?;
+            let options = payload.child("x", ns::DATA_FORMS).map(text_of);
+            let node = node.unwrap_or_default();
+            let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
+                || node.len() > NODE_BYTES_MAX;
+            if is_too_long || service == user.jid.to_jid() {
+                return Err(Condition::NotAcceptable.into());
+            }
+            let (service, resource) = (service.as_str().into(), resource.name().into());
+            let node = node.into();
+            user.pushes.register(Registration {
+                number: 0,
+                service,
+                node,
+                resource,
+                options,
+                since: request.now.unix,
+                woken: None,
+                refusals: 0,
+                is_off: false,
+                answer: None,
+                awaited: None,
+            });
+        }
+        // 6: for one node, or for all nodes of the service.
+        ("disable", IqType::Set) => user.pushes.clients.retain(|client| {
+            *client.service != *service.as_str() || node.is_some_and(|node| *client.node != *node)
+        }),
+        _ => return Err(Condition::BadRequest.into()),
+    }
+    user.record_pushes(effects);
+    Ok(Reply::Done)
+}
+
+impl Pushes {
+    /// Restores the registrations from their record.
+    pub(crate) fn recover(value: &[u8]) -> Self {
+        let stored = serde_json::from_slice::<Stored>(value).ok().filter(|stored| stored.v == 1);
+        Self { clients: stored.map(|stored| stored.clients).unwrap_or_default(), ..Self::default() }
+    }
+
+    /// 5: the last request for a node counts. A client has one registration with a service, even if the node changes.
+    fn register(&mut self, new: Registration) {
+        self.clients.retain(|old| {
+            old.service != new.service || (old.node != new.node && old.resource != new.resource)
+        });
+        if self.clients.len() >= CLIENTS_MAX {
+            self.clients.remove(0);
+        }
+        let is_free = |number: &u8| self.clients.iter().all(|client| client.number != *number);
+        let number = (0..=u8::MAX).find(is_free).unwrap_or_default();
+        self.clients.push(Registration { number, ..new });
+    }
+
+    /// The registration with this number.
+    pub(crate) fn client(&mut self, number: u8) -> Option<&mut Registration> {
+        self.clients.iter_mut().find(|client| client.number == number)
+    }
+
+    /// A report for operators.
+    fn report(&self, user: &User) -> Element {
+        let mut list = ElementBuilder::new("clients", ns::PUSH);
+        for client in &self.clients {
+            let resource = user.resources.iter().find(|resource| resource.name() == &*client.resource);
+            let state = match resource {
+                Some(resource) if resource.session.is_some() => "connected",
+                Some(_) => "resumable",
+                None => "away",
+            };
+            let mut item = list.open("client", ns::PUSH);
+            item = item.attr("service", &*client.service).attr("resource", &*client.resource);
+            item = item.attr("state", state).attr("since", client.since.to_string());
+            if let Some(woken) = client.woken {
+                item = item.attr("woken", woken.to_string());
+            }
+            if let Some((at, error)) = &client.answer {
+                item = item.attr("answered", at.to_string());
+                item = error.iter().fold(item, |item, error| item.attr("error", &**error));
+            }
+            if client.is_off {
+                item = item.attr("off", "true");
+            }
+            list = item.close();
+        }
+        list.build()
+    }
+}
+
+impl User {
+    /// Stores all registrations.
+    pub(crate) fn record_pushes(&self, effects: &mut Effects) {
+        if self.pushes.clients.is_empty() {
+            return effects.delete(STATE, PUSHES);
+        }
+        let stored = Stored { v: 1, clients: self.pushes.clients.clone() };
+        effects.put(STATE, PUSHES, serde_json::to_vec(&stored).unwrap_or_default());
+    }
+}

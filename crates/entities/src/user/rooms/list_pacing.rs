@@ -1,0 +1,53 @@
+//! Rooms of this server send a ping to a client after each portion of a long list, to find out when it has arrived
+//! (`room/lists.rs`). The client's user answers the ping when there is room for the next portion. So the client
+//! itself need not answer, and never has more unacknowledged stanzas than its limit allows.
+
+use crate::user::User;
+use stentor_engine::Effects;
+use stentor_xmpp::{IqType, Jid, Stanza, ns};
+
+/// The number of pings that may wait. Further ones are answered at once.
+const ASKED_MAX: usize = 256;
+
+/// The pings of rooms that wait until a client has room.
+#[derive(Debug, Default)]
+pub(crate) struct Asked(Vec<Stanza>);
+
+impl User {
+    /// Handles a request if it is such a ping. Returns whether it was one.
+    pub(crate) fn is_asked_to_take(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let is_of_room =
+            |from: &Jid| from.is_bare() && from.local().is_some() && self.hosts.has_rooms(from.domain());
+        let is_question = stanza.iq_type() == IqType::Get
+            && stanza.has_child("ping", ns::PING)
+            && stanza.from().is_some_and(is_of_room);
+        if is_question {
+            // If the same room sends several pings to the same client, only the last one counts.
+            self.asked.0.retain(|other| (other.from(), other.to()) != (stanza.from(), stanza.to()));
+            self.asked.0.push(stanza.clone());
+            if self.asked.0.len() > ASKED_MAX {
+                let oldest = self.asked.0.remove(0);
+                self.route(oldest.result_reply(None), effects);
+            }
+        }
+        is_question
+    }
+
+    /// Called after each event. Answers the pings for clients that have room again, and removes those for clients
+    /// that have left.
+    pub(crate) fn answer_rooms(&mut self, effects: &mut Effects) {
+        if self.asked.0.is_empty() {
+            return;
+        }
+        for question in std::mem::take(&mut self.asked.0) {
+            let is_meant = |name: &str| question.to().and_then(Jid::resource) == Some(name);
+            match self.resources.iter().find(|resource| is_meant(resource.name())) {
+                Some(resource) if resource.has_room(&self.hosts.limits) => {
+                    self.route(question.result_reply(None), effects);
+                }
+                Some(_) => self.asked.0.push(question),
+                None => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Rooms of this server to which the account belongs. A room reports this to the account, and is notified when the
+//! account is removed. Otherwise, the members of an encrypted room would still encrypt for the account, and its next
+//! owner would be treated as the same person.
+
+use crate::user::User;
+use crate::user::collection::STATE;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, Key, Now};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
+
+/// The name of their record, in the collection `state`.
+pub(crate) const ROOMS: &str = "rooms";
+/// Rooms that are remembered. In further rooms, the account stays a member after its removal.
+const ROOMS_MAX: usize = 5_000;
+
+/// The addresses of the rooms.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Memberships {
+    v: u8,
+    rooms: BTreeSet<Box<str>>,
+}
+
+impl Memberships {
+    /// Restores the record. One that cannot be read is ignored.
+    pub(crate) fn recover(value: &[u8]) -> Self {
+        serde_json::from_slice(value).unwrap_or_default()
+    }
+}
+
+impl User {
+    /// Handles and stores a room's report that the account belongs to it, or does not any more. Returns false for
+    /// other messages.
+    pub(crate) fn is_of_membership(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let Some(belongs) = stanza.child("belongs", ns::STENTOR_ROOMS) else { return false };
+        // A room never forwards messages from its bare address, so this comes from the room itself.
+        let is_room = |from: &&stentor_xmpp::Jid| from.is_bare() && self.hosts.has_rooms(from.domain());
+        let Some(room) = stanza.from().filter(is_room) else { return false };
+        let rooms = &mut self.memberships.rooms;
+        let is_changed = match belongs.attribute("is") {
+            Some("1") => rooms.len() < ROOMS_MAX && rooms.insert(room.as_str().into()),
+            _ => rooms.remove(room.as_str()),
+        };
+        if is_changed {
+            self.memberships.v = 1;
+            effects.put(STATE, ROOMS, serde_json::to_vec(&self.memberships).unwrap_or_default());
+        }
+        true
+    }
+
+    /// Notifies the rooms that the account was removed.
+    pub(crate) fn leave_rooms(&mut self, now: Now, memberships: Memberships, effects: &mut Effects) {
+        for room in memberships.rooms.iter().filter_map(|room| BareJid::parse(room).ok()) {
+            let mut told = Stanza::message(MessageType::Normal);
+            told.set_from(Some(self.jid.to_jid()));
+            told.set_to(Some(room.to_jid()));
+            told.push(&ElementBuilder::new("removed", ns::STENTOR_ROOMS).build());
+            self.mail.post(now, Key::Room(room), told, effects);
+        }
+    }
+}

@@ -1,0 +1,330 @@
+//! XEP-0410 MUC Self-Ping (Schrödinger's Chat), version 1.1.0, on behalf of clients: it checks whether they are still
+//! in the rooms of other servers. The server asks a room after the connection to its server broke, and after a long
+//! silence. If a client is not in the room any more, the server repeats the client's request to enter, and the client
+//! gets the messages that it missed. It is notified only if the room refuses the request. Rooms of this server check
+//! their occupants themselves.
+
+use crate::seldom::Empty;
+use crate::stanza::xep_0203_delay::timestamp;
+use crate::user::contacts::bare_presence;
+use crate::user::{User, timer};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, Event, Key, Now};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{
+    Condition, FullJid, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns,
+};
+
+/// The prefix of the switches that remember a client's rooms. The address in the room follows. The value is the
+/// password with which the client entered.
+const SWITCH: &str = "room ";
+/// The prefix of the ids of stanzas that the server itself sends to rooms.
+const ID: &str = "still-in-";
+/// Milliseconds of silence after which the room is asked (3.1).
+const SILENT: u64 = 15 * 60_000;
+/// Milliseconds after which an unanswered question is repeated.
+const AGAIN: u64 = 60_000;
+/// Milliseconds between the loss of a connection and the question. The other server may be restarting.
+const BROKEN: u64 = 10_000;
+/// Rooms of one account that are checked.
+const SEATS_MAX: usize = 1_000;
+/// The number of nicknames that are remembered for one account, for all remote rooms together. For further occupants,
+/// a client may not learn that they left during an outage.
+const NICKS_MAX: usize = 20_000;
+
+/// A client in a room of another server.
+#[derive(Debug)]
+struct Seat {
+    client: FullJid,
+    address: FullJid,
+    /// True if the room has confirmed that the client is in it.
+    is_in: bool,
+    /// When the last stanza came from the room, in milliseconds since 1970 UTC.
+    heard: u64,
+    /// When the room is asked next, on the monotonic clock.
+    ask: u64,
+    /// The nicknames of the other occupants that the client was shown.
+    others: BTreeSet<Box<str>>,
+    /// Occupants that the client was shown before it had to enter again, and that have not been shown since.
+    unseen: BTreeSet<Box<str>>,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Seats {
+    seats: Vec<Seat>,
+    /// When the timer runs out, on the monotonic clock.
+    due: Option<u64>,
+}
+
+impl Empty for Seats {
+    const EMPTY: &'static Self = &Self { seats: Vec::new(), due: None };
+}
+
+impl Seats {
+    /// A room has sent a client the presence of an occupant, who may be the client itself.
+    fn note(&mut self, client: &FullJid, from: &Jid, presence: PresenceType) {
+        let Some(nick) = from.resource() else { return };
+        let has_room = self.seats.iter().map(|seat| seat.others.len()).sum::<usize>() < NICKS_MAX;
+        let is_of = |seat: &&mut Seat| seat.client == *client && seat.address.bare() == from.bare();
+        for seat in self.seats.iter_mut().filter(is_of).filter(|seat| seat.address.resource() != nick) {
+            match presence {
+                PresenceType::Available if has_room => drop(seat.others.insert(nick.into())),
+                PresenceType::Unavailable => drop(seat.others.remove(nick)),
+                _ => {}
+            }
+            seat.unseen.remove(nick);
+        }
+    }
+
+    /// True if no client is in a room of another server.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.seats.is_empty()
+    }
+}
+
+impl User {
+    /// A client sends directed presence. With it, it may enter a room of another server, or change its nickname
+    /// there.
+    pub(crate) fn takes_seat(&mut self, now: Now, index: usize, presence: &Stanza, effects: &mut Effects) {
+        let Some(address) = presence.to().and_then(Jid::to_full) else { return };
+        let is_remote = matches!(self.hosts.entity_of(&address.to_jid()), Some(Key::Domain(_)));
+        let Some(resource) = self.resources.get_mut(index).filter(|_| is_remote) else { return };
+        let password = match presence.child("x", ns::MUC) {
+            Some(x) => x.child("password", ns::MUC).map(|password| password.text()).unwrap_or_default(),
+            None => {
+                let room = address.to_bare();
+                let of_room = |(name, _): &(&str, &str)| {
+                    let address = name.strip_prefix(SWITCH).and_then(|address| address.split_once('/'));
+                    address.is_some_and(|(of, _)| of == room.as_str())
+                };
+                let Some((_, password)) = resource.switches.iter().find(of_room) else { return };
+                password.to_owned()
+            }
+        };
+        resource.switches.set(&format!("{SWITCH}{address}"), Some(&password));
+        self.find_seats(now, false, effects);
+    }
+
+    /// Starts to check every client that is in such a room, according to its switches.
+    pub(crate) fn find_seats(&mut self, now: Now, is_in: bool, effects: &mut Effects) {
+        for resource in &self.resources {
+            for (name, _) in resource.switches.iter() {
+                let Some(address) = name.strip_prefix(SWITCH).and_then(|of| FullJid::parse(of).ok()) else {
+                    continue;
+                };
+                let is_known = |seat: &Seat| seat.client == resource.jid && seat.address == address;
+                if self.seats.seats.len() < SEATS_MAX && !self.seats.seats.iter().any(is_known) {
+                    let (client, heard) = (resource.jid.clone(), now.unix);
+                    // If another process had this user, only that one knew the state of the connection.
+                    let ask = now.monotonic + if is_in { BROKEN } else { SILENT };
+                    let (others, unseen) = Default::default();
+                    self.seats.seats.push(Seat { client, address, is_in, heard, ask, others, unseen });
+                }
+            }
+        }
+        self.schedule_rooms(now, effects);
+    }
+
+    /// A client leaves a room, or all of them.
+    pub(crate) fn leaves_seat(&mut self, index: usize, address: Option<&Jid>) {
+        let Some(resource) = self.resources.get_mut(index).filter(|_| !self.seats.is_empty()) else { return };
+        let is_left = |seat: &Seat| {
+            seat.client == resource.jid && address.is_none_or(|left| left.as_str() == seat.address.as_str())
+        };
+        for seat in self.seats.seats.extract_if(.., |seat| is_left(seat)).collect::<Vec<_>>() {
+            resource.switches.set(&format!("{SWITCH}{}", seat.address), None);
+        }
+    }
+
+    fn leaves_at(&mut self, place: usize, effects: &mut Effects) {
+        let Some(Seat { client, address, .. }) = self.seats.seats.get(place) else { return };
+        let (client, address) = (client.clone(), address.to_jid());
+        if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
+            self.leaves_seat(index, Some(&address));
+            if let Some(resource) = self.resources.get_mut(index) {
+                resource.forget_directed(&address);
+                resource.show(effects);
+            }
+        }
+    }
+
+    /// Handles a stanza that may come from such a room. Returns true if it was only for the server.
+    pub(crate) fn heard_of_room(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let Some(from) = stanza.from() else { return false };
+        if stanza.kind() == Kind::Message && stanza.has_child("broken", ns::STENTOR_REMOTE) {
+            let of_domain = self.seats.seats.iter_mut().filter(|seat| seat.address.domain() == from.domain());
+            of_domain.for_each(|seat| seat.ask = now.monotonic + BROKEN);
+            self.schedule_rooms(now, effects);
+            return true;
+        }
+        let Some(client) = stanza.to().and_then(Jid::to_full) else { return false };
+        let room = from.to_bare();
+        if stanza.kind() == Kind::Presence {
+            self.seats.note(&client, from, stanza.presence_type());
+        }
+        for seat in self.seats.seats.iter_mut().filter(|seat| seat.client == client) {
+            if seat.address.to_bare() == room && !stanza.is_error() {
+                (seat.heard, seat.ask) = (now.unix, now.monotonic + SILENT);
+            }
+        }
+        let is_own = |seat: &Seat| seat.client == client && seat.address.as_str() == from.as_str();
+        let Some(place) = self.seats.seats.iter().position(is_own) else { return false };
+        let is_ours = stanza.id().is_some_and(|id| id.starts_with(ID));
+        match stanza.kind() {
+            Kind::Iq if is_ours => {
+                self.room_answers(now, place, stanza, effects);
+                true
+            }
+            Kind::Presence => self.room_shows(now, place, stanza, is_ours, effects),
+            Kind::Message => {
+                self.room_reflects(stanza, effects);
+                false
+            }
+            Kind::Iq => false,
+        }
+    }
+
+    /// Handles the client's own presence in the room. Returns true if the client need not get it.
+    fn room_shows(
+        &mut self,
+        now: Now,
+        place: usize,
+        stanza: &Stanza,
+        is_ours: bool,
+        effects: &mut Effects,
+    ) -> bool {
+        let Some(seat) = self.seats.seats.get_mut(place) else { return false };
+        match stanza.presence_type() {
+            PresenceType::Unavailable => self.leaves_at(place, effects),
+            PresenceType::Error if seat.is_in && is_unreachable(stanza) => {
+                // The client is not notified of an outage, since the server brings it back into the room.
+                seat.ask = now.monotonic + AGAIN;
+                self.schedule_rooms(now, effects);
+                return true;
+            }
+            PresenceType::Error => {
+                let (client, address) = (seat.client.clone(), seat.address.clone());
+                self.leaves_at(place, effects);
+                if is_ours {
+                    // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
+                    self.show_gone(&client, &address, &["110", "333"], effects);
+                    return true;
+                }
+            }
+            _ => {
+                // XEP-0045 7.1: a client's own presence comes last, after that of all other occupants.
+                seat.is_in = true;
+                let (client, unseen) = (seat.client.clone(), std::mem::take(&mut seat.unseen));
+                let room = seat.address.to_bare();
+                // These occupants left while the room could not be reached.
+                let gone = unseen.iter().filter_map(|nick| room.with_resource(nick).ok());
+                gone.for_each(|address| self.show_gone(&client, &address, &[], effects));
+            }
+        }
+        false
+    }
+
+    /// A room has sent a client its own message back. So the message has arrived, even if the connection to the
+    /// room's server was lost before the acknowledgement. Tells this to the remote domain's entity. Otherwise, the
+    /// message would be sent again, and arrive twice or come back as an error.
+    fn room_reflects(&self, stanza: &Stanza, effects: &mut Effects) {
+        let Some((room, id)) = stanza.from().map(Jid::to_bare).zip(stanza.id()) else { return };
+        let Some(sent) = self.mail.under_way(&room.to_jid(), id) else { return };
+        let domain = room.to_domain();
+        let mut told = Stanza::message(MessageType::Normal);
+        told.set_from(Some(self.jid.to_jid()));
+        told.set_to(Some(domain.to_jid()));
+        let arrived = ElementBuilder::new("arrived", ns::STENTOR_REMOTE).attr("id", sent.0.to_string());
+        told.push(&arrived.build());
+        effects.send(Key::Domain(domain), Event::Relay(told));
+    }
+
+    /// Notifies a client that the occupant with this address is not in the room any more.
+    fn show_gone(&mut self, client: &FullJid, address: &FullJid, codes: &[&str], effects: &mut Effects) {
+        let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        x = x.attr("affiliation", "none").attr("role", "none").close();
+        for code in codes {
+            x = x.open("status", ns::MUC_USER).attr("code", code).close();
+        }
+        let mut told = bare_presence(PresenceType::Unavailable, address.to_jid());
+        told.set_to(Some(client.to_jid()));
+        told.push(&x.build());
+        self.deliver_to_named(told, effects);
+    }
+
+    /// 3.2: handles the answer to a ping.
+    fn room_answers(&mut self, now: Now, place: usize, answer: &Stanza, effects: &mut Effects) {
+        let Some(seat) = self.seats.seats.get_mut(place) else { return };
+        let condition = condition_of(answer).filter(|_| answer.iq_type() == IqType::Error);
+        match condition {
+            None | Some(Condition::ServiceUnavailable | Condition::FeatureNotImplemented) => {
+                seat.ask = now.monotonic + SILENT;
+            }
+            Some(Condition::RemoteServerNotFound | Condition::RemoteServerTimeout) => {
+                seat.ask = now.monotonic + AGAIN;
+            }
+            // This includes `item-not-found`. This server knows of changed nicknames, so the room does not exist any
+            // more, for example after a restart.
+            Some(_) => self.enters_again(now, place, effects),
+        }
+        self.schedule_rooms(now, effects);
+    }
+
+    /// Repeats a client's request to enter. The room sends the messages since it was last heard.
+    fn enters_again(&mut self, now: Now, place: usize, effects: &mut Effects) {
+        let Some(seat) = self.seats.seats.get_mut(place) else { return };
+        let Some(resource) = self.resources.iter().find(|resource| resource.jid == seat.client) else {
+            return;
+        };
+        seat.ask = now.monotonic + AGAIN;
+        seat.unseen.append(&mut seat.others);
+        let shown = resource.presence.as_ref().map(|presence| presence.stanza.clone());
+        let mut presence =
+            shown.unwrap_or_else(|| bare_presence(PresenceType::Available, seat.client.to_jid()));
+        let mut x = ElementBuilder::new("x", ns::MUC);
+        let password = resource.switches.get(&format!("{SWITCH}{}", seat.address)).unwrap_or_default();
+        if !password.is_empty() {
+            x = x.open("password", ns::MUC).text(password).close();
+        }
+        x = x.open("history", ns::MUC).attr("since", timestamp(seat.heard)).close();
+        presence.remove(|child| child.is("x", ns::MUC));
+        presence.push(&x.build());
+        presence.set_to(Some(seat.address.to_jid()));
+        presence.set_id(Some(&format!("{ID}{}", now.monotonic)));
+        self.route(presence, effects);
+    }
+
+    /// Asks the rooms that have been silent for too long.
+    pub(crate) fn ask_rooms(&mut self, now: Now, effects: &mut Effects) {
+        self.seats.due = None;
+        let mut pings = Vec::new();
+        for seat in self.seats.seats.iter_mut().filter(|seat| seat.ask <= now.monotonic) {
+            seat.ask = now.monotonic + AGAIN;
+            let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", now.monotonic));
+            ping.set_from(Some(seat.client.to_jid()));
+            ping.set_to(Some(seat.address.to_jid()));
+            ping.push(&ElementBuilder::new("ping", ns::PING).build());
+            pings.push(ping);
+        }
+        pings.into_iter().for_each(|ping| self.route(ping, effects));
+        self.schedule_rooms(now, effects);
+    }
+
+    fn schedule_rooms(&mut self, now: Now, effects: &mut Effects) {
+        let next = self.seats.seats.iter().map(|seat| seat.ask).min();
+        if let Some(next) = next.filter(|next| self.seats.due.is_none_or(|due| *next < due)) {
+            self.seats.due = Some(next);
+            effects.timer(next.saturating_sub(now.monotonic), timer::ROOMS);
+        }
+    }
+}
+
+fn condition_of(stanza: &Stanza) -> Option<Condition> {
+    let error = stanza.child("error", ns::CLIENT)?;
+    StanzaError::parse(error.root()).map(|error| error.condition)
+}
+
+fn is_unreachable(stanza: &Stanza) -> bool {
+    matches!(condition_of(stanza), Some(Condition::RemoteServerNotFound | Condition::RemoteServerTimeout))
+}

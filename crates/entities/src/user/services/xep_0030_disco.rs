@@ -1,0 +1,161 @@
+//! XEP-0030 Service Discovery, version 2.5.0, for accounts and for the server; XEP-0157 Contact Addresses, version
+//! 1.1.1, in a form by XEP-0128 Service Discovery Extensions, version 1.0.1, and XEP-0004 Data Forms, version 2.13.2.
+//! This module only writes forms, and reads none.
+
+use super::xep_0050_commands as commands;
+use crate::user::User;
+use crate::user::components::Place;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request, only_get};
+use crate::xep_0115_caps::{Form, Identity, Info, server_node};
+use crate::{Host, specifications};
+use stentor_engine::Effects;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, IqType, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[ns::DISCO_INFO, ns::DISCO_ITEMS],
+    account_features: &[ns::DISCO_INFO, ns::DISCO_ITEMS],
+    requests: &[
+        (Asked::OwnAccount, ns::DISCO_INFO, User::account_info),
+        (Asked::OwnAccount, ns::DISCO_ITEMS, |user, request, _| user.account_items(request)),
+        (Asked::Account, ns::DISCO_INFO, User::account_info),
+        (Asked::Account, ns::DISCO_ITEMS, |user, request, _| user.account_items(request)),
+        (Asked::Server, ns::DISCO_INFO, User::server_info),
+        (Asked::Server, ns::DISCO_ITEMS, |user, request, _| user.server_items(request)),
+    ],
+    ..Feature::named("XEP-0030", "Service Discovery", "2.5.0")
+};
+
+impl User {
+    /// The identity and features of the account. A stranger gets the same answer as for an account that does not
+    /// exist (XEP-0030 8).
+    fn account_info(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        if let Some(node) = request.payload.attribute("node") {
+            return self.node_info(request, node);
+        }
+        // XEP-0175 3: everybody may know that a guest is one.
+        let is_guest = self.account.is_some() && stentor_xmpp::is_guest(&self.jid);
+        if !is_guest {
+            self.check_trusted(request)?;
+        }
+        let is_of_host = |feature: &&Feature| {
+            let host = self.host.as_deref().filter(|host| (feature.is_on)(host));
+            host.is_some_and(|host| !self.hosts.has_delegated(&host.domain, feature))
+        };
+        let of_host: Vec<_> = specifications::all().filter(is_of_host).collect();
+        let others = of_host.iter().flat_map(|feature| feature.account_identities).copied();
+        let identities =
+            [("account", if is_guest { "anonymous" } else { "registered" })].into_iter().chain(others);
+        let identities = identities.map(|(category, kind)| Identity { category, kind, lang: "", name: "" });
+        let identities = identities.collect();
+        let features = of_host.iter().flat_map(|feature| feature.account_features).copied().collect();
+        let info = info(request, Info { identities, features, forms: Vec::new() }, None)?;
+        self.ask_components(request, Place::Account, info, effects)
+    }
+
+    /// An account's nodes, or the items of one of them. 8: a stranger gets none, whether or not the account exists.
+    fn account_items(&self, request: &Request<'_>) -> Answer {
+        if self.check_trusted(request).is_err() {
+            only_get(request)?;
+            return Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()));
+        }
+        self.disco_items(request)
+    }
+
+    /// The services of the host to which the request was sent.
+    fn server_items(&self, request: &Request<'_>) -> Answer {
+        if request.payload.attribute("node") == Some(ns::COMMANDS) {
+            return commands::menu(self, request);
+        }
+        // The server has no other nodes.
+        if request.kind != IqType::Get || request.payload.attribute("node").is_some() {
+            return items(request);
+        }
+        let query = ElementBuilder::new("query", ns::DISCO_ITEMS);
+        let services = self.hosts.services(request.to_domain);
+        let query = services.fold(query, |query, (domain, name)| {
+            query.open("item", ns::DISCO_ITEMS).attr("jid", domain).attr("name", name).close()
+        });
+        Ok(Reply::With(query.build()))
+    }
+
+    /// The identity, features and contact addresses of the host to which the request was sent.
+    fn server_info(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        let node = request.payload.attribute("node");
+        if let Some(answer) = node.and_then(|node| commands::about(self, request, node)) {
+            return answer;
+        }
+        let host = self.hosts.get(request.to_domain).ok_or(Condition::ItemNotFound)?;
+        let is_delegated = |feature: &Feature| self.hosts.has_delegated(&host.domain, feature);
+        // The stream features have no hash if the features of components belong to the answer.
+        let has_hash = self.hosts.delegations_of(&host.domain).next().is_none();
+        let node = has_hash.then(|| server_node(host));
+        let info = info(request, server_info(host, is_delegated), node)?;
+        self.ask_components(request, Place::Server, info, effects)
+    }
+
+    /// Only the account itself and people who see its presence may ask. Others get the same error as for an account
+    /// that does not exist.
+    pub(crate) fn check_trusted(&self, request: &Request<'_>) -> Result<(), Condition> {
+        if self.sees_presence(request.from) { Ok(()) } else { Err(Condition::ServiceUnavailable) }
+    }
+}
+
+/// The identities, features and contact addresses of a host, without the specifications that are delegated.
+pub(crate) fn server_info(host: &Host, is_delegated: impl Fn(&Feature) -> bool) -> Info<'_> {
+    let identities = vec![Identity { category: "server", kind: "im", lang: "", name: "Stentor" }];
+    let of_host = specifications::all().filter(|feature| (feature.is_on)(host) && !is_delegated(feature));
+    let features = of_host.flat_map(|feature| feature.server_features).copied().collect();
+    let contacts = host.contacts.iter().map(|(name, addresses)| (name, addresses.iter().map(String::as_str)));
+    let fields = contacts.map(|(name, addresses)| (name.as_str(), addresses.collect())).collect();
+    let form = Form { form_type: ns::SERVER_INFO, fields };
+    let forms = if form.fields.is_empty() { Vec::new() } else { vec![form] };
+    Info { identities, features, forms }
+}
+
+/// The answer to a request without a node, or with the only node that there is.
+fn info(request: &Request<'_>, info: Info<'_>, node: Option<String>) -> Answer {
+    only_get(request)?;
+    let mut query = ElementBuilder::new("query", ns::DISCO_INFO);
+    match request.payload.attribute("node") {
+        None => {}
+        Some(asked) if Some(asked) == node.as_deref() => query = query.attr("node", asked),
+        Some(_) => return Err(Condition::ItemNotFound.into()),
+    }
+    for Identity { category, kind, name, .. } in info.identities {
+        query = query.open("identity", ns::DISCO_INFO).attr("category", category).attr("type", kind);
+        if !name.is_empty() {
+            query = query.attr("name", name);
+        }
+        query = query.close();
+    }
+    for feature in info.features {
+        query = query.open("feature", ns::DISCO_INFO).attr("var", feature).close();
+    }
+    let query = info.forms.into_iter().fold(query, write_form);
+    Ok(Reply::With(query.build()))
+}
+
+/// XEP-0157 2, XEP-0128.
+fn write_form(query: ElementBuilder, form: Form<'_>) -> ElementBuilder {
+    let value = |field: ElementBuilder, text: &str| field.open("value", ns::DATA_FORMS).text(text).close();
+    let field = |form: ElementBuilder, name: &str, kind: &str| {
+        form.open("field", ns::DATA_FORMS).attr("var", name).attr("type", kind)
+    };
+    let mut written = query.open("x", ns::DATA_FORMS).attr("type", "result");
+    written = value(field(written, "FORM_TYPE", "hidden"), form.form_type).close();
+    for (name, values) in form.fields {
+        written = values.into_iter().fold(field(written, name, "list-multi"), value).close();
+    }
+    written.close()
+}
+
+fn items(request: &Request<'_>) -> Answer {
+    only_get(request)?;
+    match request.payload.attribute("node") {
+        None => Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build())),
+        Some(_) => Err(Condition::ItemNotFound.into()),
+    }
+}

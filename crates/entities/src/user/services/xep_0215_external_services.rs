@@ -1,0 +1,119 @@
+//! XEP-0215 External Service Discovery, version 1.0.0: STUN and TURN servers, which calls need to connect, with
+//! temporary passwords. Updates are not pushed (3.2), since a password outlives the sessions of most clients.
+
+use crate::user::User;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request, only_get};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hmac::{Hmac, Mac};
+use sha1::Sha1;
+use std::fmt;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    server_features: &[ns::EXTERNAL_SERVICES],
+    requests: &[(Asked::Server, ns::EXTERNAL_SERVICES, |user, request, _| answer(user, request))],
+    ..Feature::named("XEP-0215", "External Service Discovery", "1.0.0")
+};
+
+/// How long a password is valid. A call that begins with it may be long.
+const VALID_FOR_SECONDS: u64 = 7 * 24 * 3_600;
+
+/// A server for calls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CallServer {
+    /// `stun`, `stuns`, `turn` or `turns`.
+    pub kind: Box<str>,
+    /// Its name or IP address.
+    pub host: Box<str>,
+    /// Its port.
+    pub port: u16,
+    /// `udp` or `tcp`.
+    pub transport: Box<str>,
+}
+
+/// The servers for calls.
+#[derive(Clone, Default)]
+pub struct CallServers {
+    /// The servers that clients get.
+    pub servers: Vec<CallServer>,
+    /// The secret that TURN servers share with this one (coturn's `static-auth-secret`). Without it, they need no
+    /// password.
+    pub secret: Option<Box<[u8]>>,
+}
+
+impl fmt::Debug for CallServers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CallServers").field(&self.servers).finish()
+    }
+}
+
+impl CallServer {
+    fn has_passwords(&self) -> bool {
+        self.kind.starts_with("turn")
+    }
+}
+
+fn answer(user: &User, request: &Request<'_>) -> Answer {
+    only_get(request)?;
+    // 3: only clients of this server may use the servers for calls.
+    if user.resources.get(request.index).is_none() {
+        return Err(Condition::Forbidden.into());
+    }
+    let all = &user.hosts.calls;
+    let payload = &request.payload;
+    let (name, asked) = match payload.name() {
+        "services" => ("services", payload.root()),
+        "credentials" => {
+            let service = payload.child("service", ns::EXTERNAL_SERVICES).ok_or(Condition::BadRequest)?;
+            ("credentials", service)
+        }
+        _ => return Err(Condition::BadRequest.into()),
+    };
+    let is_asked = |server: &&CallServer| {
+        let is = |attribute, value: &str| asked.attribute(attribute).is_none_or(|asked| asked == value);
+        is("type", &server.kind) && is("host", &server.host) && is("port", &server.port.to_string())
+    };
+    let mut found = all.servers.iter().filter(is_asked).peekable();
+    if name == "credentials" && found.peek().is_none() {
+        return Err(Condition::ItemNotFound.into());
+    }
+    let mut answer = ElementBuilder::new(name, ns::EXTERNAL_SERVICES);
+    if let Some(kind) = payload.attribute("type") {
+        answer = answer.attr("type", kind);
+    }
+    for server in found {
+        let CallServer { kind, host, port, transport } = server;
+        answer = answer.open("service", ns::EXTERNAL_SERVICES).attr("type", kind).attr("host", host);
+        answer = answer.attr("port", port.to_string()).attr("transport", transport);
+        if let Some(secret) = all.secret.as_ref().filter(|_| server.has_passwords()) {
+            let expires = request.now.unix / 1_000 + VALID_FOR_SECONDS;
+            let (name, password) = credentials(secret, expires, user.jid.as_str());
+            answer = answer.attr("username", &name).attr("password", &password);
+            answer = answer
+                .attr("expires", crate::stanza::xep_0203_delay::timestamp(expires * 1_000))
+                .attr("restricted", "true");
+        }
+        answer = answer.close();
+    }
+    Ok(Reply::With(answer.build()))
+}
+
+/// The username has the time at which it expires, and the password is its signature. coturn calls this the TURN REST
+/// API. The username also has a hash of the account. So a TURN server can count by users, but the other side of a
+/// call, which may see the name, does not learn the account.
+fn credentials(secret: &[u8], expires: u64, account: &str) -> (String, String) {
+    let hidden: String = sign(secret, account).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let name = format!("{expires}:{hidden}");
+    let password = STANDARD.encode(sign(secret, &name));
+    (name, password)
+}
+
+fn sign(secret: &[u8], text: &str) -> [u8; 20] {
+    let mut mac = Hmac::<Sha1>::new_from_slice(secret).expect("HMAC takes keys of any length");
+    mac.update(text.as_bytes());
+    mac.finalize().into_bytes().into()
+}

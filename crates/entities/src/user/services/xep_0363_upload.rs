@@ -1,0 +1,148 @@
+//! XEP-0363 HTTP File Upload, version 1.2.0: the upload service of a host, and the slots that it gives to the host's
+//! accounts. The HTTP server has the files. Purposes (5) make no difference: every file is stored like one in a
+//! message.
+
+use crate::Hosts;
+use crate::user::User;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request, only_get};
+use std::sync::Arc;
+use stentor_upload::{Slot, SlotKey, escaped};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, StanzaError, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    requests: &[
+        (Asked::Uploads, ns::DISCO_INFO, |user, request, _| about(user, request)),
+        (Asked::Uploads, ns::DISCO_ITEMS, |_, request, _| items(request)),
+        (Asked::Uploads, ns::UPLOAD, |user, request, _| slot(user, request)),
+    ],
+    ..Feature::named("XEP-0363", "HTTP File Upload", "1.2.0")
+};
+
+/// Bytes of a file's name. A longer one loses its beginning, since its end has the type of the file.
+const NAME_BYTES_MAX: usize = 128;
+
+/// The upload service of a host.
+#[derive(Clone, Debug)]
+pub struct Uploads {
+    /// The host's domain. The service has another one.
+    pub host: Box<str>,
+    /// The key that signs slots.
+    pub key: SlotKey,
+    /// The common prefix of the addresses of files: `https://example.org:5443/upload`.
+    pub url: Box<str>,
+    /// The largest file.
+    pub bytes_max: u64,
+}
+
+impl Hosts {
+    /// True if an upload service has this domain.
+    pub(crate) fn has_uploads(&self, domain: &str) -> bool {
+        self.uploads.contains_key(domain)
+    }
+}
+
+/// 3: the identity, features and limit of the service.
+fn about(user: &User, request: &Request<'_>) -> Answer {
+    only_get(request)?;
+    if request.payload.attribute("node").is_some() {
+        return Err(Condition::ItemNotFound.into());
+    }
+    let uploads = user.hosts.uploads.get(request.to_domain).ok_or(Condition::ItemNotFound)?;
+    let query = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
+    let query = query.attr("category", "store").attr("type", "file").attr("name", "HTTP File Upload").close();
+    let features = [ns::DISCO_INFO, ns::DISCO_ITEMS, ns::UPLOAD];
+    let query = features
+        .into_iter()
+        .fold(query, |query, feature| query.open("feature", ns::DISCO_INFO).attr("var", feature).close());
+    let query = query.open("x", ns::DATA_FORMS).attr("type", "result").open("field", ns::DATA_FORMS);
+    let query = query.attr("var", "FORM_TYPE").attr("type", "hidden").open("value", ns::DATA_FORMS);
+    let query =
+        query.text(ns::UPLOAD).close().close().open("field", ns::DATA_FORMS).attr("var", "max-file-size");
+    Ok(Reply::With(query.open("value", ns::DATA_FORMS).text(&uploads.bytes_max.to_string()).build()))
+}
+
+fn items(request: &Request<'_>) -> Answer {
+    only_get(request)?;
+    Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))
+}
+
+/// 4
+fn slot(user: &mut User, request: &Request<'_>) -> Answer {
+    only_get(request)?;
+    let hosts = Arc::clone(&user.hosts);
+    let uploads = hosts.uploads.get(request.to_domain).ok_or(Condition::ItemNotFound)?;
+    let is_component =
+        || hosts.components.get(request.from.domain()).is_some_and(|it| it.host == uploads.host);
+    if request.from.domain() != &*uploads.host && !is_component() {
+        return Err(Condition::Forbidden.into());
+    }
+    let asked = &request.payload;
+    let bytes =
+        asked.attribute("size").and_then(|size| size.trim().parse::<u64>().ok()).filter(|size| *size > 0);
+    let (Some(bytes), Some(name)) = (bytes, asked.attribute("filename").and_then(file_name)) else {
+        return Err(Condition::BadRequest.into());
+    };
+    if bytes > uploads.bytes_max {
+        return Err(too_large(uploads.bytes_max));
+    }
+    let number = match user.resources.get(request.index) {
+        // The number is unique: `handled` differs for each stanza of a stream, and `attachment` for each stream of
+        // the account.
+        Some(resource) => resource.attachment << 32 | (resource.handled & u64::from(u32::MAX)),
+        // The request comes from a component, for itself or in a user's name (XEP-0356). Bridges upload pictures in
+        // this way.
+        None => user.on_behalf.next_number(),
+    };
+    let slot =
+        Slot { account: request.from.to_bare().as_str().to_owned(), bytes, given: request.now.unix, number };
+    let url = format!("{}/{}/{name}", uploads.url, slot.name(&uploads.key));
+    let put = format!("{url}?slot={}", slot.ticket());
+    let slot = ElementBuilder::new("slot", ns::UPLOAD).open("put", ns::UPLOAD).attr("url", &put).close();
+    Ok(Reply::With(slot.open("get", ns::UPLOAD).attr("url", &url).build()))
+}
+
+/// 6
+fn too_large(bytes_max: u64) -> StanzaError {
+    StanzaError::new(Condition::NotAcceptable)
+        .with_text(format!("File too large. The maximum file size is {bytes_max} bytes."))
+        .with_application(format!(
+            "<file-too-large xmlns='{}'><max-file-size>{bytes_max}</max-file-size></file-too-large>",
+            ns::UPLOAD
+        ))
+}
+
+/// A file's name as the last segment of a URL (RFC 3986 3.3).
+fn file_name(given: &str) -> Option<String> {
+    let name = given.rsplit(['/', '\\']).next().unwrap_or_default().trim();
+    let mut start = name.len().saturating_sub(NAME_BYTES_MAX);
+    while !name.is_char_boundary(start) {
+        start += 1;
+    }
+    let escaped = escaped(name.get(start..).unwrap_or_default());
+    // One or two dots alone would mean another folder.
+    (!escaped.trim_matches('.').is_empty()).then_some(escaped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_name_is_encoded_for_the_address() {
+        let check = |given: &str, expected: Option<&str>| {
+            assert_eq!(file_name(given).as_deref(), expected, "{given}")
+        };
+        check("très cool.jpg", Some("tr%C3%A8s%20cool.jpg"));
+        check("pictures/2026/a.png", Some("a.png"));
+        check("C:\\a.png", Some("a.png"));
+        check("a?b#c%.png", Some("a%3Fb%23c%25.png"));
+        for nothing in ["", " ", ".", "..", "a/"] {
+            check(nothing, None);
+        }
+        let long = "é".repeat(100) + ".jpg";
+        assert!(file_name(&long).is_some_and(|name| name.ends_with("%C3%A9.jpg")));
+    }
+}

@@ -1,0 +1,85 @@
+//! Resource binding (RFC 6120 7), also when a resource is in use, or the account has too many.
+
+use super::resource::{Reading, Resource};
+use crate::user::User;
+use core::net::IpAddr;
+use stentor_engine::{Effects, Now, SessionKey, ToSession};
+use stentor_xmpp::{Condition, StreamCondition};
+
+impl User {
+    /// Binds a resource (RFC 6120 7). If it is in use, the newer session gets it (7.7.2.2, first choice). Usually
+    /// that is the same client, which has reconnected before the server noticed the loss of the old connection.
+    pub(crate) fn bind(
+        &mut self,
+        now: Now,
+        session: SessionKey,
+        name: &str,
+        peer: Option<IpAddr>,
+        effects: &mut Effects,
+    ) {
+        let refuse = |condition: Condition, effects: &mut Effects| {
+            effects.session(session, ToSession::BindRefused(condition.into()));
+        };
+        if self.account.is_none() && !self.receives_guest(now, effects) {
+            return refuse(Condition::NotAllowed, effects);
+        }
+        // The account was disabled after the client had authenticated.
+        if self.disabled.is_some() {
+            return refuse(Condition::NotAllowed, effects);
+        }
+        let Ok(jid) = self.jid.with_resource(name) else {
+            return refuse(Condition::BadRequest, effects);
+        };
+        if let Some(index) = self.resources.iter().position(|r| r.jid == jid) {
+            if self.resources.get(index).is_some_and(|r| r.session.is_some())
+                && !self.is_there(session, effects)
+            {
+                return;
+            }
+            let by = self.next_attachment();
+            self.note_superseded(now, index, by, effects);
+            self.end_resource(now, index, Some(StreamCondition::Conflict.into()), effects);
+        }
+        if !self.makes_room(now, effects) {
+            return refuse(Condition::ResourceConstraint, effects);
+        }
+        self.ended.retain(|ended| *ended != jid);
+        let attachment = self.next_attachment();
+        let mut resource = Resource::new(jid.clone(), Some(session), attachment, now.unix);
+        resource.peer = peer;
+        resource.reached = self.mail.tail();
+        resource.reading = Reading::Silent;
+        // Most users have one or two resources. By default, the list would reserve room for four, of 200 bytes each.
+        self.resources.reserve_exact(1);
+        self.resources.push(resource);
+        self.is_awake(jid.resource(), effects);
+        effects.session(session, ToSession::Bound { attachment, jid });
+    }
+
+    /// True if the session that asks for a used resource still exists. A delayed request may arrive after its client
+    /// has given up. It must not take the resource from the client's current connection. So the session is asked to
+    /// send the request again, which only an existing session does.
+    fn is_there(&mut self, session: SessionKey, effects: &mut Effects) -> bool {
+        let asked_again = self.strangers.iter().position(|stranger| *stranger == session);
+        match asked_again {
+            Some(at) => {
+                self.strangers.swap_remove(at);
+            }
+            None => self.tell_stranger(session, effects),
+        }
+        asked_again.is_some()
+    }
+
+    /// Makes room for one more resource, and returns whether there is room. If there are too many, the one whose
+    /// connection was lost first ends. If as many as allowed are connected, the request is refused (RFC 6120
+    /// 7.6.2.1).
+    pub(crate) fn makes_room(&mut self, now: Now, effects: &mut Effects) -> bool {
+        if self.resources.len() < self.hosts.limits.resources_max {
+            return true;
+        }
+        let away = self.resources.iter().enumerate().filter(|(_, resource)| resource.session.is_none());
+        let Some((index, _)) = away.min_by_key(|(_, resource)| resource.lost) else { return false };
+        self.end_resource(now, index, None, effects);
+        true
+    }
+}

@@ -1,0 +1,18 @@
+//! The clients of a user: binding a resource, stream management, and what survives the loss of a user.
+
+mod bind;
+mod events;
+mod handover;
+mod reattach;
+mod replay;
+mod resource;
+mod restart;
+mod snapshot;
+mod unacknowledged;
+mod xep_0386_bind2;
+
+pub(crate) use reattach::Gathering;
+pub(crate) use resource::{Available, Reading, Resource};
+pub use restart::RESTING;
+pub(crate) use unacknowledged::{Pending, Source};
+pub(crate) use xep_0386_bind2::begin_session;

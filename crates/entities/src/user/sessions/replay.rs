@@ -1,0 +1,57 @@
+//! Handles the unconfirmed stanzas of a session after its user was lost.
+
+use crate::user::User;
+use stentor_engine::{Effects, Now, Unconfirmed};
+use stentor_xmpp::{Kind, PresenceType};
+
+/// Inbound stanzas that a session hands over.
+#[derive(Debug)]
+pub(crate) struct Replay {
+    /// The number of the first.
+    pub first: u64,
+    pub copies: Vec<Unconfirmed>,
+}
+
+impl User {
+    /// Handles the unconfirmed stanzas of a session. If the stored count includes a message, the log has it, or its
+    /// refusal, so it is skipped. Other stanzas leave no log entry. The count shows that they were handled, but not
+    /// that their effects left. So they are handled again, which is harmless. If there are several presence stanzas
+    /// to all contacts, only the last is repeated. Otherwise contacts would see the client leave and return.
+    pub(crate) fn replay(&mut self, now: Now, attachment: u64, replay: Replay, effects: &mut Effects) {
+        let last = replay.copies.iter().rposition(is_broadcast);
+        let last = last.map_or(0, |last| replay.first + last as u64);
+        for (number, copy) in (replay.first..).zip(replay.copies) {
+            // A stanza may end a resource.
+            let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
+            let Some(resource) = self.resources.get_mut(index) else { return };
+            let is_new = number > resource.handled;
+            resource.handled = number.max(resource.handled);
+            if !is_new && number < last && is_broadcast(&copy) {
+                continue;
+            }
+            match copy {
+                Unconfirmed::Passed(Some(answer)) => self.reply(index, &answer, effects),
+                Unconfirmed::Passed(None) => {}
+                Unconfirmed::Stanza(stanza) if is_new || stanza.kind() != Kind::Message => {
+                    self.sent(now, index, stanza, effects);
+                }
+                Unconfirmed::Stanza(_) => {}
+            }
+            if self.is_held_back(attachment, number) {
+                return;
+            }
+        }
+        if let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) {
+            self.tell_handled(index, true, effects);
+        }
+    }
+}
+
+/// True if the stanza is presence to all contacts.
+fn is_broadcast(copy: &Unconfirmed) -> bool {
+    use PresenceType::{Available, Unavailable};
+    let Unconfirmed::Stanza(stanza) = copy else { return false };
+    stanza.kind() == Kind::Presence
+        && stanza.to().is_none()
+        && matches!(stanza.presence_type(), Available | Unavailable)
+}

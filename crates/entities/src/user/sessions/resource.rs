@@ -1,0 +1,347 @@
+//! A resource: one client of the user, connected or waiting to resume its stream.
+
+use super::unacknowledged::{Pending, Source};
+use crate::UserLimits;
+use crate::seldom::Seldom;
+use crate::user::messages::Missed;
+use crate::user::pep::Capabilities;
+use bytes::Bytes;
+use core::net::IpAddr;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use stentor_engine::{Effects, Heard, LogId, SessionKey, StreamId, Switches, ToSession};
+use stentor_xmpp::{Counter, FullJid, Jid, Stanza, StreamManagementError, Unacknowledged};
+
+/// Outbound stanzas that a session has not passed to the kernel. With more, stored messages stay in the log until the
+/// session has caught up.
+const UNFLUSHED_MAX: u64 = 256;
+
+/// Their size in bytes. It is far below what a session keeps for a client that does not read.
+const UNFLUSHED_BYTES_MAX: usize = 256 * 1024;
+
+/// A client of the user.
+#[derive(Debug)]
+pub(crate) struct Resource {
+    pub jid: FullJid,
+    /// When it was bound, milliseconds since 1970 UTC.
+    pub since: u64,
+    pub attachment: u64,
+    /// The number that the attachment had at the previous user, if it comes from there. Otherwise its current number.
+    /// If two sessions claim a resource, the one with the greater number is newer.
+    pub origin: u64,
+    /// The address from which the client connects.
+    pub peer: Option<IpAddr>,
+    /// `None` while the stream waits to be resumed.
+    pub session: Option<SessionKey>,
+    /// When its connection was lost, on the monotonic clock.
+    pub lost: u64,
+    /// Inbound stanzas handled since the bind.
+    pub handled: u64,
+    /// Stanzas and bytes that were handled since the last confirmation to the session.
+    pub untold: (u64, usize),
+    /// The number of requests that the server has sent to it.
+    requests: u64,
+    /// Outbound stanzas of this attachment, and how many of them the session has passed on.
+    sent: u64,
+    flushed: u64,
+    /// The sizes of the stanzas that were not passed on, and their sum.
+    unflushed: VecDeque<u32>,
+    unflushed_bytes: usize,
+    pub management: Option<Box<Management>>,
+    pub presence: Option<Box<Available>>,
+    /// The nodes in which its client is interested, if they are known.
+    pub capabilities: Option<Box<Capabilities>>,
+    /// True if the client got the last items of nodes since it became available.
+    pub has_last_items: bool,
+    /// True if the collection `online` has a record of the client.
+    pub is_recorded: bool,
+    /// True if the client asked for the roster, and so gets pushes (RFC 6121 2.1.6).
+    pub is_interested: bool,
+    /// Recipients of its directed presence, who would not get it by a subscription (RFC 6121 4.6).
+    pub directed: Option<Arc<BTreeSet<Jid>>>,
+    /// True if the client gets errors that no client has, even if it does not accept messages. Its own errors have no
+    /// room before it has acknowledged these.
+    pub takes_errors: bool,
+    pub reading: Reading,
+    /// The last log entry that it has handled. It gets all later entries, even if another client has them. It gets
+    /// earlier ones only if no client has them.
+    pub reached: LogId,
+    /// Entries of which it still needs copies.
+    pub missed: Option<Box<Missed>>,
+    /// Log entries that it got in pages of the archive, and that no other client has. Only a stream that is not managed
+    /// has them here, until its client sends something.
+    pub paged: Seldom<Vec<LogId>>,
+    /// Data that features remember for it.
+    pub switches: Switches,
+    /// The last message that its client got in each room. `None` if it was in no room yet, and outside a cluster.
+    pub heard: Option<Box<Heard>>,
+}
+
+/// How a resource gets stored messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reading {
+    /// Not yet. The client has sent nothing since it was bound. If the connection ends, the client may never have
+    /// read from it.
+    Silent,
+    /// Not yet. Older messages are stored for the account, and the client gets them after its first presence. If that
+    /// does not come soon, messages to its full address are delivered without them.
+    Arriving,
+    /// Live, as they arrive.
+    Live,
+    /// From the log, until nothing waits there. This has the first entry of the page that was asked for, if there is
+    /// one.
+    CatchingUp(Option<LogId>),
+}
+
+/// Presence of an available resource.
+#[derive(Debug)]
+pub(crate) struct Available {
+    /// The last presence from the client, without `to`, and with the `from` that the server has set.
+    pub stanza: Stanza,
+    pub priority: i8,
+}
+
+impl Available {
+    /// `None` if the priority is invalid (RFC 6121 4.7.2.3: an integer between -128 and +127).
+    pub(crate) fn of(stanza: Stanza) -> Option<Self> {
+        let priority = match stanza.text_of("priority") {
+            None => 0,
+            Some(priority) => priority.trim().parse().ok()?,
+        };
+        Some(Self { stanza, priority })
+    }
+}
+
+/// The state of stream management (XEP-0198).
+#[derive(Debug)]
+pub(crate) struct Management {
+    pub stream: StreamId,
+    pub is_resumable: bool,
+    /// True if the stream was ended because its client leaves too many stanzas unacknowledged.
+    pub is_overfull: bool,
+    /// True if the client knows the stream's name. Then it may ask for the stream, even if the stream cannot be
+    /// resumed any more.
+    pub is_named: bool,
+    /// Seconds for which it can be resumed.
+    pub max: u32,
+    /// Inbound stanzas before `<enable/>`.
+    pub unmanaged: u64,
+    /// The stanzas that the client has not acknowledged.
+    pub queue: Unacknowledged<Pending>,
+    /// The number of its stanzas that are stored as handled, in the log or in the record.
+    pub durable: u64,
+    /// The number in the record. The record outlives the log entries.
+    pub recorded: u64,
+    /// The attachment that resumed the stream last, or has its resource, if that is stored.
+    pub superseded_by: u64,
+}
+
+impl Management {
+    /// Stream management that begins after `unmanaged` inbound stanzas.
+    pub(crate) fn new(stream: StreamId, is_resumable: bool, max: u32, unmanaged: u64) -> Self {
+        let queue = Unacknowledged::new();
+        Self {
+            stream,
+            is_resumable,
+            is_named: is_resumable,
+            is_overfull: false,
+            max,
+            unmanaged,
+            queue,
+            durable: 0,
+            recorded: 0,
+            superseded_by: 0,
+        }
+    }
+}
+
+impl Resource {
+    /// A resource that was just bound.
+    pub(crate) fn new(jid: FullJid, session: Option<SessionKey>, attachment: u64, since: u64) -> Self {
+        Self {
+            jid,
+            since,
+            attachment,
+            origin: attachment,
+            peer: None,
+            session,
+            lost: 0,
+            handled: 0,
+            untold: (0, 0),
+            requests: 0,
+            sent: 0,
+            flushed: 0,
+            unflushed: VecDeque::new(),
+            unflushed_bytes: 0,
+            management: None,
+            presence: None,
+            capabilities: None,
+            has_last_items: false,
+            is_recorded: false,
+            is_interested: false,
+            directed: None,
+            takes_errors: false,
+            reading: Reading::Live,
+            reached: LogId(0),
+            missed: None,
+            paged: Seldom::default(),
+            switches: Switches::default(),
+            heard: None,
+        }
+    }
+
+    /// Its name.
+    pub(crate) fn name(&self) -> &str {
+        self.jid.resource()
+    }
+
+    /// Priority of its presence if it is available.
+    pub(crate) fn priority(&self) -> Option<i8> {
+        self.presence.as_ref().map(|available| available.priority)
+    }
+
+    /// True if others can see the resource.
+    pub(crate) fn is_shown(&self) -> bool {
+        self.presence.is_some() || self.directed.as_ref().is_some_and(|directed| !directed.is_empty())
+    }
+
+    /// True if messages to the bare JID reach the resource (RFC 6121 8.5.2.1: available, priority not negative).
+    pub(crate) fn takes_messages(&self) -> bool {
+        self.priority().is_some_and(|priority| priority >= 0)
+    }
+
+    /// Sends a stanza to the client, or keeps it until the stream is resumed.
+    pub(crate) fn deliver(&mut self, bytes: Bytes, source: Source, effects: &mut Effects) {
+        self.deliver_entry(bytes, source, LogId::default(), effects);
+    }
+
+    /// The same for a stanza that may be a log entry. The log has no entry before `waiting` any more. Returns whether
+    /// this settles the entry. It does if the stream is not managed.
+    pub(crate) fn deliver_entry(
+        &mut self,
+        bytes: Bytes,
+        source: Source,
+        waiting: LogId,
+        effects: &mut Effects,
+    ) -> bool {
+        let entry = source.entry();
+        if let Some(heard) = &mut self.heard {
+            heard.note(&bytes);
+        }
+        let is_settled = self.management.is_none();
+        if is_settled {
+            source.taken();
+        }
+        if let Some(management) = &mut self.management {
+            management.queue.push(Pending { bytes: bytes.clone(), source }, bytes.len());
+        }
+        if let Some(session) = self.session {
+            self.sent += 1;
+            let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+            self.unflushed.push_back(size);
+            self.unflushed_bytes += size as usize;
+            let attachment = self.attachment;
+            effects.session(session, ToSession::Outbound { attachment, stanza: bytes, entry, waiting });
+        }
+        is_settled
+    }
+
+    /// The session has passed on this many stanzas of the attachment.
+    pub(crate) fn flushed(&mut self, outbound: u64) {
+        while self.flushed < outbound.min(self.sent) {
+            self.flushed += 1;
+            self.unflushed_bytes -= self.unflushed.pop_front().unwrap_or(0) as usize;
+        }
+        if self.unflushed.is_empty() {
+            self.unflushed = VecDeque::new();
+        }
+    }
+
+    /// True if the resource's session or client is slow. Then stored messages wait in the log, until the session has
+    /// passed on more stanzas, or the client has acknowledged more.
+    pub(crate) fn is_behind(&self, limits: &UserLimits) -> bool {
+        let is_full = self.management.as_ref().is_some_and(|management| {
+            management.queue.len() >= limits.unacknowledged_stanzas_max
+                || management.queue.bytes() >= limits.unacknowledged_bytes_max
+        });
+        is_full || self.sent - self.flushed >= UNFLUSHED_MAX || self.unflushed_bytes >= UNFLUSHED_BYTES_MAX
+    }
+
+    /// True if the client is connected, and has accepted nearly everything that it was sent. The limits leave some
+    /// room, because a session reports several sent stanzas together.
+    pub(crate) fn has_room(&self, limits: &UserLimits) -> bool {
+        let has_acknowledged = self.management.as_ref().is_none_or(|management| {
+            management.queue.len() <= limits.unacknowledged_stanzas_max / 4
+                && management.queue.bytes() <= limits.unacknowledged_bytes_max / 4
+        });
+        let is_passed_on = self.sent - self.flushed <= UNFLUSHED_MAX * 3 / 4
+            && self.unflushed_bytes <= UNFLUSHED_BYTES_MAX / 2;
+        self.session.is_some() && has_acknowledged && is_passed_on
+    }
+
+    /// Another session takes over. The numbers of outbound stanzas start again.
+    pub(crate) fn attach(&mut self, session: SessionKey, attachment: u64) {
+        self.session = Some(session);
+        self.attachment = attachment;
+        self.origin = attachment;
+        self.sent = 0;
+        self.flushed = 0;
+        self.unflushed = VecDeque::new();
+        self.unflushed_bytes = 0;
+        if self.reading != Reading::Live {
+            // A page that is under way belongs to the old attachment.
+            self.reading = Reading::CatchingUp(None);
+        }
+    }
+
+    /// The client has handled all stanzas up to `h`. Returns the origins of the stanzas that this acknowledges.
+    pub(crate) fn acknowledged(&mut self, h: Counter) -> Result<Vec<Source>, StreamManagementError> {
+        let mut settled = Vec::new();
+        if let Some(management) = &mut self.management {
+            management.queue.acknowledge(h, |pending| settled.push(pending.source))?;
+        }
+        Ok(settled)
+    }
+
+    /// Stanzas handled since `<enable/>`, as XEP-0198 counts them. After the writes of the current event, this is
+    /// also the stored count.
+    pub(crate) fn counter(&self) -> Option<(StreamId, u64)> {
+        self.management.as_ref().map(|m| (m.stream, self.handled.saturating_sub(m.unmanaged)))
+    }
+
+    /// The count of a stanza that is about to be logged. Its entry contains the count.
+    pub(crate) fn logged(&mut self) -> Option<(StreamId, u64)> {
+        let counter = self.counter();
+        if let (Some(management), Some((_, count))) = (&mut self.management, counter) {
+            management.durable = count;
+        }
+        counter
+    }
+
+    /// An id for a request of the server to this client.
+    pub(crate) fn next_iq_id(&mut self) -> String {
+        self.requests += 1;
+        format!("{:x}-{:x}", self.attachment, self.requests)
+    }
+
+    /// True if the client sent directed presence to this entity, or to its account (RFC 6121 4.6).
+    pub(crate) fn has_shown_itself(&self, to: &Jid) -> bool {
+        let to_bare = || to.to_bare().to_jid();
+        self.directed.as_ref().is_some_and(|directed| directed.contains(to) || directed.contains(&to_bare()))
+    }
+
+    /// Remembers a recipient of directed presence. Returns false if there is no room.
+    pub(crate) fn note_directed(&mut self, to: Jid, most: usize) -> bool {
+        let directed = Arc::make_mut(self.directed.get_or_insert_default());
+        (directed.len() < most || directed.contains(&to)) && {
+            directed.insert(to);
+            true
+        }
+    }
+
+    /// Forgets a recipient of directed presence. Returns whether it was one.
+    pub(crate) fn forget_directed(&mut self, to: &Jid) -> bool {
+        let directed = self.directed.as_mut().filter(|directed| directed.contains(to));
+        directed.is_some_and(|directed| Arc::make_mut(directed).remove(to))
+    }
+}
