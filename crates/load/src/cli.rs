@@ -6,7 +6,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::common::{Common, Seconds, interval};
 use crate::target::Resumption;
-use crate::{archive, comings, failover, letters, nodes, occupants, reconnect, rooms};
+use crate::{archive, failover, joins, letters, nodes, occupants, reconnect, rooms};
 
 /// Puts an XMPP server under load and checks that it loses nothing.
 ///
@@ -109,7 +109,7 @@ pub(crate) enum Command {
     ///
     /// An operation is one presence stanza that results from this. The others get the presence of that client, and it
     /// gets theirs.
-    Comings(comings::Options),
+    Comings(joins::Options),
     /// Clients enter rooms and stay silent, for --seconds
     ///
     /// The report has the server's memory per occupant, which is its growth while they enter. An operation is an

@@ -5,12 +5,12 @@ mod archive;
 mod chat;
 mod check;
 mod cli;
-mod comings;
 mod common;
 mod due;
 mod element;
 mod failover;
 mod fast;
+mod joins;
 mod letters;
 mod link;
 mod live;
@@ -73,7 +73,7 @@ fn start(command: Command) -> Result<bool, String> {
     | Command::Login { common, .. }
     | Command::Idle { common, .. }
     | Command::Rooms(rooms::Options { common, .. })
-    | Command::Comings(comings::Options { common, .. })
+    | Command::Comings(joins::Options { common, .. })
     | Command::Occupants(occupants::Options { common, .. })
     | Command::Nodes(nodes::Options { common, .. })
     | Command::Archive(archive::Options { common, .. })

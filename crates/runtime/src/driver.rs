@@ -3,11 +3,11 @@
 
 use crate::asks::{Asker, Asks};
 use crate::entity_actor::{Dropped, EntityActor, Post};
-use crate::figures::Figure;
 use crate::local::{Handle, Local, SessionMessage, now, post, post_entity};
+use crate::metrics::Figure;
+use crate::preload;
 use crate::router::Parcel;
 use crate::timers::Timer;
-use crate::waking;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -176,7 +176,7 @@ impl Driver for Local {
     }
 
     fn wake(&mut self, slots: BTreeSet<Slot>) {
-        waking::wake(&self.shared, slots);
+        preload::wake(&self.shared, slots);
     }
 
     fn note(&mut self, what: Noted) {

@@ -15,11 +15,12 @@ mod driver;
 mod entities;
 mod entity_actor;
 mod federation;
-mod figures;
 pub mod limits;
 mod local;
 mod lookalikes;
 mod members;
+mod metrics;
+mod preload;
 mod questions;
 mod rarely;
 mod relayed;
@@ -27,16 +28,15 @@ mod router;
 mod socket;
 mod start;
 mod timers;
-mod waking;
 
 pub use credentials::StoreCredentials;
 pub use federation::{Dialler, Home};
-pub use figures::Figure;
 pub use local::{
     SessionMessage, after, belongs_to, forget_session, is_here, new_session, now, place_at, reattached, send,
     session_ends, tally,
 };
 pub use members::Peers;
+pub use metrics::Figure;
 pub use questions::Answer;
 pub use rarely::Rarely;
 pub use relayed::{AnswerRelayed, NotRelayed};

@@ -3,8 +3,8 @@
 
 use crate::entities::Entities;
 use crate::entity_actor::EntityActor;
-use crate::figures::Figure;
 use crate::limits::VACANT_MAX;
+use crate::metrics::Figure;
 use crate::rarely::Rarely;
 use crate::router::{Parcel, Parcels};
 use crate::start::Shared;

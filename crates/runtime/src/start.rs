@@ -2,13 +2,13 @@
 
 use crate::asks::{Asker, Asks};
 use crate::federation::Dialler;
-use crate::figures::{Figure, Figures};
 use crate::limits::{ASK_TIME, DERIVING_MAX};
 use crate::members::Peers;
+use crate::metrics::{Figure, Figures};
+use crate::preload::{self, Waking};
 use crate::questions::Answering;
 use crate::relayed::Relayed;
 use crate::router::{Count, Install, Parcel, Parcels, Reconfigure, Router, RouterAddress, Wind};
-use crate::waking::{self, Waking};
 use actix::{Actor, Arbiter, ArbiterHandle};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -325,7 +325,7 @@ impl Runtime {
             router.0.send(Install(Arc::clone(&shared))).await.map_err(|_| StartError::Arbiter)?;
         }
         let ours = Slot::all().filter(|slot| shared.table.owner(*slot).member == Some(member));
-        waking::wake(&shared, ours);
+        preload::wake(&shared, ours);
         Ok(Self { shared })
     }
 

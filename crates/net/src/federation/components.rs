@@ -4,9 +4,9 @@
 use super::arriving::{Taken, hand_over};
 use super::departure::ShownContacts;
 use super::failure::Failure;
+use super::incoming::entropy;
 use super::limits::{ARRIVING_MAX, COMPONENT_MESSAGES_MAX, NEGOTIATION_TIME};
 use super::mailbox::Bound;
-use super::taking::entropy;
 use super::wire::Wire;
 use crate::addresses::{Addresses, Entered, Unauthenticated};
 use crate::listener::{Listener, Security};

@@ -6,17 +6,17 @@
 mod arriving;
 mod certificate;
 mod components;
+mod connect;
 mod departure;
 mod failure;
-mod finding;
+mod incoming;
 mod inspection;
 mod limits;
 mod mailbox;
+mod outgoing;
 mod overview;
 mod rates;
-mod reaching;
-mod sending;
-mod taking;
+mod resolve;
 mod targets;
 mod tls;
 mod wire;
@@ -31,11 +31,11 @@ pub use tls::PeerTls;
 use crate::addresses::Addresses;
 use crate::listener::Listener;
 use arc_swap::ArcSwap;
-use finding::Finder;
 use limits::{KEEPALIVE, ORDERS_MAX};
+use outgoing::Order;
 use overview::Connections;
 use rates::Rates;
-use sending::Order;
+use resolve::Finder;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -116,7 +116,7 @@ impl Federation {
             }
             let federation = Arc::clone(&federation);
             tokio::task::spawn_local(async move {
-                taking::run(federation, socket, security, entered).await;
+                incoming::run(federation, socket, security, entered).await;
                 drop(load);
             });
         };
@@ -134,7 +134,7 @@ impl Dialler for Dialling {
                 let (sender, orders) = channel(ORDERS_MAX);
                 self.0.links().insert((home.domain().clone(), link), sender);
                 let federation = Arc::clone(&self.0);
-                tokio::task::spawn_local(sending::run(federation, home, link, from, orders));
+                tokio::task::spawn_local(outgoing::run(federation, home, link, from, orders));
                 return;
             }
             PeerOrder::Send(link, stanza) => (link, Order::Send(stanza)),

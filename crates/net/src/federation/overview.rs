@@ -1,8 +1,8 @@
 //! Connections with other servers, as administrators see them.
 
+use super::connect::Reached;
 use super::limits::TOLD_MAX;
-use super::reaching::Reached;
-use super::sending::Order;
+use super::outgoing::Order;
 use super::targets::Target;
 use super::{Federation, FederationSettings};
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,10 +3,10 @@
 
 use super::Federation;
 use super::arriving::Arriving;
+use super::connect::Reached;
 use super::failure::Failure;
 use super::limits::{ACK_AGAIN, CLOSE_TIME, UNREAD_BYTES, WRITE_BYTES, WRITE_TIME};
 use super::overview::Shown;
-use super::reaching::Reached;
 use std::sync::Arc;
 use stentor_engine::{PeerLink, PeerNews};
 use stentor_runtime::{Administration, Home};

@@ -3,9 +3,9 @@
 use super::Federation;
 use super::certificate::{ascii, judge};
 use super::failure::Failure;
-use super::finding::connect;
 use super::limits::{NEGOTIATION_TIME, REACH_TIME};
 use super::overview::Tried;
+use super::resolve::connect;
 use super::targets::Target;
 use super::wire::Wire;
 use std::net::IpAddr;
