@@ -1,28 +1,6 @@
 //! Bodies of the fuzz targets: plain functions that assert a property of any bytes.
 
-use std::path::Path;
-
-use crate::config::{Config, ConfigError, Place};
 use crate::control::{decode_reply, decode_request, encode_request};
-
-/// Every configuration file and environment gets an answer, and each mistake has a place that exists. The first line
-/// of `bytes` is `VARIABLE=value`, the rest is the file.
-pub fn config(bytes: &[u8]) {
-    let Ok(text) = std::str::from_utf8(bytes) else { return };
-    let (variable, text) = text.split_once('\n').unwrap_or(("", text));
-    let (name, value) = variable.split_once('=').unwrap_or((variable, ""));
-    let environment = [(format!("STENTOR__{name}"), value.to_owned())];
-    let Err(ConfigError::Mistakes(mistakes)) = Config::parse(Path::new("s.toml"), text, &environment) else {
-        return;
-    };
-    assert!(mistakes.is_fatal());
-    for mistake in mistakes.list() {
-        if let Place::File { line, column } = mistake.place {
-            let written = text.split('\n').nth(line - 1);
-            assert!(written.is_some_and(|written| column <= written.chars().count() + 1), "{mistake:?}");
-        }
-    }
-}
 
 /// Every line on the control socket gets an answer. A valid request is the same after it was encoded and decoded
 /// again.

@@ -1,34 +1,10 @@
-//! The stentor program: configuration, command line, wiring.
+//! The stentor program: command line, operations, wiring.
 
-mod administration;
-mod archives;
-mod backup;
 pub mod cli;
-mod components;
-pub mod config;
 pub mod control;
-mod descriptors;
-mod desk;
-mod devices;
-pub mod ending;
-mod federation;
-mod figures;
 pub mod fuzz;
-mod http;
-mod invitations;
 pub mod limits;
-pub mod logging;
-mod member;
-mod others;
-mod overview;
-mod peers;
-mod ports;
-mod qr;
-mod renewal;
-mod rooms;
-pub mod serve;
-mod server;
-mod service;
-mod start;
-mod uploads;
-mod web;
+mod operations;
+mod process;
+mod serve;
+mod wiring;

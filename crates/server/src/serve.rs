@@ -1,20 +1,19 @@
 //! `stentor serve`: the server from its start to its end.
 
 use std::io;
-use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
+use stentor_config::Config;
 use stentor_entities::Hosts;
 use stentor_net::federation::Federation;
 use stentor_net::{Addresses, Certificates, Listener, Services};
-use stentor_runtime::cluster::{ClusterHandle, JoinError};
+use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{Figure, Membership, Runtime, StoreCredentials};
-use stentor_store::postgres::PostgresError;
 use stentor_store::{Failure, Store};
 use stentor_upload::SlotKey;
 use stentor_xmpp::BareJid;
@@ -22,139 +21,37 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::administration::Operator;
 use crate::cli::ConfigSource;
-use crate::config::Config;
-use crate::control::{BindError, ControlErrorKind, ControlServer};
-use crate::desk::Desk;
-use crate::ending::Parts;
-use crate::http::{Http, Running};
+use crate::control::ControlServer;
 use crate::limits::{CERTIFICATES_CHECK, LEAVE_TIME};
-use crate::logging::LogControl;
-use crate::member::{self, Ground};
-use crate::ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports, listen_hint};
-use crate::server::{Connections, Phase, Server};
-use crate::service::State;
-use crate::{components, descriptors, ending, federation, peers, service, start, web};
-
-/// Why the server could not start.
-#[derive(Debug, thiserror::Error)]
-pub enum ServeError {
-    /// The data folder cannot be created or used.
-    #[error("{}: {source}", path.display())]
-    Data {
-        /// The folder.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The store cannot be opened.
-    #[error("store: {0}")]
-    Store(#[from] stentor_store::OpenError),
-    /// The shared store cannot be opened.
-    #[error("store: {0}")]
-    Postgres(#[from] PostgresError),
-    /// The store gives this member no connection for writing.
-    #[error("store: {0}")]
-    Lane(stentor_store::Fault),
-    /// A part of the start failed on its own thread.
-    #[error("the server could not start: {0}")]
-    Broken(String),
-    /// The cluster did not accept this member.
-    #[error("cluster: {}{}", .0, member::join_hint(.0))]
-    Join(#[from] JoinError),
-    /// The same, because a setting differs from that of the other members.
-    #[error(
-        "cluster: {0}: {1}. All members need the same hosts and `keep`; to compare members, run `stentor check` \
-         on each"
-    )]
-    Differs(JoinError, String),
-    /// The cluster has removed this member.
-    #[error("cluster: {0}")]
-    NoMember(Ending),
-    /// The state of this process is outdated. Another process must replace it, open the store, and join again.
-    #[error("{0}")]
-    Anew(String),
-    /// The store failed while the server ran. It has all acknowledged messages, but accepts no more.
-    #[error(
-        "the store failed, so the server stops: {0}. Acknowledged messages are kept. Check the disk or the \
-         database, and start the server again"
-    )]
-    StoreFailed(String),
-    /// A port cannot be bound.
-    #[error("{setting}: cannot listen on {address}: {source}{}", listen_hint(*address, source, setting))]
-    Listen {
-        /// The setting that names it.
-        setting: &'static str,
-        /// The address.
-        address: SocketAddr,
-        /// Why.
-        source: io::Error,
-    },
-    /// The thread of HTTP did not start.
-    #[error("http: {0}")]
-    Http(io::Error),
-    /// A file that the configuration names, or one of the server's own, cannot be used.
-    #[error(transparent)]
-    Unusable(#[from] start::Unusable),
-    /// TLS cannot be set up.
-    #[error(transparent)]
-    Tls(#[from] stentor_net::TlsError),
-    /// The arbiters did not start.
-    #[error(transparent)]
-    Runtime(#[from] stentor_runtime::StartError),
-    /// The control socket cannot be created.
-    #[error(transparent)]
-    Control(#[from] BindError),
-    /// The system does not deliver signals.
-    #[error("signals: {0}")]
-    Signals(io::Error),
-}
-
-impl ServeError {
-    /// The kind, for programs.
-    pub(crate) fn kind(&self) -> ControlErrorKind {
-        match self {
-            Self::Control(BindError::Running { .. }) => ControlErrorKind::Conflict,
-            Self::Data { source, .. }
-            | Self::Listen { source, .. }
-            | Self::Control(BindError::Io { source, .. }) => ControlErrorKind::of(source),
-            Self::Store(_) | Self::Postgres(_) | Self::Lane(_) => ControlErrorKind::Unavailable,
-            Self::Join(_)
-            | Self::Differs(..)
-            | Self::NoMember(_)
-            | Self::Anew(_)
-            | Self::Unusable(_)
-            | Self::Tls(_) => ControlErrorKind::Refused,
-            Self::Broken(_) | Self::StoreFailed(_) | Self::Http(_) | Self::Runtime(_) | Self::Signals(_) => {
-                ControlErrorKind::Fault
-            }
-        }
-    }
-}
+use crate::operations::{self, Connections, Desk, Operator, Phase, Server};
+use crate::process::{self, LogControl, Parts, State};
+use crate::wiring::{
+    self, Bound, Ground, Http, Running, ServeError, bind_component_ports, bind_peer_ports, bind_ports,
+};
 
 /// Runs the server until a signal or `stentor stop` ends it.
 ///
 /// # Errors
 /// The server could not start, or could not continue.
-pub async fn serve(config: Config, source: ConfigSource, logs: LogControl) -> Result<(), ServeError> {
-    descriptors::prepare(config.limits.streams_max);
+pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl) -> Result<(), ServeError> {
+    process::prepare_descriptors(config.limits.streams_max);
     create_data(&config.data)?;
     let mut signals = Signals::new().map_err(ServeError::Signals)?;
     let socket = ControlServer::bind(&config.control.socket)?;
     let (ports, peer_ports) = (bind_ports(&config)?, bind_peer_ports(&config)?);
-    let (web_ports, component_ports) = (web::bind(&config)?, bind_component_ports(&config)?);
+    let (web_ports, component_ports) = (wiring::bind_web_ports(&config)?, bind_component_ports(&config)?);
     let http = Http::start(&config)?;
     let (sender, mut phase) = watch::channel(Phase::Running);
     let desk = Arc::new(Desk::new(&config, sender.clone()));
-    service::tell(State::Starting(desk.waits()));
+    process::notify(State::Starting(desk.waits()));
     // The control socket answers until the server has ended, so that an operator can always ask for its state.
     let (close_desk, desk_closed) = oneshot::channel::<()>();
     let control = tokio::spawn(socket.run(Arc::clone(&desk), async move {
         let _ = desk_closed.await;
     }));
     let ground = tokio::select! {
-        ground = member::ground(&config) => ground?,
+        ground = wiring::ground(&config) => ground?,
         // Joining takes as long as the store does not answer.
         () = told_to_end(&mut signals, &phase) => {
             sender.send_replace(Phase::Ending);
@@ -167,21 +64,21 @@ pub async fn serve(config: Config, source: ConfigSource, logs: LogControl) -> Re
     };
     let Ground { store, membership, joined, secret } = ground;
     let slots = SlotKey::derive(&secret.derive("uploads"));
-    let hosts = Arc::new(start::hosts(&config, &slots)?);
+    let hosts = Arc::new(wiring::hosts(&config, &slots)?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
-    runtime.shared().answer_by(peers::answer);
+    runtime.shared().answer_by(operations::answer_members);
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
-    let federation = federation::start(&config, &runtime, secret.dialback())?;
+    let federation = wiring::start_federation(&config, &runtime, secret.dialback())?;
     let services = services(&config, &runtime, secret)?;
     let operator = operator(&config, &runtime, &services);
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, &runtime, &services)?;
-    accepting.extend(web::accept(web_ports, &config, slots, &runtime, &services)?);
+    accepting.extend(wiring::accept_web(web_ports, &config, slots, &runtime, &services)?);
     if let Some(federation) = &federation {
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
-    accepting.extend(components::accept(component_ports, &config, &runtime, &services)?);
+    accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
     let connections = Connections { services: Arc::clone(&services), federation: federation.clone() };
     let server = Arc::new(Server::new(config, source, logs, operator, connections, cluster.clone(), sender));
     desk.open(Arc::clone(&server));
@@ -190,10 +87,10 @@ pub async fn serve(config: Config, source: ConfigSource, logs: LogControl) -> Re
         http.tell(Running { services, phase, federation, cluster, somebody });
     }
     tracing::info!("ready");
-    service::tell(State::Ready(&serves));
+    process::notify(State::Ready(&serves));
     run(&mut phase, &mut signals, &server, &runtime, cluster.as_ref()).await?;
     tracing::info!("stopping");
-    service::tell(State::Stopping);
+    process::notify(State::Stopping);
     accepting.iter().for_each(JoinHandle::abort);
     let drain = match *phase.borrow() {
         Phase::Ending => Duration::ZERO,
@@ -202,7 +99,7 @@ pub async fn serve(config: Config, source: ConfigSource, logs: LogControl) -> Re
     let (cluster, http, federation) = (cluster.as_ref(), http.as_ref(), federation.as_deref());
     let parts = Parts { runtime: &runtime, cluster, http, federation, phase, close_desk, control };
     tokio::select! {
-        () = ending::end(parts, drain) => {}
+        () = process::shut_down(parts, drain) => {}
         () = signals.end() => {
             tracing::warn!("got a second signal; stopping at once (acknowledged messages are on disk)");
         }
@@ -275,7 +172,7 @@ fn no_member(ending: Ending, runtime: &Runtime) -> ServeError {
 async fn store_failed(why: Failure, runtime: &Runtime, cluster: Option<&ClusterHandle>) -> ServeError {
     if let Failure::WentBack(why) = why {
         if let Some(cluster) = cluster {
-            member::leave(cluster).await;
+            wiring::leave_cluster(cluster).await;
         }
         return ServeError::Anew(why);
     }
@@ -295,16 +192,16 @@ async fn start_runtime(
     // One core is left to the rest of the process and to the kernel (docs/decisions/0010-one-arbiter-fewer-than-cores.md).
     let arbiters = std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1);
     let arbiters = u16::try_from(arbiters).unwrap_or(u16::MAX);
-    Ok(Runtime::start(arbiters, membership, hosts, store, start::derive(config)).await?)
+    Ok(Runtime::start(arbiters, membership, hosts, store, wiring::derive(config)).await?)
 }
 
 fn services(config: &Config, runtime: &Runtime, secret: ServerSecret) -> Result<Arc<Services>, ServeError> {
     Ok(Arc::new(Services::new(
-        start::stream_settings(config, secret),
-        Certificates::new(start::certificates(config)?, start::oldest_tls(config))?,
+        wiring::stream_settings(config, secret),
+        Certificates::new(wiring::certificates(config)?, wiring::oldest_tls(config))?,
         Arc::new(StoreCredentials::new(runtime.shared())),
-        Addresses::new(start::address_limits(config)),
-        start::session_limits(config),
+        Addresses::new(wiring::address_limits(config)),
+        wiring::session_limits(config),
         runtime.administration(),
     )))
 }

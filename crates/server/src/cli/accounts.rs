@@ -1,9 +1,9 @@
 //! Commands that send requests to the running server.
 
+use stentor_config::Change;
 use stentor_xmpp::{BareJid, Jid};
 
 use super::output::{Failure, Output, table};
-use crate::config::Change;
 use crate::control::{
     ControlClient, ControlErrorKind, ControlRequest, ControlResponse, ReloadReport, ServerStatus,
     SessionEntry, UserDetails, UserEntry,

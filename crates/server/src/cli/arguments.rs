@@ -345,7 +345,7 @@ pub enum ClusterCommand {
 }
 
 fn member(text: &str) -> Result<String, String> {
-    if text == "authority" || !crate::config::is_label(text) {
+    if text == "authority" || !stentor_config::is_label(text) {
         return Err("a member's name has 1 to 63 lower-case letters, digits and -, with no - at either end, and is not \
                     \"authority\""
             .to_owned());

@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use stentor_config::Config;
+
 use super::accounts::unexpected;
 use super::output::{Failure, FailureKind, Output};
 use super::{ConfigSource, connect, restore};
-use crate::config::Config;
 use crate::control::{BackupReport, ControlClient, ControlRequest, ControlResponse};
 
 /// Writes a backup to `path`, which must not exist.
@@ -42,7 +43,7 @@ fn has_store(config: &Config) -> bool {
 
 fn by_store(config: &Config, path: PathBuf) -> Result<BackupReport, Failure> {
     let store = restore::open_to_read(config)?;
-    let written = crate::backup::write(&store, path);
+    let written = crate::operations::write_backup(&store, path);
     store.close();
     if config.store.embedded().is_some() {
         // If root has opened the store, there may be new files that the server's user cannot open.

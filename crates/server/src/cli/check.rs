@@ -5,9 +5,10 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use stentor_config::settings_digest;
+
 use super::output::{Failure, Output};
 use super::source::ConfigSource;
-use crate::config::settings_digest;
 
 /// Prints every mistake of the configuration. It fails if one of them prevents a start.
 pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure> {

@@ -11,13 +11,13 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
 };
+use stentor_config::limits::PEM_BYTES_MAX;
+use stentor_config::{MEMBER_DOMAIN, is_of_authority};
 use zeroize::Zeroizing;
 
 use super::files::{self, CLOCK_TOLERANCE, VALIDITY, write};
 use super::output::{Failure, Output};
-use crate::config::{MEMBER_DOMAIN, is_of_authority};
 use crate::control::ControlErrorKind;
-use crate::limits::PEM_BYTES_MAX;
 
 /// The subject of every cluster's authority. Any other name would have to be read from the authority's certificate.
 const AUTHORITY: &str = "stentor-cluster authority";
@@ -194,9 +194,9 @@ fn gossip_line() -> Result<Zeroizing<String>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::read_gossip_keys;
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
+    use stentor_config::read_gossip_keys;
 
     const QUIET: Output = Output { is_json: true };
 

@@ -7,7 +7,7 @@ use super::accounts::unexpected;
 use super::arguments::{account, domain};
 use super::output::{Failure, Output};
 use crate::control::{ControlClient, ControlRequest, ControlResponse, InvitationOrder};
-use crate::qr;
+use crate::operations;
 
 /// `stentor invite`
 #[derive(Debug, Args)]
@@ -35,7 +35,7 @@ pub(super) fn run(
     match client.ask(&ControlRequest::Invite(InvitationOrder { host, name, contact, days }))? {
         ControlResponse::Invitation(invitation) => output.print(&invitation, |invitation| {
             let link = invitation.url.as_ref().unwrap_or(&invitation.uri);
-            let mut lines = qr::lines(link);
+            let mut lines = operations::qr_lines(link);
             lines.push(link.clone());
             lines.push(format!("valid for one account, and for {} days", invitation.days));
             lines

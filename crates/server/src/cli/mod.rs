@@ -7,19 +7,19 @@ mod backup;
 mod check;
 mod cluster;
 mod devices;
-mod ending;
 mod files;
 mod init;
 mod invite;
 mod manual;
 mod members;
-mod others;
 mod output;
 mod password;
 mod proxy;
 mod restore;
 mod rooms;
+mod s2s;
 mod source;
+mod stop;
 #[cfg(test)]
 mod tests;
 
@@ -33,8 +33,8 @@ pub use arguments::{Arguments, Command};
 pub use source::ConfigSource;
 
 use crate::control::{ControlClient, ControlErrorKind, ControlRequest};
-use crate::serve::{self, ServeError};
-use crate::{logging, member};
+use crate::wiring::{self, ServeError};
+use crate::{process, serve};
 use arguments::{CheckCommand, ClusterCommand, SessionCommand, UserCommand};
 use output::{Failure, FailureKind, Output};
 
@@ -87,20 +87,20 @@ fn run(arguments: Arguments, output: &Output) -> Result<(), Failure> {
         Command::Invite(order) => invite::run(order, &mut connect(&source, output)?, output),
         Command::Client(command) => devices::run(command, &mut connect(&source, output)?, output),
         Command::Check { what: Some(CheckCommand::Dns { domain }) } => {
-            others::check_dns(&mut connect(&source, output)?, domain, output)
+            s2s::check_dns(&mut connect(&source, output)?, domain, output)
         }
         Command::User(user) => run_user(user, &source, output),
         Command::Session(session) => run_session(session, &source, output),
         Command::Archive(archive) => archives::run(archive, &mut connect(&source, output)?, output),
         Command::Room(room) => rooms::run(room, &mut connect(&source, output)?, output),
-        Command::S2s(command) => others::run(command, &mut connect(&source, output)?, output),
+        Command::S2s(command) => s2s::run(command, &mut connect(&source, output)?, output),
         Command::Cluster(command) => run_cluster(command, &source, output),
         Command::Backup { path } => backup::run(&source, &path, output),
         Command::Restore { path } => restore::run(&source.read()?.config, &path, output),
         Command::Status => accounts::status(&mut connect(&source, output)?, output),
         Command::Reload => accounts::reload(&mut connect(&source, output)?, output),
         Command::Stop { now } => {
-            ending::end(connect(&source, output)?, &ControlRequest::Shutdown { drain: !now }, output)
+            stop::end(connect(&source, output)?, &ControlRequest::Shutdown { drain: !now }, output)
         }
         Command::ProxyConfig { proxy } => proxy::run(&source.read()?.config, proxy, output),
         Command::Completions { shell } => {
@@ -116,14 +116,14 @@ fn run(arguments: Arguments, output: &Output) -> Result<(), Failure> {
 
 fn run_server(source: ConfigSource, output: &Output) -> Result<(), Failure> {
     let loaded = source.load()?;
-    let logs = logging::start(&loaded.config.log);
+    let logs = process::start_logging(&loaded.config.log);
     let logs = logs.map_err(|error| Failure::new(ControlErrorKind::Fault, error.to_string()))?;
     loaded.warnings.log();
     let system = actix_rt::System::new();
     let ended = system.block_on(serve::serve(loaded.config, source, logs));
     if let Err(ServeError::Anew(reason)) = &ended {
         tracing::warn!(reason, "restarting the server");
-        let error = member::begin_anew();
+        let error = wiring::begin_anew();
         let message = format!("this process cannot be replaced by a new one: {error}");
         return Err(Failure::new(ControlErrorKind::Fault, message));
     }
@@ -196,7 +196,7 @@ fn run_cluster(command: ClusterCommand, source: &ConfigSource, output: &Output) 
         ClusterCommand::Members => members::members(&mut connect(source, output)?, output),
         ClusterCommand::Locate { jid } => members::locate(&mut connect(source, output)?, jid, output),
         ClusterCommand::Slots => members::slots(&mut connect(source, output)?, output),
-        ClusterCommand::Drain => ending::end(connect(source, output)?, &ControlRequest::ClusterDrain, output),
+        ClusterCommand::Drain => stop::end(connect(source, output)?, &ControlRequest::ClusterDrain, output),
     }
 }
 

@@ -4,10 +4,10 @@ use std::io::{self, BufWriter, ErrorKind, Write};
 use std::process::ExitCode;
 
 use serde::Serialize;
+use stentor_config::{ENGINES, Mistakes};
 
-use crate::config::{ENGINES, Mistakes};
 use crate::control::{ClientError, ControlErrorKind, PROTOCOL_VERSION};
-use crate::logging::escaped;
+use crate::process::escaped;
 
 /// The kind of a failure, for programs. It decides the exit code, which `--help` lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -5,9 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use clap::ValueEnum;
+use stentor_config::{Config, HostConfig};
 
 use super::output::{Failure, Output};
-use crate::config::{Config, HostConfig};
 use crate::control::ControlErrorKind;
 
 /// A program that stands before the server.

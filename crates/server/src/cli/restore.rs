@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
+use stentor_config::Config;
 use stentor_engine::MemberId;
 use stentor_entities::user::collection;
 use stentor_files::TextReader;
@@ -15,9 +16,8 @@ use stentor_store::{Backend, Having, ImportError, LaneId, Shared, Store, Summary
 
 use super::files::failure;
 use super::output::{Failure, Output};
-use crate::config::Config;
 use crate::control::{ControlClient, ControlErrorKind};
-use crate::member;
+use crate::wiring;
 
 /// Accounts that are read at once.
 const ACCOUNTS_PAGE: usize = 1_000;
@@ -170,7 +170,7 @@ fn alone(config: &Config) -> Result<Box<dyn Backend>, Failure> {
 }
 
 fn shared(config: &Config) -> Result<Postgres, Failure> {
-    let database = member::database(config).map_err(|error| unavailable(&error))?;
+    let database = wiring::database(config).map_err(|error| unavailable(&error))?;
     Postgres::open(&database).map_err(|error| unavailable(&error))
 }
 

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use stentor_config::{Config, ConfigError, Loaded, MISNAMED_PREFIX};
+
 use super::output::{Failure, FailureKind, Output};
-use crate::config::{Config, ConfigError, Loaded, MISNAMED_PREFIX};
 
 /// The usual places of the configuration, if no other is named.
 const PLACES: [&str; 2] = ["stentor.toml", "/etc/stentor/stentor.toml"];

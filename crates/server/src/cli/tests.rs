@@ -4,9 +4,9 @@ use std::time::{Duration, SystemTime};
 
 use clap::Command as Clap;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
+use stentor_config::{Config, Severity};
 
 use super::*;
-use crate::config::{Config, Severity};
 
 /// The complete help must equal the file beside this one. After a deliberate change, update that file with
 /// `STENTOR_BLESS=1 cargo test -p stentor-server help`.
@@ -111,12 +111,12 @@ fn initialised(domains: &[&str]) -> tempfile::TempDir {
 fn load(folder: &Path, now: SystemTime) -> Result<Vec<String>, Vec<String>> {
     let file = folder.join("stentor.toml");
     let prefix = format!("{}/", folder.display());
-    let lines = |mistakes: &crate::config::Mistakes| {
+    let lines = |mistakes: &stentor_config::Mistakes| {
         mistakes.lines().iter().map(|line| line.replace(&prefix, "")).collect::<Vec<_>>()
     };
     match Config::load(&file, &[], now) {
         Ok(loaded) => Ok(lines(&loaded.warnings)),
-        Err(crate::config::ConfigError::Mistakes(mistakes)) => Err(lines(&mistakes)),
+        Err(stentor_config::ConfigError::Mistakes(mistakes)) => Err(lines(&mistakes)),
         Err(error) => panic!("{error}"),
     }
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use stentor_config::Diff;
 use stentor_xmpp::{BareJid, FullJid, Jid};
 
 use super::addresses::{address, optional_address};
@@ -14,7 +15,6 @@ use super::federation::{NameReport, PeerAction, PeerDetails, PeerEntry, ReachRep
 use super::invitations::{InvitationDetails, InvitationOrder};
 use super::password::Password;
 use super::rooms::{RoomAction, RoomDetails, RoomPage};
-use crate::config::Diff;
 use crate::limits::{CONTROL_LONG, CONTROL_SHORT};
 
 /// A request of a command to the server.

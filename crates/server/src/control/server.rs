@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use stentor_config::limits::SOCKET_NEW;
 use stentor_runtime::Rarely;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -18,9 +19,7 @@ use tokio::time::timeout;
 use super::error::{ControlError, ControlErrorKind};
 use super::line::{decode_request, encode_reply};
 use super::protocol::{ControlRequest, ControlResponse};
-use crate::limits::{
-    CONTROL_CONNECTIONS_MAX, CONTROL_IDLE, CONTROL_LINGER, CONTROL_REQUEST_BYTES_MAX, SOCKET_NEW,
-};
+use crate::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_IDLE, CONTROL_LINGER, CONTROL_REQUEST_BYTES_MAX};
 
 /// The answer to a request, as a future.
 pub type ControlFuture<'a> = Pin<Box<dyn Future<Output = Result<ControlResponse, ControlError>> + Send + 'a>>;

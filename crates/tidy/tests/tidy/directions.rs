@@ -23,11 +23,13 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("net", &["auth", "engine", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
     ("http", &["upload"]),
+    // It takes the defaults and the types of settings from the crates that use them.
+    ("config", &["cluster", "entities", "files", "http", "net", "store", "xmpp"]),
     (
         "server",
         &[
-            "auth", "cluster", "engine", "entities", "files", "http", "net", "runtime", "store", "stream",
-            "upload", "xml", "xmpp",
+            "auth", "cluster", "config", "engine", "entities", "files", "http", "net", "runtime", "store",
+            "stream", "upload", "xml", "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.

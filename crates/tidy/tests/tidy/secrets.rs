@@ -6,7 +6,8 @@ use crate::repository::{Text, members, rust, short};
 use cargo_metadata::DependencyKind;
 
 /// Crates that handle secrets.
-const SECRETIVE: &[&str] = &["auth", "cluster", "engine", "entities", "net", "runtime", "server", "stream"];
+const SECRETIVE: &[&str] =
+    &["auth", "cluster", "config", "engine", "entities", "net", "runtime", "server", "stream"];
 
 /// Names of secrets. A name counts if it is one of these words or contains one.
 const SECRET_WORDS: &[&str] = &["hmac", "password", "passwords", "proof", "secret", "signature", "token"];
@@ -145,9 +146,9 @@ fn holds_a_secret(body: &str) -> bool {
 fn what_holds_secrets_is_not_compared() {
     let mut broken = Vec::new();
     let mut seen = 0;
-    for text in shipped()
-        .filter(|text| ["auth", "net", "stream", "server"].contains(&text.owner().unwrap_or_default()))
-    {
+    for text in shipped().filter(|text| {
+        ["auth", "config", "net", "stream", "server"].contains(&text.owner().unwrap_or_default())
+    }) {
         for (name, derives, body) in types(&text.content) {
             let is_named = SECRET_TYPES.contains(&name.as_str()) || name == "Password";
             if !is_named && !holds_a_secret(&body) {

@@ -1,0 +1,60 @@
+//! A number for the settings that must be equal on all members.
+
+use sha2::{Digest, Sha256};
+
+use crate::Config;
+
+/// The first eight bytes, as a big-endian number, of SHA-256 over these lines in UTF-8, each ended by a line feed:
+///
+/// ```text
+/// stentor settings 1
+/// cluster ID
+/// host DOMAIN keep true
+/// ```
+///
+/// There is a line for each host, sorted by the bytes of their domains. It has `false` if `keep` is off. The number
+/// is the same on every platform. A member whose number differs from that of the running members is refused.
+///
+/// Limits are not included, so they can be changed member by member. The owner of an account applies its own limits,
+/// and every member accepts what another one has accepted.
+pub fn settings_digest(config: &Config) -> u64 {
+    digest(config, &hosts(config))
+}
+
+/// Describes the difference to a member whose number is `theirs`. It can name a single host of this member that
+/// differs. The number does not reveal the name of a host that only the other member has. The store has checked
+/// before that `cluster.id` is equal.
+pub fn difference(config: &Config, theirs: u64) -> String {
+    let hosts = hosts(config);
+    for (at, (domain, keep)) in hosts.iter().enumerate() {
+        let mut changed = hosts.clone();
+        changed.remove(at);
+        if digest(config, &changed) == theirs {
+            return format!("this member has the host {domain}, and the others do not");
+        }
+        changed.push((*domain, !keep));
+        if digest(config, &changed) == theirs {
+            return format!(
+                "`keep` of the host {domain} is {keep} on this member, and {} on the others",
+                !keep
+            );
+        }
+    }
+    "the others have a host that this member does not have, or several settings differ".to_owned()
+}
+
+/// Domains, and whether messages are kept.
+fn hosts(config: &Config) -> Vec<(&str, bool)> {
+    config.hosts.iter().map(|host| (host.domain.as_str(), host.keep)).collect()
+}
+
+fn digest(config: &Config, hosts: &[(&str, bool)]) -> u64 {
+    let id = config.cluster.as_ref().map_or("", |cluster| &cluster.id);
+    let mut lines: Vec<String> =
+        hosts.iter().map(|(domain, keep)| format!("host {domain} keep {keep}\n")).collect();
+    lines.sort();
+    let text = format!("stentor settings 1\ncluster {id}\n{}", lines.concat());
+    let digest: [u8; 32] = Sha256::digest(text).into();
+    let [a, b, c, d, e, f, g, h, ..] = digest;
+    u64::from_be_bytes([a, b, c, d, e, f, g, h])
+}

@@ -1,0 +1,242 @@
+//! `[components]`: programs that connect to the server and have a domain of their own, such as bridges (XEP-0114).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use stentor_entities::{Access, Rights, Watched};
+use stentor_xmpp::IqType;
+
+use super::by_domain::ByDomain;
+use super::delegated::{self, Namespace};
+use super::listen::ADDRESSES;
+use super::rule::{DomainName, File, Flag, OneOf, Several};
+use super::setting::{At, Component, Reader, Rule, Section, Setting, restart};
+use super::tree::{Node, Table};
+use super::{Config, HostConfig};
+use crate::limits::{COMPONENT_NAMES_MAX as NAMES_MAX, HOSTS_MAX};
+use crate::upload::uploads_at;
+
+/// Which components may connect, and where.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ComponentsConfig {
+    /// The addresses where they connect, without TLS.
+    pub listen: Vec<SocketAddr>,
+    /// The addresses where they connect with TLS from the first byte.
+    pub listen_tls: Vec<SocketAddr>,
+    /// The domain of each, and the file with its secret.
+    pub secrets: BTreeMap<String, PathBuf>,
+    /// Further domains of each component, which use the same connection.
+    pub names: BTreeMap<String, Vec<String>>,
+    /// The components to which users of other servers may write.
+    pub federated: Vec<String>,
+    /// The components that have all XEP-0356 rights that bridges need.
+    pub privileged: Vec<String>,
+    /// The single rights of other components.
+    pub rights: BTreeMap<String, Rights>,
+    /// The namespaces whose requests each component answers.
+    pub delegated: BTreeMap<String, Vec<String>>,
+}
+
+impl ComponentsConfig {
+    /// All domains of components.
+    pub fn domains(&self) -> impl Iterator<Item = &String> {
+        self.secrets.keys().chain(self.names.values().flatten())
+    }
+
+    /// All domains of the connection that has this domain.
+    pub fn connected_with(&self, domain: &str) -> impl Iterator<Item = &String> {
+        let is_it = move |(first, others): &(&String, &Vec<String>)| {
+            *first == domain || others.iter().any(|other| other == domain)
+        };
+        let named = self.names.iter().find(is_it);
+        let alone = self.secrets.get_key_value(domain).filter(|_| named.is_none()).map(|(domain, _)| domain);
+        named.into_iter().flat_map(|(first, others)| [first].into_iter().chain(others)).chain(alone)
+    }
+}
+
+impl Config {
+    /// The host of a component: the one whose domain contains the component's, or else the first.
+    pub fn host_of_component(&self, component: &str) -> &str {
+        let is_below = |host: &&str| component.strip_suffix(*host).is_some_and(|rest| rest.ends_with('.'));
+        let mut hosts = self.hosts.iter().map(|host| host.domain.as_str());
+        let first = hosts.clone().next().unwrap_or_default();
+        let closest = hosts.by_ref().filter(is_below).max_by_key(|host| host.len());
+        closest.unwrap_or(first)
+    }
+}
+
+const SECRETS: ByDomain<File> = ByDomain {
+    item: File,
+    allowed: "a table of domains and files, such as \"irc.example.org\" = \"irc.secret\"",
+};
+const NAMES: ByDomain<Several<DomainName>> = ByDomain {
+    item: Several { item: DomainName, min: 1, max: NAMES_MAX },
+    allowed: "a table of components and lists of domains, such as \"irc.example.org\" = [\"people.example.org\"]",
+};
+const RIGHTS: ByDomain<EachRight> = ByDomain {
+    item: EachRight,
+    allowed: "a table of components and their rights, such as \"search.example.org\" = { roster = \"get\" }",
+};
+const DELEGATED: ByDomain<Several<Namespace>> = ByDomain {
+    item: Several { item: Namespace, min: 1, max: delegated::NAMESPACES_MAX },
+    allowed: "a table of components and lists of namespaces, such as \"archive.example.org\" = [\"urn:xmpp:mam:2\"]",
+};
+const DOMAINS: Several<DomainName> = Several { item: DomainName, min: 0, max: HOSTS_MAX };
+
+impl Component for ComponentsConfig {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        restart("listen", &At(|config: &mut Self| &mut config.listen, ADDRESSES)),
+        restart("listen_tls", &At(|config: &mut Self| &mut config.listen_tls, ADDRESSES)),
+        restart("secrets", &At(|config: &mut Self| &mut config.secrets, SECRETS)),
+        restart("names", &At(|config: &mut Self| &mut config.names, NAMES)),
+        restart("federated", &At(|config: &mut Self| &mut config.federated, DOMAINS)),
+        restart("privileged", &At(|config: &mut Self| &mut config.privileged, DOMAINS)),
+        restart("rights", &At(|config: &mut Self| &mut config.rights, RIGHTS)),
+        restart("delegated", &At(|config: &mut Self| &mut config.delegated, DELEGATED)),
+    ];
+}
+
+/// Checks that each domain has only one use: as a host, for a host's rooms, nodes or uploads, or for one component.
+pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+    let components = &config.components;
+    if let Some(node) = root.node(&["components", "secrets"]) {
+        let mut seen = BTreeSet::new();
+        for domain in components.domains() {
+            if !seen.insert(domain) {
+                let what = format!("has {domain}, which is another component's, or there twice");
+                let allowed = "domains of which each is one component's".to_owned();
+                reader.within("components.names", |reader| reader.mistake(&node.place, what, allowed));
+            }
+            let is_taken = |host: &HostConfig| {
+                let services = [host.rooms_at(), host.pubsub_at(), uploads_at(config, host)];
+                host.domain == *domain || services.iter().flatten().any(|service| service == domain)
+            };
+            if config.hosts.iter().any(is_taken) {
+                let what = format!("has {domain}, which the server itself serves");
+                let allowed = "domains of their own, such as \"irc.example.org\"".to_owned();
+                reader.within("components.secrets", |reader| reader.mistake(&node.place, what, allowed));
+            }
+        }
+    }
+    let known: BTreeSet<_> = components.domains().collect();
+    let (named, given) =
+        (components.names.keys().cloned().collect(), components.rights.keys().cloned().collect());
+    let delegated = components.delegated.keys().cloned().collect();
+    for (name, domains) in [
+        ("names", &named),
+        ("federated", &components.federated),
+        ("privileged", &components.privileged),
+        ("rights", &given),
+        ("delegated", &delegated),
+    ] {
+        let is_unknown = |domain: &&String| match name {
+            "names" => !components.secrets.contains_key(*domain),
+            _ => !known.contains(*domain),
+        };
+        let unknown = domains.iter().find(is_unknown);
+        if let (Some(domain), Some(node)) = (unknown, root.node(&["components", name])) {
+            let what = format!("has {domain}, which is no component");
+            let allowed = "domains that are in components.secrets".to_owned();
+            let setting = format!("components.{name}");
+            reader.within(&setting, |reader| reader.mistake(&node.place, what, allowed));
+        }
+    }
+    delegated::check(config, root, reader);
+}
+
+const ACCESS: OneOf<Access> =
+    OneOf(&[("none", Access::None), ("get", Access::Get), ("set", Access::Set), ("both", Access::Both)]);
+const MESSAGE: OneOf<bool> = OneOf(&[("none", false), ("outgoing", true)]);
+const PRESENCE: OneOf<Watched> =
+    OneOf(&[("none", Watched::Nobody), ("managed_entity", Watched::Users), ("roster", Watched::Contacts)]);
+
+impl Component for Rights {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        restart("roster", &At(|rights: &mut Self| &mut rights.roster, ACCESS)),
+        restart("push", &At(|rights: &mut Self| &mut rights.has_pushes, Flag)),
+        restart("message", &At(|rights: &mut Self| &mut rights.message, MESSAGE)),
+        restart("iq", &At(|rights: &mut Self| &mut rights.iq, ACCESS)),
+        restart("presence", &At(|rights: &mut Self| &mut rights.presence, PRESENCE)),
+    ];
+}
+
+/// The rule for the rights of one component: a table with some of the rights, under their names in XEP-0356.
+struct EachRight;
+
+impl Rule<Rights> for EachRight {
+    fn allowed(&self) -> String {
+        RIGHTS.allowed.to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Rights> {
+        let rights: Rights = Section.read(node, reader)?;
+        // 7.4: this right needs the right to read rosters.
+        if rights.presence == Watched::Contacts && !rights.roster.allows(IqType::Get) {
+            let what = "has presence = \"roster\" without the right to read rosters".to_owned();
+            reader.mistake(&node.place, what, "roster = \"get\" or \"both\" beside it".to_owned());
+            return None;
+        }
+        Some(rights)
+    }
+
+    fn show(&self, rights: &Rights) -> String {
+        let (roster, iq) = (ACCESS.show(&rights.roster), ACCESS.show(&rights.iq));
+        let (message, presence) = (MESSAGE.show(&rights.message), PRESENCE.show(&rights.presence));
+        let push = rights.has_pushes;
+        format!("{{roster = {roster}, push = {push}, message = {message}, iq = {iq}, presence = {presence}}}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::Config;
+
+    #[test]
+    fn domain_has_only_one_purpose() {
+        let check = |components: &str, expected: Option<&str>| {
+            let text = format!("[components]\n{components}\n[[host]]\ndomain = 'example.org'\n");
+            let found = Config::parse(Path::new("/s.toml"), &text, &[]).err().map(|error| error.to_string());
+            match (&found, expected) {
+                (None, None) => {}
+                (Some(found), Some(expected)) if found.contains(expected) => {}
+                _ => panic!("{components}: {found:?} instead of {expected:?}"),
+            }
+        };
+        check("secrets = { 'irc.example.org' = 's' }\nfederated = ['irc.example.org']", None);
+        check("secrets = { 'rooms.example.org' = 's' }", Some("which the server itself serves"));
+        check("secrets = { 'pubsub.example.org' = 's' }", Some("which the server itself serves"));
+        check("secrets = { 'upload.example.org' = 's' }", Some("which the server itself serves"));
+        check("secrets = { 'example.org' = 's' }", Some("which the server itself serves"));
+        check("privileged = ['irc.example.org']", Some("which is no component"));
+        let secrets = "secrets = { 'irc.example.org' = 's' }";
+        check(&format!("{secrets}\nnames = {{ 'irc.example.org' = ['people.example.org'] }}"), None);
+        check(
+            &format!("{secrets}\nnames = {{ 'irc.example.org' = ['irc.example.org'] }}"),
+            Some("there twice"),
+        );
+        check(
+            &format!("{secrets}\nnames = {{ 'irc.example.org' = ['example.org'] }}"),
+            Some("itself serves"),
+        );
+        check("names = { 'irc.example.org' = ['a.example.org'] }", Some("which is no component"));
+        let rights = |rights: &str| format!("{secrets}\nrights = {{ 'irc.example.org' = {{ {rights} }} }}");
+        check(&rights("roster = 'get', presence = 'roster'"), None);
+        check(&rights("presence = 'roster'"), Some("without the right to read rosters"));
+        check(&rights("roster = 'all'"), Some("is \"all\""));
+    }
+
+    #[test]
+    fn connection_has_all_domains_of_a_component() {
+        let text = "[components]\nsecrets = { 'irc.example.org' = 's', 'bot.example.org' = 's' }\n\
+                    names = { 'irc.example.org' = ['people.example.org'] }\n[[host]]\ndomain = 'example.org'\n";
+        let config = Config::parse(Path::new("/s.toml"), text, &[]).expect("valid").config;
+        let of = |domain: &str| config.components.connected_with(domain).cloned().collect::<Vec<_>>();
+        for domain in ["irc.example.org", "people.example.org"] {
+            assert_eq!(of(domain), ["irc.example.org", "people.example.org"]);
+        }
+        assert_eq!(of("bot.example.org"), ["bot.example.org"]);
+    }
+}

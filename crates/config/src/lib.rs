@@ -1,0 +1,375 @@
+//! The configuration: one TOML file, values from the environment that replace those of the file, and a struct for
+//! each component.
+//!
+//! All mistakes are reported at once, with their places and what is allowed. Each setting is one line in its
+//! component's table (`SETTINGS`): key, rule, and whether a reload applies it.
+
+mod auth;
+mod by_domain;
+mod calls;
+mod certificate;
+mod chain;
+mod cluster;
+mod components;
+mod control;
+mod data;
+mod dates;
+mod delegated;
+mod encoding;
+mod federation;
+pub mod fuzz;
+mod host;
+mod http;
+pub mod limits;
+mod limits_section;
+mod listen;
+mod log;
+mod mend;
+mod misnamed;
+mod mistake;
+mod rule;
+mod s3;
+mod secrets;
+mod setting;
+mod store;
+mod stream_management;
+mod suggest;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod tree;
+mod upload;
+mod web;
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+pub use auth::{AuthConfig, Mechanism};
+pub use calls::{CallServerConfig, CallsConfig};
+pub use chain::in_order;
+pub use cluster::{
+    ClusterConfig, GossipKeyBytes, GossipKeysError, MEMBER_DOMAIN, difference, is_label, is_of_authority,
+    read_gossip_keys, settings_digest,
+};
+pub use components::ComponentsConfig;
+pub use control::ControlConfig;
+pub use dates::expiry;
+pub use federation::{FederationConfig, Proof};
+pub use host::{ContactConfig, HostConfig, Registration};
+pub use http::HttpConfig;
+pub use limits_section::LimitsConfig;
+pub use listen::ListenConfig;
+pub use log::{LogConfig, LogFormat};
+pub use misnamed::MISNAMED_PREFIX;
+pub use mistake::{Mistake, Mistakes, Place, Severity};
+pub use s3::S3Config;
+pub use setting::{Change, Diff, Listed, Reload};
+pub use stentor_store::Engine;
+pub use store::first_line;
+pub use store::{ENGINES, StoreConfig, StoreEngine, StoreTls};
+pub use stream_management::StreamManagementConfig;
+pub use tls::{TlsConfig, TlsVersion};
+pub use tree::ENVIRONMENT_PREFIX;
+pub use upload::{UploadConfig, uploads_at};
+pub use web::WebConfig;
+
+use crate::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
+use rule::File;
+use setting::{At, Component, Reader, Rule, Section, Setting, live, restart};
+use tree::Table;
+
+/// The whole configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    /// The folder for everything that the server writes. In the file, it is relative to the file's folder.
+    pub data: PathBuf,
+    /// Where clients connect.
+    pub listen: ListenConfig,
+    /// TLS of all hosts.
+    pub tls: TlsConfig,
+    /// Authentication of clients.
+    pub auth: AuthConfig,
+    /// Where accounts and messages are kept.
+    pub store: StoreConfig,
+    /// This server as a member of a cluster. `None` for a single server.
+    pub cluster: Option<ClusterConfig>,
+    /// The limits for one peer or account.
+    pub limits: LimitsConfig,
+    /// XEP-0198.
+    pub stream_management: StreamManagementConfig,
+    /// The settings of the log: its events and their format.
+    pub log: LogConfig,
+    /// The control socket.
+    pub control: ControlConfig,
+    /// Health and metrics over HTTP.
+    pub http: HttpConfig,
+    /// The public HTTP port.
+    pub web: WebConfig,
+    /// The bucket for uploaded files.
+    pub s3: S3Config,
+    /// Other servers.
+    pub federation: FederationConfig,
+    /// Components.
+    pub components: ComponentsConfig,
+    /// Servers for calls.
+    pub calls: CallsConfig,
+    /// The domains served, at least one.
+    pub hosts: Vec<HostConfig>,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            data: PathBuf::from("data"),
+            listen: ListenConfig::default(),
+            tls: TlsConfig::default(),
+            auth: AuthConfig::default(),
+            store: StoreConfig::default(),
+            cluster: None,
+            limits: LimitsConfig::default(),
+            stream_management: StreamManagementConfig::default(),
+            log: LogConfig::default(),
+            control: ControlConfig::default(),
+            http: HttpConfig::default(),
+            web: WebConfig::default(),
+            s3: S3Config::default(),
+            federation: FederationConfig::default(),
+            components: ComponentsConfig::default(),
+            calls: CallsConfig::default(),
+            hosts: Vec::new(),
+        }
+    }
+}
+
+impl Component for Config {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        restart("data", &At(|config: &mut Self| &mut config.data, File)),
+        live("listen", &At(|config: &mut Self| &mut config.listen, Section)),
+        live("tls", &At(|config: &mut Self| &mut config.tls, Section)),
+        live("auth", &At(|config: &mut Self| &mut config.auth, Section)),
+        live("store", &At(|config: &mut Self| &mut config.store, Section)),
+        live("cluster", &At(|config: &mut Self| &mut config.cluster, cluster::Membership)),
+        live("limits", &At(|config: &mut Self| &mut config.limits, Section)),
+        live("stream_management", &At(|config: &mut Self| &mut config.stream_management, Section)),
+        live("log", &At(|config: &mut Self| &mut config.log, Section)),
+        live("control", &At(|config: &mut Self| &mut config.control, Section)),
+        live("http", &At(|config: &mut Self| &mut config.http, Section)),
+        live("web", &At(|config: &mut Self| &mut config.web, Section)),
+        live("s3", &At(|config: &mut Self| &mut config.s3, Section)),
+        live("federation", &At(|config: &mut Self| &mut config.federation, Section)),
+        live("components", &At(|config: &mut Self| &mut config.components, Section)),
+        live("calls", &At(|config: &mut Self| &mut config.calls, Section)),
+        live("host", &At(|config: &mut Self| &mut config.hosts, host::Hosts)),
+    ];
+    const REQUIRED: &'static [&'static str] = &["host"];
+}
+
+/// A configuration that the server can run on.
+#[derive(Clone, Debug)]
+pub struct Loaded {
+    /// The configuration, its paths resolved.
+    pub config: Config,
+    /// Mistakes that do not prevent a start.
+    pub warnings: Mistakes,
+}
+
+/// Why there is no configuration.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    /// The file could not be read.
+    #[error("{}: {source}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// The file or the environment has mistakes. Warnings are included.
+    #[error("{0}")]
+    Mistakes(Mistakes),
+}
+
+impl Config {
+    /// Reads the file at `path`, replaces values by those of `environment`, and checks the files that are named, at the
+    /// time `now`.
+    pub fn load(
+        path: &Path,
+        environment: &[(String, String)],
+        now: SystemTime,
+    ) -> Result<Loaded, ConfigError> {
+        let text =
+            read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
+        let (config, mut mistakes, root) = read(path, &text, environment);
+        for (index, host) in config.hosts.iter().enumerate() {
+            let node = root.get("host").and_then(|hosts| hosts.item(index));
+            mistakes.extend(certificate::check(host, &format!("host.{index}"), node, now));
+        }
+        mistakes.extend(cluster::check_files(&config, &root, now));
+        mistakes.extend(secrets::check(&config, &root));
+        mistakes.extend(s3::check_key(&config.s3, root.get("s3")));
+        finish(path, config, mistakes)
+    }
+
+    /// Like [`Config::load`], and also checks the data folder and asks for the bucket. A server that starts or runs
+    /// notices problems with either by itself.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn check(
+        path: &Path,
+        environment: &[(String, String)],
+        now: SystemTime,
+    ) -> Result<Loaded, ConfigError> {
+        let Loaded { config, warnings } = Self::load(path, environment, now)?;
+        let mut mistakes = warnings.list().to_vec();
+        mistakes.extend(data::check(&config));
+        mistakes.extend(s3::ask(&config.s3));
+        finish(path, config, mistakes)
+    }
+
+    /// Like [`Config::load`], without checking the certificates.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn read(path: &Path, environment: &[(String, String)]) -> Result<Loaded, ConfigError> {
+        let text =
+            read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
+        Self::parse(path, &text, environment)
+    }
+
+    /// The path of the control socket of the server with the configuration at `path`, as far as it can be read. Also
+    /// returns the mistakes that make this path uncertain.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn socket(path: &Path, environment: &[(String, String)]) -> Result<(PathBuf, Mistakes), ConfigError> {
+        let text =
+            read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
+        let (config, mistakes, _) = read(path, &text, environment);
+        Ok((config.control.socket, Mistakes::new(path, mistakes)))
+    }
+
+    /// [`Config::load`], with `text` as the content of the file at `path`. It reads no file.
+    pub fn parse(path: &Path, text: &str, environment: &[(String, String)]) -> Result<Loaded, ConfigError> {
+        let (config, mistakes, _) = read(path, text, environment);
+        finish(path, config, mistakes)
+    }
+
+    /// Returns what a reload does with the differences between the configuration in force and a new one.
+    pub fn diff(running: &Self, new: &Self) -> Diff {
+        let mut diff = Diff::default();
+        Section.compare("", Reload::Live, &mut running.clone(), &mut new.clone(), &mut diff);
+        diff
+    }
+
+    /// The configuration after a reload: this one, with the settings of `new` that can change at run time.
+    pub fn reloaded(&self, new: &Self) -> Self {
+        let mut config = self.clone();
+        Section.apply(Reload::Live, &mut config, &mut new.clone());
+        config
+    }
+
+    /// All settings, in the order of the tables.
+    pub fn settings() -> Vec<Listed> {
+        let mut list = Vec::new();
+        Rule::<Self>::list(&Section, "", Reload::Live, &mut list);
+        list
+    }
+
+    /// Makes paths independent of the current folder. `data` and the files of hosts are relative to `base`, the
+    /// folder of the configuration's file. Files that the server writes are relative to `data`.
+    fn resolve(&mut self, base: &Path) {
+        self.data = base.join(&self.data);
+        self.store.path = self.data.join(&self.store.path);
+        self.control.socket = self.data.join(&self.control.socket);
+        for path in [&mut self.web.chat, &mut self.web.uploads] {
+            *path = self.data.join(&path);
+        }
+        let named = [
+            &mut self.store.password_file,
+            &mut self.store.authority,
+            &mut self.calls.secret_file,
+            &mut self.s3.credentials_file,
+        ];
+        for path in named {
+            *path = path.as_ref().map(|path| base.join(path));
+        }
+        if let Some(cluster) = &mut self.cluster {
+            cluster.resolve(base);
+        }
+        self.components.secrets.values_mut().for_each(|path| *path = base.join(&path));
+        self.federation.authorities.iter_mut().for_each(|path| *path = base.join(&path));
+        for host in &mut self.hosts {
+            for path in [&mut host.certificate, &mut host.key] {
+                // An empty path was reported already. It must not become the folder.
+                if !path.as_os_str().is_empty() {
+                    *path = base.join(&path);
+                }
+            }
+            host.client_authorities = host.client_authorities.as_ref().map(|path| base.join(path));
+            host.client_crls.iter_mut().for_each(|path| *path = base.join(&path));
+        }
+    }
+}
+
+/// Reads the file. Characters that are not UTF-8 become U+FFFD. In comments they do not matter, and elsewhere their
+/// places are reported.
+fn read_file(path: &Path) -> std::io::Result<String> {
+    let text = stentor_files::read(path, CONFIG_BYTES_MAX)?;
+    Ok(String::from_utf8_lossy(&text.bytes).into_owned())
+}
+
+/// The configuration, its mistakes, and the tree from which it was read.
+fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, Vec<Mistake>, Table) {
+    let mut reader = Reader::default();
+    let mut root = tree::parse(text, &mut reader.mistakes);
+    let broken: Vec<Place> = reader.mistakes.iter().map(|mistake| mistake.place.clone()).collect();
+    reader.is_partial = !broken.is_empty();
+    tree::overlay(&mut root, environment, &mut reader.mistakes);
+    misnamed::check(environment, &mut reader.mistakes);
+    let mut config: Config = reader.component(&root, &Place::Whole);
+    config.resolve(path.parent().unwrap_or(Path::new("")));
+    check_socket(&config, &root, &mut reader);
+    if !reader.is_partial {
+        listen::check(&config, &root, &mut reader);
+        components::check(&config, &root, &mut reader);
+        store::check(&config, &root, &mut reader);
+        s3::check(&config, &root, &mut reader);
+        cluster::check(&config, &root, &mut reader);
+    }
+    if reader.is_partial {
+        // Other mistakes on a broken line only come from its repair.
+        let syntax = broken.len();
+        let mut index = 0;
+        reader.mistakes.retain(|mistake| {
+            index += 1;
+            index <= syntax || !broken.iter().any(|place| place.is_on_line_of(&mistake.place))
+        });
+    }
+    encoding::check(&root, &mut reader.mistakes);
+    (config, reader.mistakes, root)
+}
+
+/// Checks the length of the socket's path. A mistake is reported where the socket is named, or else where its folder
+/// is.
+fn check_socket(config: &Config, root: &Table, reader: &mut Reader) {
+    let bytes = config.control.socket.as_os_str().len();
+    if bytes > SOCKET_PATH_BYTES_MAX {
+        let named = root.node(&["control", "socket"]).or_else(|| root.node(&["data"]));
+        let place = named.map_or(Place::Whole, |node| node.place.clone());
+        let what = format!("is {}, of {bytes} bytes", config.control.socket.display());
+        let allowed = format!(
+            "at most {SOCKET_PATH_BYTES_MAX} bytes with all folders, such as \"/run/stentor/control.sock\""
+        );
+        reader.within("control.socket", |reader| reader.mistake(&place, what, allowed));
+    }
+}
+
+fn finish(path: &Path, config: Config, mistakes: Vec<Mistake>) -> Result<Loaded, ConfigError> {
+    let mistakes = Mistakes::new(path, mistakes);
+    if mistakes.is_fatal() {
+        Err(ConfigError::Mistakes(mistakes))
+    } else {
+        Ok(Loaded { config, warnings: mistakes })
+    }
+}

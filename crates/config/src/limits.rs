@@ -1,0 +1,26 @@
+//! The limits of this crate, with their reasons.
+
+/// The largest configuration file. This is enough for a thousand hosts.
+pub const CONFIG_BYTES_MAX: u64 = 1 << 20;
+
+/// The largest file of certificates or keys. A chain has a few KB, and a bundle of all public authorities 250 KB.
+pub const PEM_BYTES_MAX: u64 = 1 << 20;
+
+/// Revocation lists of one host: one for each authority, and some more for the authorities below them.
+pub const CRLS_MAX: usize = 16;
+
+/// Hosts of one server. Each needs memory for a certificate.
+pub const HOSTS_MAX: usize = 1_000;
+
+/// Domains in each list of the configuration about other servers.
+pub const DOMAIN_RULES_MAX: usize = 10_000;
+
+/// Bytes in the path of a unix socket, without the final zero (`sun_path` of unix(7)). The ending of its temporary
+/// name needs room too.
+pub const SOCKET_PATH_BYTES_MAX: usize = 107 - SOCKET_NEW.len();
+
+/// The ending of a control socket's name until its mode is set.
+pub const SOCKET_NEW: &str = ".new";
+
+/// The number of further domains of one component. For example, a bridge has one domain for people and one for rooms.
+pub(crate) const COMPONENT_NAMES_MAX: usize = 16;

@@ -1,0 +1,255 @@
+//! `[s3]`: the bucket for uploaded files. A server without it uses a folder.
+
+use std::env;
+use std::path::PathBuf;
+
+use stentor_http::{AccessKey, Bucket, BucketError, check_bucket};
+use zeroize::Zeroizing;
+
+use super::Config;
+use super::certificate::{Check, Content};
+use super::mistake::{Mistake, Place, Severity};
+use super::rule::{File, Optional, host_and_port};
+use super::setting::{At, Component, Reader, Rule, Setting, restart};
+use super::tree::{Node, Table};
+use crate::limits::PEM_BYTES_MAX;
+
+/// The bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct S3Config {
+    /// Its name. `None`: uploaded files are in a folder.
+    pub bucket: Option<String>,
+    /// The address of the S3 server, without a path.
+    pub endpoint: Option<String>,
+    /// The region.
+    pub region: String,
+    /// The file with the access key. `None`: the key is in the environment.
+    pub credentials_file: Option<PathBuf>,
+}
+
+impl Default for S3Config {
+    fn default() -> Self {
+        Self { bucket: None, endpoint: None, region: "us-east-1".to_owned(), credentials_file: None }
+    }
+}
+
+impl Component for S3Config {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        restart("bucket", &At(|config: &mut Self| &mut config.bucket, Optional(Name))),
+        restart("endpoint", &At(|config: &mut Self| &mut config.endpoint, Optional(Endpoint))),
+        restart("region", &At(|config: &mut Self| &mut config.region, Name)),
+        restart("credentials_file", &At(|config: &mut Self| &mut config.credentials_file, Optional(File))),
+    ];
+}
+
+/// The variables that other programs for S3 use as well.
+const VARIABLES: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+
+/// The content of the file, for messages.
+const CREDENTIALS: &str =
+    "a file with the lines \"aws_access_key_id = ...\" and \"aws_secret_access_key = ...\"";
+
+impl S3Config {
+    /// The bucket with its access key. `None` if uploaded files are in a folder.
+    ///
+    /// # Errors
+    /// The reason why there is no access key.
+    pub fn open(&self) -> Result<Option<Bucket>, String> {
+        let Some((name, endpoint)) = self.bucket.clone().zip(self.endpoint.clone()) else { return Ok(None) };
+        let key = match &self.credentials_file {
+            Some(path) => {
+                let why = |why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
+                let text = stentor_files::read(path, PEM_BYTES_MAX).map_err(|error| why(&error))?;
+                key_in_file(&text.bytes).map_err(|error| why(&error))?
+            }
+            None => key_in_environment()?,
+        };
+        Ok(Some(Bucket { endpoint, name, region: self.region.clone(), key }))
+    }
+}
+
+/// The access key in a file as other programs for S3 use it. The first profile counts.
+fn key_in_file(text: &[u8]) -> Result<AccessKey, &'static str> {
+    let text = std::str::from_utf8(text).map_err(|_| "is not UTF-8: save the file in that encoding")?;
+    let lines =
+        text.lines().map(str::trim).skip_while(|line| line.is_empty() || line.starts_with(['#', '[']));
+    let settings = lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once('='));
+    let settings: Vec<_> = settings.map(|(name, value)| (name.trim(), value.trim())).collect();
+    let value = |wanted| settings.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
+    let id = value("aws_access_key_id").ok_or("has no aws_access_key_id")?;
+    let secret = value("aws_secret_access_key").ok_or("has no aws_secret_access_key")?;
+    access_key(id, secret).ok_or("has an access key with blanks or letters beyond ASCII")
+}
+
+fn key_in_environment() -> Result<AccessKey, String> {
+    let [id, secret] = VARIABLES.map(|name| env::var(name).map(Zeroizing::new));
+    let (Ok(id), Ok(secret)) = (id, secret) else {
+        let [id, secret] = VARIABLES;
+        return Err(format!("there is no credentials_file, and {id} or {secret} is not set"));
+    };
+    access_key(&id, &secret).ok_or_else(|| format!("{} are no access key", VARIABLES.join(" and ")))
+}
+
+fn access_key(id: &str, secret: &str) -> Option<AccessKey> {
+    let is_word = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
+    let key = || AccessKey { id: id.to_owned(), secret: Zeroizing::new(secret.to_owned()) };
+    (is_word(id) && is_word(secret)).then(key)
+}
+
+/// Checks settings that depend on each other. Each mistake is reported at its place.
+pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+    let is_written = |key| root.node(&["s3", key]).is_some();
+    if !is_written("bucket") {
+        for setting in S3Config::SETTINGS.iter().filter(|setting| is_written(setting.key)) {
+            reader.at(
+                root,
+                &["s3", setting.key],
+                "has no effect without bucket",
+                "with the name of a bucket",
+            );
+        }
+    } else if config.s3.endpoint.is_none() && !is_written("endpoint") {
+        let allowed = "endpoint, such as \"https://s3.eu-central-1.amazonaws.com\"";
+        reader.at(root, &["s3", "bucket"], "is set, but endpoint is missing", allowed);
+    }
+}
+
+/// The mistakes in the access key. `table` is the section.
+pub(super) fn check_key(config: &S3Config, table: Option<&Node>) -> Vec<Mistake> {
+    let mut check = Check::new("s3", table);
+    if config.bucket.is_none() {
+        return Vec::new();
+    }
+    let Some(path) = &config.credentials_file else {
+        if let Err(why) = key_in_environment() {
+            check.note(Severity::Error, "credentials_file", why, CREDENTIALS);
+        }
+        return check.mistakes;
+    };
+    let text = check.read("credentials_file", path, Content::Private, CREDENTIALS);
+    if let Some(Err(why)) = text.map(|text| key_in_file(&text)) {
+        check.note(Severity::Error, "credentials_file", format!("{} {why}", path.display()), CREDENTIALS);
+    }
+    check.mistakes
+}
+
+/// Asks the S3 server for the bucket. If the server does not answer, that is only a warning, because the server can
+/// start without it.
+pub(super) fn ask(config: &S3Config) -> Option<Mistake> {
+    let error = check_bucket(config.open().ok()??).err()?;
+    let (severity, allowed) = match error {
+        BucketError::Unavailable { .. } => (Severity::Warning, ""),
+        BucketError::Refused { .. } => {
+            (Severity::Error, "an existing bucket that the access key may list, read and write")
+        }
+    };
+    let (setting, allowed) = ("s3.bucket".to_owned(), allowed.to_owned());
+    Some(Mistake { severity, place: Place::Whole, setting, what: error.to_string(), allowed })
+}
+
+/// The name of a bucket or a region.
+struct Name;
+
+impl Rule<String> for Name {
+    fn allowed(&self) -> String {
+        "1 to 63 letters, digits, dots, - and _".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        // The name is a part of a path, where single dots have another meaning.
+        let is_name = (1..=63).contains(&text.len()) && text.bytes().all(is_plain) && !text.starts_with('.');
+        if !is_name {
+            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+        }
+        is_name.then(|| text.to_owned())
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
+}
+
+/// The address of an S3 server.
+struct Endpoint;
+
+impl Rule<String> for Endpoint {
+    fn allowed(&self) -> String {
+        "https:// or http:// and a host, with a port if it is needed, such as \"https://s3.example.org\""
+            .to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        let endpoint = endpoint(text);
+        if endpoint.is_none() {
+            // Some programs accept an access key before the host.
+            let what = if text.contains('@') { "has an @".to_owned() } else { format!("is {text:?}") };
+            reader.mistake(&node.place, what, self.allowed());
+        }
+        endpoint
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
+}
+
+fn endpoint(text: &str) -> Option<String> {
+    let text = text.trim_end_matches('/');
+    let place = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"))?;
+    let (host, _) = host_and_port(place)?;
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-.".contains(&byte);
+    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
+        None => !host.is_empty() && host.len() <= 253 && host.bytes().all(is_plain),
+    };
+    is_host.then(|| text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endpoint_is_a_host_with_a_scheme() {
+        let check = |text: &str, expected: Option<&str>| {
+            assert_eq!(endpoint(text).as_deref(), expected, "{text}");
+        };
+        check("https://s3.example.org/", Some("https://s3.example.org"));
+        check("http://127.0.0.1:3900", Some("http://127.0.0.1:3900"));
+        check("http://[::1]:3900", Some("http://[::1]:3900"));
+        for wrong in [
+            "s3.example.org",
+            "https://",
+            "https://a:0",
+            "https://a:b",
+            "https://id:secret@a",
+            "https://a/bucket",
+            "http://[a]",
+            "ftp://a",
+        ] {
+            check(wrong, None);
+        }
+    }
+
+    #[test]
+    fn first_profile_has_the_access_key() {
+        let check = |text: &str, expected: Result<(&str, &str), &str>| {
+            let key = key_in_file(text.as_bytes());
+            let key = key.as_ref().map(|key| (&*key.id, key.secret.as_str())).map_err(|why| *why);
+            assert_eq!(key, expected, "{text}");
+        };
+        let other = "[other]\naws_access_key_id = b\naws_secret_access_key = t\n";
+        let key = "aws_access_key_id = a\r\naws_secret_access_key=s=/+\r\n";
+        check(key, Ok(("a", "s=/+")));
+        check(&format!("\n# mine\n[default]\nregion = x\n{key}{other}"), Ok(("a", "s=/+")));
+        check(&format!("[default]\naws_access_key_id = a\n{other}"), Err("has no aws_secret_access_key"));
+        check("the-secret\n", Err("has no aws_access_key_id"));
+        check(
+            "aws_access_key_id = a b\naws_secret_access_key = s\n",
+            Err("has an access key with blanks or letters beyond ASCII"),
+        );
+    }
+}

@@ -1,0 +1,39 @@
+//! `[host.upload]`: the limits for uploads by a host's accounts (XEP-0363).
+
+use super::rule::Integer;
+use super::setting::{At, Component, Setting, restart};
+use super::{Config, HostConfig};
+
+/// The limits for uploads by a host's accounts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UploadConfig {
+    /// The largest file. Zero: there are no uploads.
+    pub file_bytes_max: u64,
+    /// The size of all files of one account. Its oldest files are deleted to make room.
+    pub account_bytes_max: u64,
+    /// Days after which a file is deleted.
+    pub keep_days: u64,
+}
+
+impl Default for UploadConfig {
+    fn default() -> Self {
+        Self { file_bytes_max: 100 * 1024 * 1024, account_bytes_max: 1024 * 1024 * 1024, keep_days: 30 }
+    }
+}
+
+const BYTES: Integer = Integer { min: 0, max: 1 << 50, unit: "bytes" };
+const DAYS: Integer = Integer { min: 1, max: 36_500, unit: "days" };
+
+impl Component for UploadConfig {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        restart("file_bytes_max", &At(|config: &mut Self| &mut config.file_bytes_max, BYTES)),
+        restart("account_bytes_max", &At(|config: &mut Self| &mut config.account_bytes_max, BYTES)),
+        restart("keep_days", &At(|config: &mut Self| &mut config.keep_days, DAYS)),
+    ];
+}
+
+/// The domain of a host's upload service. `None` if its accounts may not upload files.
+pub fn uploads_at(config: &Config, host: &HostConfig) -> Option<String> {
+    let has_uploads = host.upload.file_bytes_max > 0 && !config.web.listen.is_empty();
+    has_uploads.then(|| format!("upload.{}", host.domain))
+}

@@ -1,0 +1,22 @@
+//! What operators can ask of a server: the answers to the requests of the control socket.
+
+mod archives;
+mod cluster;
+mod devices;
+mod handler;
+mod invitations;
+mod members;
+mod qr;
+mod rooms;
+mod s2s;
+mod server;
+mod store;
+mod users;
+
+pub(crate) use handler::Desk;
+pub(crate) use invitations::{invitation_pages, invitation_settings};
+pub(crate) use members::answer_members;
+pub(crate) use qr::qr_lines;
+pub(crate) use server::{Connections, Phase, Server};
+pub(crate) use store::write_backup;
+pub(crate) use users::Operator;

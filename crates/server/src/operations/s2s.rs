@@ -1,0 +1,120 @@
+//! Requests of operators about another server, and about how others see this one.
+
+use std::time::Duration;
+
+use stentor_config::{Config, HostConfig};
+use stentor_engine::{Command, Key, Reply};
+use stentor_net::federation::{Federation, Inspection};
+use stentor_runtime::Administration;
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+use tokio::time::sleep;
+
+use crate::control::{
+    ControlError, ControlErrorKind, ControlResponse, NameReport, PeerAction, PeerDetails, PeerLinkEntry,
+};
+use crate::limits::{PEER_CONNECT_CHECK, PEER_CONNECT_TIME};
+use crate::wiring::{self, peer_connections, reach_report};
+
+/// Sends a request to the domain's entity, on whichever member it is.
+async fn ask(
+    administration: &Administration,
+    domain: &BareJid,
+    payload: &Element,
+) -> Result<Vec<PeerLinkEntry>, ControlError> {
+    let mut request = Stanza::iq(IqType::Set, "operator");
+    request.set_from(Some(domain.to_jid()));
+    request.set_to(Some(domain.to_jid()));
+    request.push(payload);
+    let reply = administration.ask(Key::Domain(domain.clone()), Command::Request(request)).await;
+    let Some(Reply::Answer(answer)) = reply else {
+        let message = "the member that is connected to this domain does not answer; try again";
+        return Err(ControlError::new(ControlErrorKind::Unavailable, message));
+    };
+    let links = answer.payload();
+    Ok(links.iter().flat_map(Element::children).filter_map(link).collect())
+}
+
+fn link(link: Node<'_>) -> Option<PeerLinkEntry> {
+    Some(PeerLinkEntry {
+        from: link.attribute("from")?.to_owned(),
+        state: link.attribute("state")?.to_owned(),
+        waiting: link.attribute("waiting")?.parse().ok()?,
+        retry_seconds: link.attribute("seconds").and_then(|seconds| seconds.parse().ok()),
+        why: Some(link.text()).filter(|why| !why.is_empty()),
+    })
+}
+
+/// Refuses a domain that this server itself serves. Components have connections.
+pub(crate) fn refuse_own(config: &Config, domain: &str) -> Result<(), ControlError> {
+    let domains = |host: &HostConfig| [Some(host.domain.clone()), host.rooms_at(), host.pubsub_at()];
+    if config.hosts.iter().flat_map(domains).flatten().all(|own| own != domain) {
+        return Ok(());
+    }
+    let message = format!("{domain} is served here, so there is no connection to it");
+    Err(ControlError::new(ControlErrorKind::BadRequest, message))
+}
+
+/// Shows, makes or closes the connections with a domain.
+pub(crate) async fn act(
+    federation: &Federation,
+    administration: &Administration,
+    from: &str,
+    domain: &str,
+    action: PeerAction,
+) -> Result<ControlResponse, ControlError> {
+    let address = BareJid::parse(domain)
+        .map_err(|error| ControlError::new(ControlErrorKind::BadRequest, error.to_string()))?;
+    let element = |name| ElementBuilder::new(name, ns::STENTOR_DOMAINS);
+    let show = element("show").build();
+    let mut links = match action {
+        PeerAction::Show => ask(administration, &address, &show).await?,
+        PeerAction::Connect => {
+            ask(administration, &address, &element("connect").attr("from", from).build()).await?
+        }
+        PeerAction::Close => {
+            federation.close(domain);
+            ask(administration, &address, &element("close").build()).await?
+        }
+    };
+    let mut waited = Duration::ZERO;
+    while action == PeerAction::Connect
+        && waited < PEER_CONNECT_TIME
+        && links.iter().any(|link| link.state == "connecting")
+    {
+        sleep(PEER_CONNECT_CHECK).await;
+        waited += PEER_CONNECT_CHECK;
+        links = ask(administration, &address, &show).await?;
+    }
+    let mut connections = peer_connections(federation);
+    connections.retain(|connection| connection.domains.iter().any(|of| of == domain));
+    Ok(ControlResponse::Peer(PeerDetails { links, connections }))
+}
+
+/// How other servers find a served domain, its rooms and nodes, and its components that they may reach.
+pub(crate) async fn find(
+    federation: &Federation,
+    from: &str,
+    names: Vec<String>,
+) -> Result<ControlResponse, ControlError> {
+    let mut reports = Vec::new();
+    for name in names {
+        let Inspection { records, certificate, attempt } = federation.inspect(from, &name).await;
+        let records = records.into_iter().map(|(record, targets)| (record.to_owned(), targets)).collect();
+        reports.push(NameReport { name, records, certificate, seen: reach_report(attempt) });
+    }
+    Ok(ControlResponse::Found(reports))
+}
+
+/// The names of a served domain that other servers look up.
+pub(crate) fn names(config: &Config, domain: &str) -> Result<Vec<String>, ControlError> {
+    let Some(host) = config.hosts.iter().find(|host| host.domain == domain) else {
+        let message =
+            format!("{domain} is not served here; `stentor s2s check` tries to reach other domains");
+        return Err(ControlError::new(ControlErrorKind::NotFound, message));
+    };
+    let components = wiring::federated_components(config).filter(|(_, of)| *of == domain);
+    let components = components.map(|(component, _)| component.to_owned());
+    let services = host.rooms_at().into_iter().chain(host.pubsub_at());
+    Ok([domain.to_owned()].into_iter().chain(services).chain(components).collect())
+}

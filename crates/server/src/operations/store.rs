@@ -1,0 +1,47 @@
+//! Backups as files: exports of the store that only their owner can read.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+
+use stentor_store::Store;
+
+use crate::control::{BackupReport, ControlError, ControlErrorKind};
+
+/// Writes an export of `store` to a new file. An incomplete file is removed. This function blocks.
+pub(crate) fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, ControlError> {
+    let failed =
+        |kind, error: &dyn std::fmt::Display| ControlError::new(kind, format!("{}: {error}", path.display()));
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+    let mut file = file.map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => {
+            let what =
+                "the file already exists, and is not overwritten: name another file, or move this one away";
+            failed(ControlErrorKind::Conflict, &what)
+        }
+        // The system's own words would puzzle somebody who has called the command as root.
+        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
+            let what = format!(
+                "{error}. The server writes the backup, so its user needs access. With the Debian package, choose a file \
+                 in /var/backups/stentor"
+            );
+            failed(ControlErrorKind::Refused, &what)
+        }
+        _ => failed(ControlErrorKind::Refused, &error),
+    })?;
+    match export(store, &mut file) {
+        Ok((rows, bytes)) => Ok(BackupReport { path, rows, bytes }),
+        Err(error) => {
+            // No restore accepts the file without its last line, but it would still be in the way.
+            let _ = std::fs::remove_file(&path);
+            Err(failed(ControlErrorKind::Fault, &error))
+        }
+    }
+}
+
+fn export(store: &Store, file: &mut File) -> Result<(u64, u64), stentor_store::ExportError> {
+    let summary = store.export(file)?;
+    file.sync_all()?;
+    Ok((summary.rows, file.metadata()?.len()))
+}

@@ -1,0 +1,11 @@
+//! The server as a process of the system: its log, its file descriptors, its service manager and its end.
+
+mod descriptors;
+mod logging;
+mod shutdown;
+mod systemd;
+
+pub(crate) use descriptors::{prepare_descriptors, streams_allowed};
+pub(crate) use logging::{LogControl, escaped, start_logging};
+pub(crate) use shutdown::{Parts, shut_down};
+pub(crate) use systemd::{State, notify};

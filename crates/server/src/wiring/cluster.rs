@@ -1,0 +1,226 @@
+//! The base of the server: its store, and its membership in a cluster, which it also ends.
+
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
+
+use stentor_auth::ServerSecret;
+use stentor_cluster::{Ending, GossipKeys};
+use stentor_config::{Config, StoreTls, difference, read_gossip_keys, settings_digest};
+use stentor_runtime::Membership;
+use stentor_runtime::cluster::{
+    Cluster, ClusterConfig, ClusterHandle, EndingError, Endpoint, JoinError, Joined, TlsMaterial,
+};
+use stentor_store::postgres::{Postgres, PostgresConfig};
+use stentor_store::{LaneId, Shared, Store};
+use tokio::sync::oneshot;
+
+use super::error::{ServeError, Unusable, unusable};
+use super::ports::listen_hint;
+use super::settings::{self, identity};
+use crate::limits::{LEASE_CHECK, LEAVE_TIME};
+
+/// The base on which the runtime starts.
+pub(crate) struct Ground {
+    pub(crate) store: Store,
+    pub(crate) membership: Membership,
+    /// For a member: the joined cluster, which still needs the runtime.
+    pub(crate) joined: Option<Joined>,
+    /// The secret that all servers of this store share.
+    pub(crate) secret: ServerSecret,
+}
+
+/// Opens the store. A member of a cluster joins first. This waits as long as the database does not answer, or a dead
+/// member with this name has a lease.
+pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
+    if let Some(embedded) = config.store.embedded() {
+        let store = blocking(move || Store::open(&embedded)).await??;
+        let secret = settings::secret(&config.data)?;
+        return Ok(Ground { store, membership: Membership::alone(), joined: None, secret });
+    }
+    let database = database(config)?;
+    let offered = settings::offered_secret(&config.data)?;
+    tracing::info!(url = config.store.url, "opening the store");
+    let claimed_by = config.cluster.as_ref().map(|member| member.id.clone());
+    let opened = blocking(move || {
+        let postgres = Postgres::open(&database)?;
+        claimed_by.map_or(Ok(()), |cluster| postgres.claim(&cluster))?;
+        let secret = ServerSecret::new(postgres.secret(offered)?);
+        Ok::<_, ServeError>((postgres, secret))
+    });
+    let (postgres, secret) = opened.await??;
+    let Some(member) = &config.cluster else {
+        let store = blocking(move || Ok::<_, ServeError>(Store::over(postgres.alone()?)?)).await??;
+        return Ok(Ground { store, membership: Membership::alone(), joined: None, secret });
+    };
+    let joining = cluster(config, member)?;
+    tracing::info!(name = member.name, cluster = member.id, "joining");
+    let joined = Cluster::join(joining, Box::new(postgres.clone())).await;
+    let joined = joined.map_err(|error| refused(error, config))?;
+    tracing::info!(member = joined.member().0, "joined");
+    let lane = LaneId { member: joined.member(), lane: 0 };
+    let store = blocking(move || {
+        Store::over(postgres.backend(lane).map_err(ServeError::Lane)?).map_err(ServeError::from)
+    });
+    Ok(Ground { store: store.await??, membership: joined.membership(), joined: Some(joined), secret })
+}
+
+/// Runs work that waits for the store on a thread of its own, so that signals are still handled. If a signal ends the
+/// start, nobody waits for the thread.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ServeError> {
+    let (done, result) = oneshot::channel();
+    let thread = thread::Builder::new().name("stentor-start".to_owned());
+    let run = move || drop(done.send(work()));
+    thread.spawn(run).map_err(|error| ServeError::Broken(error.to_string()))?;
+    result.await.map_err(|_| ServeError::Broken("its thread panicked".to_owned()))
+}
+
+/// The address of the shared store, and how to connect to it.
+pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
+    let store = &config.store;
+    let mode = match store.tls {
+        StoreTls::Verify => "require",
+        StoreTls::Off => "disable",
+    };
+    let mut database =
+        PostgresConfig::new(format!("{}?sslmode={mode}", store.url.as_deref().unwrap_or_default()));
+    database.ca_file.clone_from(&store.authority);
+    let password = store.password_file.as_deref().map(settings::first_line).transpose()?;
+    database.password = password.map(|password| password.to_string());
+    database.password_file.clone_from(&store.password_file);
+    Ok(database)
+}
+
+fn cluster(config: &Config, member: &stentor_config::ClusterConfig) -> Result<ClusterConfig, Unusable> {
+    let endpoint = |bind: SocketAddr, advertised: Option<SocketAddr>| Endpoint {
+        bind,
+        advertised: advertised.unwrap_or(bind),
+    };
+    Ok(ClusterConfig {
+        name: member.name.as_str().into(),
+        cluster: member.id.as_str().into(),
+        link: endpoint(member.link, member.advertise_link),
+        gossip: endpoint(member.gossip, member.advertise_gossip),
+        weight: u16::try_from(member.weight).unwrap_or(u16::MAX),
+        settings: settings_digest(config),
+        tls: tls(member)?,
+        keys: keys(member)?,
+        wire: ClusterConfig::WIRE,
+    })
+}
+
+pub(crate) fn tls(member: &stentor_config::ClusterConfig) -> Result<TlsMaterial, Unusable> {
+    let (chain, key) = identity(&member.certificate, &member.key)?;
+    Ok(TlsMaterial { authority: settings::chain(&member.authority)?, chain, key })
+}
+
+fn keys(member: &stentor_config::ClusterConfig) -> Result<GossipKeys, Unusable> {
+    let path = &member.gossip_keys;
+    let keys = read_gossip_keys(path).map_err(|error| unusable(path, error))?;
+    GossipKeys::new(&keys).ok_or_else(|| unusable(path, "it has no keys, or too many"))
+}
+
+/// Applies the current certificates and gossip keys from the files of the configuration.
+pub(crate) fn renew_member(
+    handle: &ClusterHandle,
+    member: &stentor_config::ClusterConfig,
+) -> Result<(), Unusable> {
+    let keys = keys(member)?;
+    handle.set_tls(tls(member)?).map_err(|error| unusable(&member.certificate, error))?;
+    handle.set_gossip_keys(keys);
+    Ok(())
+}
+
+/// Moves the member's slots to others, within this time.
+pub(crate) async fn drain_member(handle: &ClusterHandle, time: Duration) {
+    handle.drain();
+    tokio::select! {
+        () = handle.drained() => {}
+        _ = handle.ended() => {}
+        () = lease_out(handle) => {
+            tracing::warn!("this member's lease has expired, so it cannot hand over accounts; other members take them over once it has stopped");
+        }
+        () = tokio::time::sleep(time) => tracing::warn!("could not hand over all accounts in time; other members take over the rest once this one has stopped"),
+    }
+}
+
+/// Resolves when this member's lease has expired, because the store does not answer. Then no slot can be moved.
+async fn lease_out(handle: &ClusterHandle) {
+    while handle.status().await.is_some_and(|status| status.lease_ms > 0) {
+        tokio::time::sleep(LEASE_CHECK).await;
+    }
+}
+
+/// Removes the member from the cluster, so that nobody has to wait for the end of its lease.
+pub(crate) async fn leave_cluster(handle: &ClusterHandle) {
+    handle.leave();
+    if tokio::time::timeout(LEAVE_TIME, handle.ended()).await.is_err() {
+        handle.abandon();
+        tracing::warn!(
+            "the store did not answer; the other members remove this one once its lease has expired"
+        );
+    }
+}
+
+/// Advice for a member that could not join.
+pub(crate) fn join_hint(error: &JoinError) -> String {
+    match error {
+        JoinError::Bind(address, why) => listen_hint(*address, why, "cluster.link or cluster.gossip"),
+        _ => String::new(),
+    }
+}
+
+/// The error of a member that could not join. If a setting differs, it names the setting.
+fn refused(error: JoinError, config: &Config) -> ServeError {
+    let JoinError::Ended(EndingError(Ending::SettingsDiffer { theirs, .. })) = error else {
+        return error.into();
+    };
+    ServeError::Differs(error, difference(config, theirs))
+}
+
+/// Replaces this process by one with the same program, arguments and environment. It joins as another incarnation, so
+/// nothing from the old process can leave any more. Returns only if the system refuses.
+pub(crate) fn begin_anew() -> std::io::Error {
+    let mut arguments = std::env::args_os();
+    let name = arguments.next().unwrap_or_else(|| "stentor".into());
+    // The program's file may have been replaced or removed since.
+    let program = std::env::current_exe().ok().filter(|path| path.exists());
+    let program = program.unwrap_or_else(|| "/proc/self/exe".into());
+    Command::new(program).arg0(name).args(arguments).exec()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn taken_cluster_port_is_reported_with_advice() {
+        let error = JoinError::Bind(([10, 0, 0, 1], 5280).into(), std::io::ErrorKind::AddrInUse.into());
+        let told = ServeError::from(error).to_string();
+        let expected = "cluster: the cluster's address 10.0.0.1:5280 cannot be bound: address in use. \
+                        To find the process that uses the port, run `ss -tulnp 'sport = :5280'` as root. Stop that \
+                        process, or name another port in cluster.link or cluster.gossip";
+        assert_eq!(told, expected);
+    }
+
+    #[test]
+    fn different_settings_are_named() {
+        let config = |keep: &str| {
+            let text = format!(
+                "[[host]]\ndomain = 'a.example'\ncertificate = 'a.crt'\nkey = 'a.key'\nkeep = {keep}\n"
+            );
+            Config::parse(Path::new("s.toml"), &text, &[]).expect("no mistakes").config
+        };
+        let theirs = settings_digest(&config("true"));
+        let ending = Ending::SettingsDiffer { name: "b".into(), other: "a".into(), theirs };
+        let told = refused(JoinError::Ended(EndingError(ending)), &config("false")).to_string();
+        let expected = "cluster: the settings that all members must share differ between \"b\" and the member \"a\": \
+                        `keep` of the host a.example is false on this member, and true on the others. All members \
+                        need the same hosts and `keep`; to compare members, run `stentor check` on each";
+        assert_eq!(told, expected);
+    }
+}

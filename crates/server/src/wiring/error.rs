@@ -1,0 +1,121 @@
+//! Why the server could not start, or could not continue.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use stentor_cluster::Ending;
+use stentor_runtime::cluster::JoinError;
+use stentor_store::postgres::PostgresError;
+
+use super::cluster;
+use super::ports::listen_hint;
+use crate::control::{BindError, ControlErrorKind};
+
+/// Why the server could not start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ServeError {
+    /// The data folder cannot be created or used.
+    #[error("{}: {source}", path.display())]
+    Data {
+        /// The folder.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+    /// The store cannot be opened.
+    #[error("store: {0}")]
+    Store(#[from] stentor_store::OpenError),
+    /// The shared store cannot be opened.
+    #[error("store: {0}")]
+    Postgres(#[from] PostgresError),
+    /// The store gives this member no connection for writing.
+    #[error("store: {0}")]
+    Lane(stentor_store::Fault),
+    /// A part of the start failed on its own thread.
+    #[error("the server could not start: {0}")]
+    Broken(String),
+    /// The cluster did not accept this member.
+    #[error("cluster: {}{}", .0, cluster::join_hint(.0))]
+    Join(#[from] JoinError),
+    /// The same, because a setting differs from that of the other members.
+    #[error(
+        "cluster: {0}: {1}. All members need the same hosts and `keep`; to compare members, run `stentor check` \
+         on each"
+    )]
+    Differs(JoinError, String),
+    /// The cluster has removed this member.
+    #[error("cluster: {0}")]
+    NoMember(Ending),
+    /// The state of this process is outdated. Another process must replace it, open the store, and join again.
+    #[error("{0}")]
+    Anew(String),
+    /// The store failed while the server ran. It has all acknowledged messages, but accepts no more.
+    #[error(
+        "the store failed, so the server stops: {0}. Acknowledged messages are kept. Check the disk or the \
+         database, and start the server again"
+    )]
+    StoreFailed(String),
+    /// A port cannot be bound.
+    #[error("{setting}: cannot listen on {address}: {source}{}", listen_hint(*address, source, setting))]
+    Listen {
+        /// The setting that names it.
+        setting: &'static str,
+        /// The address.
+        address: SocketAddr,
+        /// Why.
+        source: io::Error,
+    },
+    /// The thread of HTTP did not start.
+    #[error("http: {0}")]
+    Http(io::Error),
+    /// A file that the configuration names, or one of the server's own, cannot be used.
+    #[error(transparent)]
+    Unusable(#[from] Unusable),
+    /// TLS cannot be set up.
+    #[error(transparent)]
+    Tls(#[from] stentor_net::TlsError),
+    /// The arbiters did not start.
+    #[error(transparent)]
+    Runtime(#[from] stentor_runtime::StartError),
+    /// The control socket cannot be created.
+    #[error(transparent)]
+    Control(#[from] BindError),
+    /// The system does not deliver signals.
+    #[error("signals: {0}")]
+    Signals(io::Error),
+}
+
+impl ServeError {
+    /// The kind, for programs.
+    pub(crate) fn kind(&self) -> ControlErrorKind {
+        match self {
+            Self::Control(BindError::Running { .. }) => ControlErrorKind::Conflict,
+            Self::Data { source, .. }
+            | Self::Listen { source, .. }
+            | Self::Control(BindError::Io { source, .. }) => ControlErrorKind::of(source),
+            Self::Store(_) | Self::Postgres(_) | Self::Lane(_) => ControlErrorKind::Unavailable,
+            Self::Join(_)
+            | Self::Differs(..)
+            | Self::NoMember(_)
+            | Self::Anew(_)
+            | Self::Unusable(_)
+            | Self::Tls(_) => ControlErrorKind::Refused,
+            Self::Broken(_) | Self::StoreFailed(_) | Self::Http(_) | Self::Runtime(_) | Self::Signals(_) => {
+                ControlErrorKind::Fault
+            }
+        }
+    }
+}
+
+/// Something in the configuration that cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{path}: {reason}")]
+pub(crate) struct Unusable {
+    path: String,
+    reason: String,
+}
+
+pub(crate) fn unusable(path: &Path, reason: impl ToString) -> Unusable {
+    Unusable { path: path.display().to_string(), reason: reason.to_string() }
+}

@@ -1,0 +1,201 @@
+//! Passes the configuration for other servers to the parts that need it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rustls::RootCertStore;
+use stentor_auth::DialbackSecret;
+use stentor_config::{Config, FederationConfig, HostConfig, Proof};
+use stentor_http::{Kind, Metric};
+use stentor_net::federation::{
+    Attempt, Dialling, Federation, FederationSettings, PeerConnection, PeerTls, Target,
+};
+use stentor_net::{AddressLimits, Addresses};
+use stentor_runtime::Runtime;
+use stentor_stream::server::{PeerRule, PeerRules, ReceivingSettings};
+use stentor_xml::Limits;
+
+use super::components;
+use super::error::{ServeError, Unusable, unusable};
+use super::settings::{certificates, chain, oldest_tls};
+use crate::control::{PeerEntry, ReachReport, TriedEntry};
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+
+/// The port of other servers, unless another is configured.
+const PORT: u16 = 5269;
+
+/// Lets the remote domains of the runtime connect to other servers. `None` if this server does not communicate with
+/// others.
+pub(crate) fn start_federation(
+    config: &Config,
+    runtime: &Runtime,
+    secret: DialbackSecret,
+) -> Result<Option<Arc<Federation>>, ServeError> {
+    if !config.federation.enabled {
+        return Ok(None);
+    }
+    let addresses = Addresses::new(AddressLimits::default());
+    let federation = Federation::new(
+        federation_settings(config, secret),
+        peer_tls(config)?,
+        addresses,
+        runtime.administration(),
+    );
+    let federation = Arc::new(federation);
+    runtime.shared().dial_by(Arc::new(Dialling(Arc::clone(&federation))));
+    Ok(Some(federation))
+}
+
+/// The settings that can change at a reload.
+pub(crate) fn federation_settings(config: &Config, secret: DialbackSecret) -> FederationSettings {
+    let federation = &config.federation;
+    let domains = |host: &HostConfig| [Some(host.domain.clone()), host.rooms_at(), host.pubsub_at()];
+    let domains = config.hosts.iter().flat_map(domains);
+    let components = components::federated_components(config).map(|(domain, _)| domain.to_owned());
+    let streams = ReceivingSettings {
+        hosts: domains.flatten().chain(components).map(Into::into).collect(),
+        rules: rules(federation),
+        secret,
+        proved_limits: Limits::SERVER,
+        unproved_limits: Limits::BEFORE_AUTHENTICATION,
+        is_bidirectional: federation.bidirectional,
+    };
+    let targets =
+        federation.servers.iter().map(|(domain, server)| (domain.as_str().into(), vec![target(server)]));
+    FederationSettings {
+        streams: Arc::new(streams),
+        targets: targets.collect(),
+        private_addresses: federation.private_addresses,
+        bytes_per_second_max: federation.bytes_per_second_max.try_into().unwrap_or(u32::MAX),
+    }
+}
+
+fn rules(federation: &FederationConfig) -> PeerRules {
+    let others = match federation.proof {
+        Proof::Certificate => PeerRule::Certificate,
+        Proof::Either => PeerRule::Either,
+    };
+    let lists = [
+        (&federation.either, PeerRule::Either),
+        (&federation.certificate, PeerRule::Certificate),
+        // This comes last, so that it wins if a domain is in two lists.
+        (&federation.blocked, PeerRule::Blocked),
+    ];
+    let named =
+        lists.into_iter().flat_map(|(domains, rule)| domains.iter().map(move |domain| (domain, rule)));
+    let domains: BTreeMap<_, _> = named.map(|(domain, rule)| (domain.as_str().into(), rule)).collect();
+    PeerRules { others, domains }
+}
+
+/// Reads `host` or `host:port`. The configuration has checked the text.
+fn target(server: &str) -> Target {
+    let (host, port) = match server.rsplit_once(':') {
+        Some((host, port)) if !port.ends_with(']') => (host, port.parse().unwrap_or(PORT)),
+        _ => (server, PORT),
+    };
+    Target { host: host.trim_matches(['[', ']']).into(), port, is_direct: false }
+}
+
+/// This server's certificates, and the authorities for those of others.
+pub(crate) fn peer_tls(config: &Config) -> Result<PeerTls, ServeError> {
+    let mut hosts = certificates(config)?;
+    let services = config.hosts.iter().zip(&hosts).flat_map(|(host, shown)| {
+        [host.rooms_at(), host.pubsub_at()].into_iter().flatten().map(|domain| shown.of(domain))
+    });
+    let services: Vec<_> = services.collect();
+    let shown_by = |host: &str| hosts.iter().find(|shown| shown.domain == host);
+    let components = components::federated_components(config);
+    let components: Vec<_> =
+        components.filter_map(|(domain, host)| Some(shown_by(host)?.of(domain.to_owned()))).collect();
+    hosts.extend(services);
+    hosts.extend(components);
+    Ok(PeerTls::new(hosts, authorities(&config.federation)?, oldest_tls(config))?)
+}
+
+fn authorities(federation: &FederationConfig) -> Result<RootCertStore, Unusable> {
+    let mut authorities = RootCertStore::empty();
+    for path in &federation.authorities {
+        for authority in chain(path)? {
+            authorities.add(authority).map_err(|error| unusable(path, error))?;
+        }
+    }
+    if federation.authorities.is_empty() {
+        authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    }
+    Ok(authorities)
+}
+
+/// Connections with other servers, for the operator.
+pub(crate) fn peer_connections(federation: &Federation) -> Vec<PeerEntry> {
+    // As many as fit into a reply.
+    let connections = federation.connections().into_iter().take(CONTROL_PAGE_ENTRIES_MAX);
+    let entry = |connection: PeerConnection| PeerEntry {
+        domains: connection.domains.into_iter().map(Into::into).collect(),
+        is_outgoing: connection.is_outgoing,
+        address: connection.address,
+        by_certificate: connection.by_certificate,
+        stanzas: connection.stanzas,
+        age_seconds: connection.since.elapsed().as_secs(),
+    };
+    connections.map(entry).collect()
+}
+
+/// The number of connections with other servers, by state.
+pub(crate) fn metric(federation: Option<&Federation>) -> Metric {
+    let mut counts =
+        BTreeMap::from(["connecting", "sending", "receiving", "unproved"].map(|state| (state, 0_u32)));
+    for connection in federation.into_iter().flat_map(Federation::connections) {
+        let state = match (connection.is_outgoing, connection.by_certificate) {
+            (true, None) => "connecting",
+            (true, Some(_)) => "sending",
+            (false, None) => "unproved",
+            (false, Some(_)) => "receiving",
+        };
+        *counts.entry(state).or_default() += 1;
+    }
+    let sample = |(state, count): (&str, u32)| (Some(("state", state.to_owned())), count.into());
+    Metric {
+        name: "stentor_server_connections",
+        help: "Connections with other servers",
+        kind: Kind::Gauge,
+        samples: counts.into_iter().map(sample).collect(),
+    }
+}
+
+/// Tries to reach a domain.
+pub(crate) async fn check_peer(federation: &Federation, from: &str, domain: &str) -> ReachReport {
+    reach_report(federation.attempt(from, domain).await)
+}
+
+/// The result of an attempt, for the operator.
+pub(crate) fn reach_report(attempt: Attempt) -> ReachReport {
+    let tried = attempt.tried.into_iter().map(|tried| TriedEntry {
+        host: tried.target.host.into(),
+        port: tried.target.port,
+        is_direct_tls: tried.target.is_direct,
+        failure: tried.failure,
+    });
+    let tried = tried.collect();
+    match attempt.outcome {
+        Ok(by_certificate) => ReachReport { tried, by_certificate: Some(by_certificate), failure: None },
+        Err(why) => ReachReport { tried, by_certificate: None, failure: Some(why) },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn private_addresses_are_allowed_by_their_setting() {
+        for is_allowed in [false, true] {
+            let text =
+                format!("[federation]\nprivate_addresses = {is_allowed}\n[[host]]\ndomain = 'example.org'\n");
+            let config = Config::parse(Path::new("s.toml"), &text, &[]).expect("no mistakes").config;
+            let settings = federation_settings(&config, DialbackSecret::new(&[0; 32]));
+            assert_eq!(settings.private_addresses, is_allowed);
+        }
+    }
+}

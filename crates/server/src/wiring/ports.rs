@@ -1,0 +1,122 @@
+//! The ports for clients. They are bound as configured, or the reason is reported.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use rustix::io::Errno;
+use stentor_config::{Config, FederationConfig};
+use stentor_net::{Port, Security};
+
+use super::error::ServeError;
+
+/// A bound port, with the setting that names it.
+pub(crate) struct Bound {
+    pub(crate) setting: &'static str,
+    pub(crate) address: SocketAddr,
+    pub(crate) port: Port,
+}
+
+/// Binds every port before anything else starts, since the most frequent mistake is that another process has one.
+/// Clients are accepted only after the store is open.
+pub(crate) fn bind_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
+    let ports = [
+        ("listen.c2s", &config.listen.c2s, Security::StartTls),
+        ("listen.c2s_tls", &config.listen.c2s_tls, Security::Direct),
+    ];
+    let mut bound = Vec::new();
+    for (setting, addresses, security) in ports {
+        for &address in addresses {
+            match Port::bind(address, security) {
+                Ok(port) => bound.push(Bound { setting, address, port }),
+                Err(error) if is_without_ipv6(address, addresses, &error) => {
+                    tracing::warn!(%address, setting, "this machine has no IPv6; not listening on this address");
+                }
+                Err(source) => return Err(ServeError::Listen { setting, address, source }),
+            }
+        }
+    }
+    Ok(bound)
+}
+
+/// Binds the ports for other servers. If another process has one, the server only fails to start if the ports were
+/// configured. Without them, users of this server can still chat with each other.
+pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
+    let (federation, usual) = (&config.federation, FederationConfig::default());
+    let ports = [
+        ("federation.listen", &federation.listen, &usual.listen, Security::StartTls),
+        ("federation.listen_tls", &federation.listen_tls, &usual.listen_tls, Security::Direct),
+    ];
+    let mut bound = Vec::new();
+    for (setting, addresses, usual, security) in ports.into_iter().filter(|_| federation.enabled) {
+        for &address in addresses {
+            match Port::bind(address, security) {
+                Ok(port) => bound.push(Bound { setting, address, port }),
+                Err(error) if is_without_ipv6(address, addresses, &error) => {}
+                Err(error) if addresses == usual => {
+                    let hint = listen_hint(address, &error, setting);
+                    tracing::warn!(%address, setting, "other servers cannot connect here: {error}{hint}");
+                }
+                Err(source) => return Err(ServeError::Listen { setting, address, source }),
+            }
+        }
+    }
+    Ok(bound)
+}
+
+/// Binds the ports for components.
+pub(crate) fn bind_component_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
+    let components = &config.components;
+    let clear = components.listen.iter().map(|address| ("components.listen", address, Security::StartTls));
+    let tls =
+        components.listen_tls.iter().map(|address| ("components.listen_tls", address, Security::Direct));
+    let bind = |(setting, &address, security)| match Port::bind(address, security) {
+        Ok(port) => Ok(Bound { setting, address, port }),
+        Err(source) => Err(ServeError::Listen { setting, address, source }),
+    };
+    clear.chain(tls).map(bind).collect()
+}
+
+/// True if an address is missing only because the kernel has no IPv6, while the server listens on all of IPv4 at the
+/// same port. The default settings do that.
+pub(crate) fn is_without_ipv6(address: SocketAddr, addresses: &[SocketAddr], error: &io::Error) -> bool {
+    let ipv4 = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port());
+    error.raw_os_error() == Some(Errno::AFNOSUPPORT.raw_os_error())
+        && address.ip() == Ipv6Addr::UNSPECIFIED
+        && addresses.contains(&ipv4)
+}
+
+/// Advice for an operator about a port that could not be bound.
+pub(crate) fn listen_hint(address: SocketAddr, why: &io::Error, setting: &str) -> String {
+    let port = address.port();
+    match why.kind() {
+        io::ErrorKind::AddrInUse => format!(
+            ". To find the process that uses the port, run `ss -tulnp 'sport = :{port}'` as root. Stop that \
+             process, or name another port in {setting}"
+        ),
+        io::ErrorKind::PermissionDenied if port < 1_024 => format!(
+            ". Ports below 1024 need the capability CAP_NET_BIND_SERVICE; grant it, or name another port in {setting}"
+        ),
+        io::ErrorKind::AddrNotAvailable => format!(
+            ". No interface of this machine has the address. `ip address` lists the possible ones; name one of \
+             them in {setting}"
+        ),
+        _ => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_ipv6_is_ignored_if_ipv4_listens() {
+        let [all4, all6, one6, other4] = ["0.0.0.0:5222", "[::]:5222", "[::1]:5222", "0.0.0.0:5223"]
+            .map(|address| address.parse::<SocketAddr>().expect("an address"));
+        let none = io::Error::from_raw_os_error(Errno::AFNOSUPPORT.raw_os_error());
+        assert!(is_without_ipv6(all6, &[all4, all6], &none));
+        assert!(!is_without_ipv6(all6, &[all6, other4], &none), "nothing else has the port");
+        assert!(!is_without_ipv6(one6, &[all4, one6], &none), "it was named");
+        let taken = io::Error::from_raw_os_error(Errno::ADDRINUSE.raw_os_error());
+        assert!(!is_without_ipv6(all6, &[all4, all6], &taken));
+    }
+}

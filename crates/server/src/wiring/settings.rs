@@ -1,0 +1,369 @@
+//! Passes the configuration to the parts of the server.
+
+use std::fs;
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use rustls::RootCertStore;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use stentor_auth::{Credential, Family, Hash, Iterations, Salts, ServerSecret};
+use stentor_config::limits::PEM_BYTES_MAX;
+use stentor_config::{
+    CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, Mechanism, Registration, TlsVersion,
+    in_order,
+};
+use stentor_entities::{Archive, CallServer, CallServers, Hosts, NodeLimits, UserLimits};
+use stentor_net::{AddressLimits, HostCertificate, OldestTls, SessionLimits};
+use stentor_runtime::Derive;
+use stentor_upload::SlotKey;
+use stentor_xml::{ElementBuilder, Limits};
+use stentor_xmpp::ns;
+use zeroize::Zeroizing;
+
+use super::error::{Unusable, unusable};
+use crate::process;
+
+/// The settings of the entities.
+///
+/// # Errors
+/// The system gives no random bytes.
+pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable> {
+    let limits = UserLimits {
+        resources_max: count(config.limits.resources_max),
+        roster_items_max: count(config.limits.roster_contacts_max),
+        offline_messages_max: count(config.limits.offline_messages_max),
+        offline_bytes_max: count(config.limits.offline_bytes_max),
+        resume_seconds: config.stream_management.resume_seconds_max.try_into().unwrap_or(u32::MAX),
+        unacknowledged_stanzas_max: count(config.stream_management.unacknowledged_max),
+        unacknowledged_bytes_max: count(config.stream_management.unacknowledged_bytes_max),
+        ..UserLimits::default()
+    };
+    let entity_hosts = config.hosts.iter().map(entity_host);
+    let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    let mut hosts = Hosts::new(entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
+    hosts.is_clustered = config.cluster.is_some();
+    for host in config.hosts.iter().filter(|host| !host.rooms || host.rooms_domain.is_some()) {
+        hosts.set_rooms(&host.domain, host.rooms_domain.as_deref().filter(|_| host.rooms));
+    }
+    for host in &config.hosts {
+        hosts.set_nodes(&host.domain, host.pubsub_at().as_deref());
+        hosts.creators.insert(host.domain.as_str().into(), host.room_creators);
+        if host.anonymous {
+            hosts.guests.insert(host.domain.as_str().into());
+        }
+    }
+    hosts.nodes = NodeLimits {
+        nodes_per_account_max: config.limits.nodes_per_account_max.try_into().unwrap_or(u32::MAX),
+        items_per_minute_max: config.limits.items_per_minute_max.try_into().unwrap_or(u32::MAX),
+    };
+    hosts.seed = random_secret().map_err(|error| unusable(Path::new("random bytes"), error))?;
+    hosts.uploads = super::uploads::services(config, slots);
+    hosts.federation = config.federation.enabled.then(|| stentor_entities::Federation {
+        wait_milliseconds_max: config.federation.wait_seconds_max.saturating_mul(1_000),
+        takes_strangers: config.federation.strangers,
+    });
+    hosts.components = super::components::known(config);
+    hosts.delegations = super::components::delegations(config);
+    hosts.invitations = crate::operations::invitation_settings(config);
+    hosts.calls = call_servers(config)?;
+    Ok(hosts)
+}
+
+pub(crate) fn call_servers(config: &Config) -> Result<CallServers, Unusable> {
+    let server = |server: &CallServerConfig| CallServer {
+        kind: server.kind.into(),
+        host: server.host.as_str().into(),
+        port: server.port,
+        transport: server.transport.into(),
+    };
+    let secret = match &config.calls.secret_file {
+        Some(path) => {
+            let text = text(path)?;
+            // Editors add a line end to a file.
+            let secret = text.trim_ascii();
+            if secret.is_empty() {
+                return Err(unusable(path, "is empty"));
+            }
+            Some(secret.into())
+        }
+        None => None,
+    };
+    Ok(CallServers { servers: config.calls.servers.iter().map(server).collect(), secret })
+}
+
+fn entity_host(host: &HostConfig) -> stentor_entities::Host {
+    stentor_entities::Host {
+        domain: host.domain.as_str().into(),
+        keep: host.keep,
+        archive: match host.archive_days {
+            _ if !host.archive => Archive::Off,
+            0 => Archive::Forever,
+            days => Archive::Days(days.try_into().unwrap_or(u32::MAX)),
+        },
+        contacts: contacts(&host.contact),
+        registration: host.registration == Registration::Open,
+    }
+}
+
+fn contacts(contact: &ContactConfig) -> Vec<(String, Vec<String>)> {
+    let named = [
+        ("abuse-addresses", &contact.abuse),
+        ("admin-addresses", &contact.admin),
+        ("feedback-addresses", &contact.feedback),
+        ("sales-addresses", &contact.sales),
+        ("security-addresses", &contact.security),
+        ("status-addresses", &contact.status),
+        ("support-addresses", &contact.support),
+    ];
+    let given = named.into_iter().filter(|(_, addresses)| !addresses.is_empty());
+    given.map(|(name, addresses)| (name.to_owned(), addresses.clone())).collect()
+}
+
+/// The settings of client streams.
+pub(crate) fn stream_settings(config: &Config, secret: ServerSecret) -> stentor_stream::Settings {
+    let hosts = config.hosts.iter().map(|host| stream_host(config, host));
+    let mut settings = stentor_stream::Settings::new(secret, hosts);
+    let limits = &config.limits;
+    settings.bound_limits = Limits {
+        stanza_bytes_max: limits.stanza_bytes_max.try_into().unwrap_or(u32::MAX),
+        depth_max: limits.depth_max.try_into().unwrap_or(u16::MAX),
+        attributes_max: limits.attributes_max.try_into().unwrap_or(u16::MAX),
+        namespaces_max: limits.namespaces_max.try_into().unwrap_or(u16::MAX),
+        ..settings.bound_limits
+    };
+    settings.unbound_limits = Limits {
+        stanza_bytes_max: limits.unauthenticated_bytes_max.try_into().unwrap_or(u32::MAX),
+        elements_max: limits.unauthenticated_elements_max.try_into().unwrap_or(u32::MAX),
+        ..settings.unbound_limits
+    };
+    settings.authentications_max = config.auth.attempts_max.try_into().unwrap_or(u8::MAX);
+    let seconds = |setting: u64| Some(setting.try_into().unwrap_or(u32::MAX));
+    settings.idle_seconds = seconds(limits.idle_seconds);
+    settings.unbound_idle_seconds = seconds(limits.idle_seconds.min(limits.login_seconds_max));
+    settings
+}
+
+fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::Host {
+    let mut stream = stentor_stream::Host::new(host.domain.as_str());
+    stream.authentication = stentor_auth::Settings {
+        families: config.auth.mechanisms.iter().filter_map(|mechanism| family(*mechanism, host)).collect(),
+        iterations: iterations(config),
+        ..stentor_auth::Settings::default()
+    };
+    if host.anonymous {
+        // This comes last, so that people who have an account use it.
+        stream.authentication.families.push(Family::Anonymous);
+    }
+    stream.sasl2 = true;
+    stream.registration = host.registration == Registration::Open;
+    stream.invitations = host.registration != Registration::Off;
+    stream.refuse_lookalikes = host.refuse_lookalikes;
+    stream.see_other_host.clone_from(&host.see_other_host);
+    stream.features = vec![
+        ElementBuilder::new("ver", ns::ROSTER_VERSIONING).build(),
+        ElementBuilder::new("sub", ns::PRE_APPROVAL).build(),
+        ElementBuilder::new("csi", ns::CLIENT_STATE).build(),
+    ];
+    // XEP-0115: a client that knows the hash does not ask for the features. Those of components can change.
+    let has_delegated = |component: &String| config.host_of_component(component) == host.domain;
+    if !config.components.delegated.keys().any(has_delegated) {
+        stream.features.push(stentor_entities::server_caps(&entity_host(host)));
+    }
+    stream
+}
+
+fn family(mechanism: Mechanism, host: &HostConfig) -> Option<Family> {
+    Some(match mechanism {
+        Mechanism::ScramSha512 => Family::Scram(Hash::Sha512),
+        Mechanism::ScramSha256 => Family::Scram(Hash::Sha256),
+        Mechanism::ScramSha1 => Family::Scram(Hash::Sha1),
+        Mechanism::Plain => Family::Plain,
+        Mechanism::External => return host.client_authorities.is_some().then_some(Family::External),
+    })
+}
+
+fn iterations(config: &Config) -> Iterations {
+    u32::try_from(config.auth.scram_iterations).ok().and_then(Iterations::new).unwrap_or_default()
+}
+
+/// Derives the keys of new passwords.
+pub(crate) fn derive(config: &Config) -> Derive {
+    let iterations = iterations(config);
+    Arc::new(move |password| {
+        let mut random = [[0; 16]; 3];
+        for salt in &mut random {
+            getrandom::fill(salt).ok()?;
+        }
+        let credential = Credential::derive(password, &Salts::from_random(random), iterations).ok()?;
+        Some(Bytes::from(credential.to_json()))
+    })
+}
+
+/// The certificates of all hosts, beginning with the first, and the authorities for their users' certificates.
+pub(crate) fn certificates(config: &Config) -> Result<Vec<HostCertificate>, Unusable> {
+    config.hosts.iter().map(certificate).collect()
+}
+
+fn certificate(host: &HostConfig) -> Result<HostCertificate, Unusable> {
+    let mut client_authorities = RootCertStore::empty();
+    if let Some(path) = &host.client_authorities {
+        for authority in chain(path)? {
+            client_authorities.add(authority).map_err(|error| unusable(path, error))?;
+        }
+    }
+    let mut client_crls = Vec::new();
+    for path in &host.client_crls {
+        let crls = stentor_files::revocation_lists(&text(path)?).map_err(|error| unusable(path, error))?;
+        client_crls.extend(crls);
+    }
+    let (chain, key) = identity(&host.certificate, &host.key)?;
+    Ok(HostCertificate { domain: host.domain.clone(), chain, key, client_authorities, client_crls })
+}
+
+/// The oldest version of TLS that is accepted.
+pub(crate) fn oldest_tls(config: &Config) -> OldestTls {
+    match config.tls.version_min {
+        TlsVersion::V1_2 => OldestTls::V1_2,
+        TlsVersion::V1_3 => OldestTls::V1_3,
+    }
+}
+
+/// The certificates in a PEM file.
+pub(crate) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, Unusable> {
+    stentor_files::certificates(&text(path)?).map_err(|error| unusable(path, error))
+}
+
+/// The chain in the PEM file `certificate`, in the order that others expect, and the private key in the PEM file
+/// `key`.
+pub(crate) fn identity(
+    certificate: &Path,
+    key: &Path,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), Unusable> {
+    let private = stentor_files::private_key(&text(key)?).map_err(|error| unusable(key, error))?;
+    Ok((in_order(chain(certificate)?, &private), private))
+}
+
+/// The text of a file with certificates, keys or a password.
+pub(crate) fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unusable> {
+    let text = stentor_files::read(path, PEM_BYTES_MAX).map_err(|error| unusable(path, error))?;
+    Ok(text.bytes)
+}
+
+/// The password or secret in the first line of a file.
+pub(crate) fn first_line(path: &Path) -> Result<Zeroizing<String>, Unusable> {
+    stentor_config::first_line(&text(path)?).map_err(|why| unusable(path, why))
+}
+
+/// The limits of a connection.
+pub(crate) fn session_limits(config: &Config) -> SessionLimits {
+    let limit = |bytes: u64| u32::try_from(bytes).unwrap_or(u32::MAX);
+    let LimitsConfig { bytes_per_second, burst_bytes, .. } = config.limits;
+    SessionLimits {
+        rate: (bytes_per_second > 0).then(|| (limit(bytes_per_second), limit(burst_bytes))),
+        handshake: Duration::from_secs(config.limits.handshake_seconds_max),
+        login: Duration::from_secs(config.limits.login_seconds_max),
+        idle: Duration::from_secs(config.limits.idle_seconds),
+        answer: Duration::from_secs(config.limits.answer_seconds_max),
+    }
+}
+
+/// The limits of all connections from one address.
+pub(crate) fn address_limits(config: &Config) -> AddressLimits {
+    AddressLimits {
+        unauthenticated_max: count(config.limits.unauthenticated_per_address_max),
+        fruitless_per_minute_max: config.limits.fruitless_per_minute_max.try_into().unwrap_or(u32::MAX),
+        streams_max: count(process::streams_allowed(config.limits.streams_max)),
+        registrations_per_hour_max: config.limits.registrations_per_hour_max.try_into().unwrap_or(u32::MAX),
+    }
+}
+
+/// The secret of a server with a store of its own. It is created at the first start and kept. The salts of accounts
+/// that do not exist are made from it, and they must not change.
+pub(crate) fn secret(data: &Path) -> Result<ServerSecret, Unusable> {
+    let path = data.join(SECRET);
+    let secret = match kept_secret(&path)? {
+        Some(secret) => secret,
+        None => make_secret(&path).map_err(|error| unusable(&path, error))?,
+    };
+    Ok(ServerSecret::new(secret))
+}
+
+/// The secret that a server proposes to its database, which keeps the first one. If the server had a store of its own
+/// before, this is the secret of that store.
+pub(crate) fn offered_secret(data: &Path) -> Result<[u8; 32], Unusable> {
+    let path = data.join(SECRET);
+    let kept = kept_secret(&path)?;
+    kept.map_or_else(|| random_secret().map_err(|error| unusable(&path, error)), Ok)
+}
+
+/// The file in the data folder.
+const SECRET: &str = "secret";
+
+fn kept_secret(path: &Path) -> Result<Option<[u8; 32]>, Unusable> {
+    let mut file = match fs::File::open(path) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(unusable(path, error)),
+    };
+    let mode = file.metadata().map_err(|error| unusable(path, error))?.mode();
+    if mode & 0o007 != 0 {
+        let what = format!("everybody can read it (mode {:04o}); set the mode to 600", mode & 0o7777);
+        return Err(unusable(path, what));
+    }
+    let mut bytes = Vec::new();
+    let read = (&mut file).take(33).read_to_end(&mut bytes);
+    read.map_err(|error| unusable(path, error))?;
+    bytes.try_into().map(Some).map_err(|_| unusable(path, "it does not have 32 bytes"))
+}
+
+fn random_secret() -> io::Result<[u8; 32]> {
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret).map_err(|error| io::Error::other(error.to_string()))?;
+    Ok(secret)
+}
+
+fn make_secret(path: &Path) -> io::Result<[u8; 32]> {
+    let secret = random_secret()?;
+    // An incomplete secret would prevent every later start.
+    let draft = path.with_extension("draft");
+    // An existing draft is from a start that was interrupted.
+    let _ = fs::remove_file(&draft);
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
+    file.write_all(&secret)?;
+    file.sync_all()?;
+    fs::rename(draft, path)?;
+    Ok(secret)
+}
+
+/// A setting as a count.
+pub(crate) fn count(setting: u64) -> usize {
+    usize::try_from(setting).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn secret_is_created_once_and_private() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join(SECRET);
+        fs::write(path.with_extension("draft"), "ha").expect("a first start that was cut off");
+        make_secret(&path).expect("made");
+        let kept = kept_secret(&path).expect("readable");
+        assert!(kept.is_some());
+        secret(folder.path()).expect("as it is");
+        assert_eq!(kept_secret(&path).expect("readable"), kept);
+        let open = |mode| fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("set");
+        open(0o640);
+        assert_eq!(kept_secret(&path).expect("for a group"), kept);
+        open(0o644);
+        let refused = kept_secret(&path).expect_err("for everybody").to_string();
+        assert!(refused.contains("mode 0644"), "{refused}");
+    }
+}
