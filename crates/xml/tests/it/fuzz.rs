@@ -1,7 +1,6 @@
 //! Runs the fuzz bodies over a corpus, and over many seeded inputs.
 
-#[path = "fuzz/framer.rs"]
-mod fuzz;
+mod framer;
 
 use crate::support::{HEADER, Random, damage, stanza};
 use std::panic::catch_unwind;
@@ -25,8 +24,8 @@ fn holds_for_seeded_inputs() {
             document.extend_from_slice(b"\n<a/></stream:stream> ");
         }
         let run = || {
-            fuzz::framer(&document);
-            fuzz::element(&fragment);
+            framer::framer(&document);
+            framer::element(&fragment);
         };
         assert!(catch_unwind(run).is_ok(), "seed {seed}: {:?}", String::from_utf8_lossy(&document));
     }
@@ -49,7 +48,7 @@ fn holds_for_the_corpus() {
         b"<a:b xmlns:a='x'></a:c>",
     ];
     for document in corpus {
-        fuzz::framer(document);
-        fuzz::element(document);
+        framer::framer(document);
+        framer::element(document);
     }
 }
