@@ -18,7 +18,6 @@ const ELSEWHERE: &[Feature] = &[
     Feature::named("RFC 7677", "SCRAM-SHA-256 and SCRAM-SHA-256-PLUS SASL Mechanisms", ""),
     Feature::named("RFC 9266", "Channel Bindings for TLS 1.3", ""),
     Feature::named("XEP-0004", "Data Forms", "2.13.2"),
-    Feature::named("XEP-0045", "Multi-User Chat", "1.35.5"),
     Feature {
         server_features: &[ns::RESULT_SETS],
         account_features: &[ns::RESULT_SETS],
@@ -51,7 +50,6 @@ const ELSEWHERE: &[Feature] = &[
     Feature::named("XEP-0334", "Message Processing Hints", "1.0.0"),
     Feature::named("XEP-0352", "Client State Indication", "1.0.0"),
     Feature::named("XEP-0368", "SRV records for XMPP over TLS", "1.1.0"),
-    Feature::named("XEP-0410", "MUC Self-Ping (Schrödinger's Chat)", "1.1.0"),
     Feature::named("XEP-0421", "Occupant identifiers for semi-anonymous MUCs", "1.0.1"),
     Feature::named("XEP-0433", "Extended Channel Search", "0.1.0"),
     Feature::named("XEP-0486", "MUC Avatars", "0.1.0"),
@@ -60,7 +58,6 @@ const ELSEWHERE: &[Feature] = &[
     Feature::named("XEP-0386", "Bind 2", "1.1.0"),
     Feature::named("XEP-0388", "Extensible SASL Profile", "1.0.4"),
     Feature::named("XEP-0440", "SASL Channel-Binding Type Capability", "1.0.0"),
-    Feature::named("XEP-0441", "Message Archive Management Preferences", "0.2.0"),
     Feature::named("XEP-0445", "Pre-Authenticated In-Band Registration", "0.2.0"),
     Feature::named("XEP-0452", "MUC Mention Notifications", "0.2.2"),
     Feature::named("XEP-0474", "SASL SCRAM Downgrade Protection", "0.5.0"),

@@ -4,10 +4,11 @@
 use super::User;
 use super::features::FEATURES;
 use super::iq::Handler;
+use super::timer::Timer;
 use crate::Host;
 use crate::mail::entry::Way;
 use crate::pubsub::model::item::Item;
-use stentor_engine::Effects;
+use stentor_engine::{Effects, Now};
 use stentor_xml::Element;
 use stentor_xmpp::{Stanza, StanzaError};
 
@@ -32,9 +33,21 @@ pub struct Feature {
     pub(crate) guard: Option<Guard>,
     /// Changes how messages are treated.
     pub(crate) messages: Option<OnMessage>,
-    /// True if the feature is on for a host.
+    /// The names of its records in the collection `state`, each with the function that restores it.
+    pub(crate) records: &'static [(&'static str, Recover)],
+    /// Called when a timer has run out that the user itself does not handle.
+    pub(crate) on_timer: fn(&mut User, Now, Timer, &mut Effects),
+    /// Called after the account was removed and its data erased. It resets the feature's state, and notifies others.
+    pub(crate) on_removed: fn(&mut User, Now, &mut Effects),
+    /// True if the feature has nothing under way. Only then may the user be unloaded.
+    pub(crate) is_idle: fn(&User) -> bool,
+    /// True if the feature is on for a host. The four fields before also apply while it is off, since the account may
+    /// have data from the time when it was on.
     pub(crate) is_on: fn(&Host) -> bool,
 }
+
+/// Restores a feature's state from the value of a record.
+pub(crate) type Recover = fn(&mut User, &[u8]);
 
 /// Handles a change of a node's last item. It gets the payload, if there is an item.
 pub(crate) type Follow = fn(&mut User, Option<&Element>, &mut Effects);
@@ -111,6 +124,10 @@ impl Feature {
             on_item: &[],
             guard: None,
             messages: None,
+            records: &[],
+            on_timer: |_, _, _, _| {},
+            on_removed: |_, _, _| {},
+            is_idle: |_| true,
             is_on: |_| true,
         }
     }

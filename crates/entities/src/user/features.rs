@@ -1,7 +1,7 @@
 //! The features of users, one line for each. Service discovery, the dispatch of requests and the README's table use
 //! this list.
 
-use super::{Feature, account, components, contacts, messages, pep, push, services};
+use super::{Feature, account, components, contacts, messages, pep, push, rooms, services};
 
 /// The features of users, in the order in which they see a stanza.
 pub(crate) const FEATURES: &[&Feature] = &[
@@ -16,6 +16,7 @@ pub(crate) const FEATURES: &[&Feature] = &[
     &pep::VCARD,
     &account::REGISTRATION,
     &services::VERSION,
+    &rooms::MUC,
     &pep::PEP,
     &services::PING,
     &services::TIME,
@@ -23,12 +24,14 @@ pub(crate) const FEATURES: &[&Feature] = &[
     &messages::CARBONS,
     &pep::VCARD4,
     &messages::ARCHIVE,
+    &messages::ARCHIVE_PREFERENCES,
     &components::DELEGATION,
     &components::PRIVILEGES,
     &push::PUSH,
     &messages::STANZA_IDS,
     &pep::AVATARS,
     &pep::BOOKMARKS,
+    &rooms::SELF_PING,
     &account::CLIENTS,
     &pep::DISPLAYED,
     &services::UPLOAD,

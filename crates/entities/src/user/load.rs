@@ -2,18 +2,14 @@
 
 use super::account::{Account, CREDENTIALS, DISABLED, Disabled};
 use super::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
-use super::contacts::{self, Blocked, EXPECTED, Expected, Item, Roster};
-use super::messages::{self, Preferences, TAKEN, TAKEN_MAX};
-use super::pep::{self, AVATAR, FOLLOWED, Followed, USAGE, Usage};
-use super::push::{PUSHES, Pushes};
-use super::rooms::{Memberships, ROOMS};
+use super::contacts::Item;
+use super::messages::{TAKEN, TAKEN_MAX};
 use super::sessions::RESTING;
-use super::{Inbox, User, timer};
+use super::timer::{ATTACHMENT_BITS, Timer};
+use super::{FEATURES, User};
 use crate::Hosts;
-use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, Mark, SEEN, SENT};
-use crate::seldom::Seldom;
 use serde_json::Value;
 use stentor_engine::{
     Effects, Epoch, Event, FromSession, LOG, LogRow, Now, Query, Record, Reply, Rows, StreamId, ToSession,
@@ -28,10 +24,13 @@ const STREAMS_KEPT: u64 = 24 * 3_600 * 1_000;
 /// Ended streams of one account that are remembered.
 const STREAMS_MAX: usize = 256;
 
+/// Milliseconds until a page that could not be read is asked for again.
+const READ_AGAIN_AFTER: u64 = 5_000;
+
 /// The low bits of an attachment's number, below the epoch.
 const TIME_BITS: u32 = 40;
 /// The last epoch that has numbers of its own.
-const EPOCHS: u64 = (1 << (timer::ATTACHMENT_BITS - TIME_BITS)) - 1;
+const EPOCHS: u64 = (1 << (ATTACHMENT_BITS - TIME_BITS)) - 1;
 
 /// A stream that has ended. Its client may still ask how many of its stanzas were handled.
 #[derive(Clone, Copy, Debug, Default)]
@@ -170,23 +169,13 @@ impl User {
             match &*record.key {
                 "roster" => self.roster.version = field(&record.value, "version").unwrap_or(0),
                 "created" => self.mail.begin_at(field(&record.value, "at").unwrap_or(0)),
-                USAGE => self.usage = serde_json::from_slice(&record.value).unwrap_or_default(),
-                AVATAR => self.avatar = pep::read_avatar(&record.value),
-                "last" => {
-                    let status = serde_json::from_slice::<Value>(&record.value).ok();
-                    let status =
-                        status.as_ref().and_then(|value| value.get("status")?.as_str()).unwrap_or("");
-                    self.last_activity = field(&record.value, "at").map(|at| (at, status.into()));
-                }
-                IDS => self.ids = Ids::recover(&record.value),
-                FOLLOWED => self.followed = Followed::recover(&record.value),
-                ROOMS => self.memberships = Memberships::recover(&record.value),
                 DISABLED => self.disabled = Some(Box::new(Disabled::recover(&record.value))),
-                EXPECTED => self.expected = Expected::recover(&record.value),
-                PUSHES => *self.pushes = Pushes::recover(&record.value),
-                contacts::BLOCKED => self.blocked = Blocked::recover(&record.value),
-                messages::PREFERENCES => self.preferences = Preferences::recover(&record.value),
-                _ => {}
+                name => {
+                    let mut records = FEATURES.iter().flat_map(|feature| feature.records);
+                    if let Some((_, recover)) = records.find(|(of, _)| *of == name) {
+                        recover(self, &record.value);
+                    }
+                }
             }
         }
     }
@@ -246,26 +235,6 @@ impl User {
         }
     }
 
-    /// Resets everything to the state without an account.
-    pub(crate) fn forget_all(&mut self) {
-        self.disabled = None;
-        self.roster = Roster::default();
-        self.mail = self.mail.anew();
-        self.inbox = Inbox::default();
-        self.settled.clear();
-        self.ids = Ids::default();
-        self.preferences = None;
-        self.blocked = Blocked::default();
-        self.pushes = Seldom::default();
-        self.expected = Expected::default();
-        self.online.clear();
-        self.streams.clear();
-        self.usage = Usage::default();
-        self.followed = Followed::default();
-        self.avatar = None;
-        self.last_activity = None;
-    }
-
     /// Answers an event with an error, since the store could not be read. Nothing is changed, so the sender can try
     /// again.
     pub(crate) fn decline(&mut self, event: Event, effects: &mut Effects) {
@@ -300,6 +269,6 @@ impl User {
 
     /// A page of the log could not be read. The resource asks for it again later.
     pub(crate) fn page_failed(&mut self, attachment: u64, effects: &mut Effects) {
-        effects.timer(timer::READ_AGAIN_AFTER, timer::read_again(attachment));
+        Timer::ReadAgain(attachment).set(READ_AGAIN_AFTER, effects);
     }
 }

@@ -29,14 +29,14 @@ use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
 use crate::{Host, Hosts};
 use account::{Account, Disabled, PasswordChange};
-use components::{Delegated, OnBehalf};
+use components::Components;
 use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
 use iq::Waiting;
 use load::Over;
 use messages::{Inbox, Preferences, Uncopied};
-use pep::{ContactClients, Followed, Usage};
-use push::Pushes;
-use rooms::{Asked, Gaps, Memberships, Seats};
+use pep::Pep;
+use push::Push;
+use rooms::Rooms;
 use sessions::{Gathering, Resource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -117,8 +117,7 @@ pub struct User {
     blocked: Blocked,
     /// The account's choice of what is archived, if it has made one (XEP-0441).
     preferences: Option<Box<Preferences>>,
-    /// Clients that can be woken (XEP-0357).
-    pushes: Seldom<Pushes>,
+    push: Seldom<Push>,
     uncopied: Seldom<Uncopied>,
     /// Tokens of people whom the user has invited (XEP-0379).
     expected: Expected,
@@ -130,27 +129,9 @@ pub struct User {
     changes: Vec<PasswordChange>,
     /// Requests that wait for the store.
     waiting: Seldom<Waiting>,
-    /// Requests that components have sent in its name.
-    on_behalf: OnBehalf,
-    /// Questions to components about delegated namespaces.
-    delegated: Seldom<Delegated>,
-    /// Rooms of this server to which it belongs.
-    memberships: Memberships,
-    followed: Followed,
-    /// Clients of contacts on other servers.
-    contact_clients: ContactClients,
-    /// Clients in rooms of other servers.
-    seats: Seldom<Seats>,
-    /// Questions to rooms for messages that clients missed.
-    gaps: Seldom<Gaps>,
-    /// Questions of rooms to the account's clients.
-    asked: Asked,
-    /// The space that its own nodes use.
-    usage: Usage,
-    /// The number of notifications from its nodes since it was loaded.
-    events: u32,
-    /// The hash of its picture.
-    avatar: Option<Box<str>>,
+    components: Components,
+    rooms: Rooms,
+    pep: Pep,
     /// When the last resource ended, and its last status text (XEP-0012).
     last_activity: Option<(u64, Box<str>)>,
     /// The store could not be read, so the user decides nothing.
@@ -189,7 +170,7 @@ impl Entity for User {
             ids: Ids::default(),
             blocked: Blocked::default(),
             preferences: None,
-            pushes: Seldom::default(),
+            push: Seldom::default(),
             uncopied: Seldom::default(),
             expected: Expected::default(),
             is_settle_due: false,
@@ -197,17 +178,9 @@ impl Entity for User {
             streams: BTreeMap::new(),
             changes: Vec::new(),
             waiting: Seldom::default(),
-            on_behalf: OnBehalf::default(),
-            delegated: Seldom::default(),
-            memberships: Memberships::default(),
-            followed: Followed::default(),
-            contact_clients: ContactClients::default(),
-            seats: Seldom::default(),
-            gaps: Seldom::default(),
-            asked: Asked::default(),
-            usage: Usage::default(),
-            events: 0,
-            avatar: None,
+            components: Components::default(),
+            rooms: Rooms::default(),
+            pep: Pep::default(),
             last_activity: None,
             is_unreadable: false,
         };
@@ -264,7 +237,7 @@ impl Entity for User {
         self.record_answers(now, effects);
         self.record_resting(now, effects);
         self.write_settled(now, effects);
-        self.pay_all(effects);
+        self.resend_all(effects);
     }
 
     fn is_idle(&self) -> bool {
@@ -276,9 +249,7 @@ impl Entity for User {
             && self.settled.is_empty()
             && self.inbox.unrecorded() == 0
             && self.mail.settled() == 0
-            && self.changes.is_empty()
-            && self.delegated.is_empty()
-            && self.pushes.considered.is_empty()
+            && FEATURES.iter().all(|feature| (feature.is_idle)(self))
     }
 
     fn is_vacant(&self) -> bool {
@@ -299,6 +270,21 @@ impl User {
     /// True if the host stores what its accounts send and get.
     fn keeps(&self) -> bool {
         self.host.as_ref().is_some_and(|host| host.keep)
+    }
+
+    /// Handles rows from the log, for a resource that catches up, or for another question.
+    fn rows(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
+        match token {
+            messages::EXPIRED => return self.remove_expired(now, &rows, effects),
+            _ if token & messages::EXPIRED != 0 => {
+                return self.considered(now, token, &rows, effects);
+            }
+            _ => {}
+        }
+        match rows.into_iter().next() {
+            Some(Rows::Log(rows)) => self.page(token, Some(&rows), effects),
+            _ => self.page_failed(token, effects),
+        }
     }
 
     fn take(&mut self, now: Now, event: Event, effects: &mut Effects) {

@@ -24,7 +24,7 @@ impl User {
         if self.hosts.is_clustered && self.waits_for_missed(now, &stanza, effects) {
             return Outcome::Accepted;
         }
-        if !self.seats.is_empty() && self.heard_of_room(now, &stanza, effects) {
+        if self.heard_of_room(now, &stanza, effects) {
             return Outcome::Accepted;
         }
         if self.hears_of_return(&stanza, effects) {

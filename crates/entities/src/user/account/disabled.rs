@@ -56,8 +56,7 @@ pub(super) fn disable(
     let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
     user.end_all(request.now, None, &error, effects);
     // Phones are no longer woken, because they could not fetch anything.
-    user.pushes.clients.clear();
-    user.record_pushes(effects);
+    user.stop_pushes(|_| true, effects);
     Ok(Reply::Done)
 }
 

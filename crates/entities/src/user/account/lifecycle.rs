@@ -1,8 +1,9 @@
 //! The account itself, and commands of operators.
 
-use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
-use crate::user::contacts::{Item, State};
+use crate::user::contacts::{Item, Roster, State};
+use crate::user::messages::Inbox;
+use crate::user::{FEATURES, User};
 use bytes::Bytes;
 use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo, Write};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
@@ -96,10 +97,14 @@ impl User {
             self.leave(now, &contact, effects);
         }
         effects.write(Write::Erase);
-        let memberships = std::mem::take(&mut self.memberships);
-        self.forget_all();
-        self.leave_rooms(now, memberships, effects);
-        self.leave_nodes(effects);
+        self.disabled = None;
+        self.roster = Roster::default();
+        self.mail = self.mail.anew();
+        self.inbox = Inbox::default();
+        self.settled.clear();
+        self.online.clear();
+        self.streams.clear();
+        FEATURES.iter().for_each(|feature| (feature.on_removed)(self, now, effects));
         Reply::Done
     }
 
@@ -147,21 +152,5 @@ impl User {
         while let Some(index) = self.resources.iter().position(|r| Some(r.name()) != but) {
             self.end_resource(now, index, Some(error.clone()), effects);
         }
-    }
-
-    /// Remembers when the last resource ended (XEP-0012).
-    pub(crate) fn note_last_activity(
-        &mut self,
-        now: Now,
-        stanza: &stentor_xmpp::Stanza,
-        effects: &mut Effects,
-    ) {
-        if self.resources.iter().any(|resource| resource.presence.is_some()) {
-            return;
-        }
-        let status = stanza.text_of("status").unwrap_or_default();
-        self.last_activity = Some((now.unix, status.clone().into()));
-        let value = serde_json::json!({ "v": 1, "at": now.unix, "status": status });
-        effects.put(STATE, "last", value.to_string());
     }
 }

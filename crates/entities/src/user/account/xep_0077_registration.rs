@@ -19,6 +19,7 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::OwnAccount, ns::REGISTER, User::registration),
         (Asked::Server, ns::REGISTER, User::registration),
     ],
+    is_idle: |user| user.changes.is_empty(),
     ..Feature::named("XEP-0077", "In-Band Registration", "2.4")
 };
 

@@ -114,8 +114,7 @@ pub(super) fn remove_client(
     while let Some(index) = user.resources.iter().position(|resource| is_of(resource.name(), &client)) {
         user.end_resource(now, index, Some(removed()), effects);
     }
-    user.pushes.clients.retain(|push| !is_of(&push.resource, &client));
-    user.record_pushes(effects);
+    user.stop_pushes(|resource| is_of(resource, &client), effects);
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use crate::seldom::Empty;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
-use crate::user::timer::DELEGATED;
+use crate::user::timer::Timer;
 use crate::{Delegation, Hosts};
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
@@ -16,6 +16,12 @@ use stentor_xmpp::{BareJid, Condition, IqType, Jid, Kind, MessageType, Stanza, n
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::DELEGATION],
+    on_timer: |user, now, timer, effects| {
+        if timer == Timer::Delegation {
+            user.end_delegated(now, effects);
+        }
+    },
+    is_idle: |user| user.components.delegated.open.is_empty(),
     ..Feature::named("XEP-0355", "Namespace Delegation", "0.5")
 };
 
@@ -34,7 +40,7 @@ const ANSWER_WITHIN: u64 = 60_000;
 
 /// Questions to components that have no answer yet.
 #[derive(Debug, Default)]
-pub(crate) struct Delegated {
+pub(super) struct Delegated {
     last: u64,
     open: Vec<Open>,
     /// When the timer runs out, on the monotonic clock.
@@ -62,13 +68,6 @@ pub(super) struct Why {
     pub(crate) until: u64,
     /// Set if the component is asked for its features. Otherwise, it answers the request itself.
     pub(super) discovery: Option<Discovery>,
-}
-
-impl Delegated {
-    /// True if no question is open.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.open.is_empty()
-    }
 }
 
 /// 4.2: the stanza that shows a component its namespaces, without addresses. `None` if it has none.
@@ -153,17 +152,18 @@ impl User {
     ) -> Answer {
         let is_own = |request: &Stanza| request.from().is_some_and(|from| from.bare() == self.jid.as_str());
         let asks = is_own(&why.request);
-        let open = self.delegated.open.iter().filter(|open| is_own(&open.why.request) == asks).count();
+        let open =
+            self.components.delegated.open.iter().filter(|open| is_own(&open.why.request) == asks).count();
         if open >= if asks { OWN_MAX } else { OTHERS_MAX } {
             return Err(Condition::ResourceConstraint.into());
         }
-        self.delegated.last += 1;
-        let id = format!("{ID}{}-{}-{}", now.unix, self.delegated.last, self.jid);
+        self.components.delegated.last += 1;
+        let id = format!("{ID}{}-{}-{}", now.unix, self.components.delegated.last, self.jid);
         let mut question = Stanza::iq(kind, &id);
         let asked = why.request.to().or(why.request.from());
         question.set_from(asked.map(|asked| asked.to_bare().to_domain().to_jid()));
         question.set_to(Some(component));
-        self.delegated.open.push(Open { question: question.clone(), why });
+        self.components.delegated.open.push(Open { question: question.clone(), why });
         question.push(payload);
         self.hosts.send(question, effects);
         self.schedule_delegated(now, effects);
@@ -180,17 +180,17 @@ impl User {
         let is_it = |Open { question, .. }: &Open| {
             answer.id() == question.id() && answer.from() == question.to() && answer.to() == question.from()
         };
-        if let Some(at) = self.delegated.open.iter().position(is_it) {
-            let open = self.delegated.open.swap_remove(at);
+        if let Some(at) = self.components.delegated.open.iter().position(is_it) {
+            let open = self.components.delegated.open.swap_remove(at);
             self.conclude(now, open.why, Some(answer), effects);
         }
         true
     }
 
     /// Ends the questions to which no answer has come in time.
-    pub(crate) fn end_delegated(&mut self, now: Now, effects: &mut Effects) {
-        self.delegated.due = None;
-        let late = self.delegated.open.extract_if(.., |open| open.why.until <= now.monotonic);
+    fn end_delegated(&mut self, now: Now, effects: &mut Effects) {
+        self.components.delegated.due = None;
+        let late = self.components.delegated.open.extract_if(.., |open| open.why.until <= now.monotonic);
         for open in late.collect::<Vec<_>>() {
             self.conclude(now, open.why, None, effects);
         }
@@ -199,17 +199,19 @@ impl User {
 
     /// Ends all questions, since the account is about to move to another member. That one would not know them.
     pub(crate) fn give_up_delegated(&mut self, now: Now, effects: &mut Effects) {
-        for mut open in std::mem::take(&mut self.delegated.open) {
+        for mut open in std::mem::take(&mut self.components.delegated.open) {
             open.why.until = now.monotonic;
             self.conclude(now, open.why, None, effects);
         }
     }
 
     fn schedule_delegated(&mut self, now: Now, effects: &mut Effects) {
-        let Some(next) = self.delegated.open.iter().map(|open| open.why.until).min() else { return };
-        if self.delegated.due.is_none_or(|due| due > next) {
-            self.delegated.due = Some(next);
-            effects.timer(next.saturating_sub(now.monotonic), DELEGATED);
+        let Some(next) = self.components.delegated.open.iter().map(|open| open.why.until).min() else {
+            return;
+        };
+        if self.components.delegated.due.is_none_or(|due| due > next) {
+            self.components.delegated.due = Some(next);
+            Timer::Delegation.set(next.saturating_sub(now.monotonic), effects);
         }
     }
 

@@ -2,6 +2,7 @@
 //! users' names, and see who is online. The [`Rights`] of each component say which of these it may do.
 
 use crate::mail::Letter;
+use crate::seldom::Empty;
 use crate::user::feature::{Asked, Feature, Passing};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::{User, messages};
@@ -28,17 +29,14 @@ const WAITING_MAX: usize = 64;
 
 /// Requests that components have sent in a user's name.
 #[derive(Debug, Default)]
-pub(crate) struct OnBehalf {
-    last: u64,
+pub(super) struct OnBehalf {
+    /// The last number that a request of a component got.
+    pub(super) last: u64,
     waiting: Vec<Waits>,
 }
 
-impl OnBehalf {
-    /// A number that no other request of a component gets, until this entity is loaded again.
-    pub(crate) fn next_number(&mut self) -> u64 {
-        self.last += 1;
-        self.last
-    }
+impl Empty for OnBehalf {
+    const EMPTY: &'static Self = &Self { last: 0, waiting: Vec::new() };
 }
 
 /// A request that waits for its answer.
@@ -241,13 +239,17 @@ impl User {
         {
             return Err(Condition::Forbidden.into());
         }
-        if self.on_behalf.waiting.len() >= WAITING_MAX {
+        if self.components.on_behalf.waiting.len() >= WAITING_MAX {
             return Err(Condition::ResourceConstraint.into());
         }
-        let (number, component) = (self.on_behalf.next_number(), request.from.domain());
+        let (number, component) = (self.components.next_number(), request.from.domain());
         let id = format!("{ID}{}-{number}-{component}", request.now.unix);
         let given = inner.id().unwrap_or_default().to_owned();
-        self.on_behalf.waiting.push(Waits { id: id.clone(), given, outer: request.stanza.clone() });
+        self.components.on_behalf.waiting.push(Waits {
+            id: id.clone(),
+            given,
+            outer: request.stanza.clone(),
+        });
         inner.set_id(Some(&id));
         inner.set_from(Some(self.jid.to_jid()));
         let to = inner.to().cloned().unwrap_or_else(|| self.jid.to_jid());
@@ -272,8 +274,8 @@ impl User {
             let to = to.unwrap_or_else(|| self.jid.to_jid());
             answer.id() == Some(&*waits.id) && answer.from().is_none_or(|from| *from == to)
         };
-        let Some(index) = self.on_behalf.waiting.iter().position(waits) else { return };
-        let Waits { given, outer, .. } = self.on_behalf.waiting.swap_remove(index);
+        let Some(index) = self.components.on_behalf.waiting.iter().position(waits) else { return };
+        let Waits { given, outer, .. } = self.components.on_behalf.waiting.swap_remove(index);
         let mut inner = answer.clone();
         inner.set_id(Some(&given));
         let text = String::from_utf8_lossy(&inner.to_bytes()).into_owned();

@@ -7,9 +7,10 @@
 //! So if the member dies before every contact has the notice, the next owner repeats it.
 
 use super::rfc_6121_presence::bare_presence;
+use crate::user::User;
 use crate::user::collection::ONLINE;
 use crate::user::sessions::Resource;
-use crate::user::{User, timer};
+use crate::user::timer::Timer;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -189,7 +190,7 @@ impl User {
 
     fn remove_online_later(&mut self, effects: &mut Effects) {
         if !std::mem::replace(&mut self.online.is_due, true) {
-            effects.timer(STAYS, timer::ONLINE);
+            Timer::Online.set(STAYS, effects);
         }
     }
 

@@ -6,7 +6,8 @@
 //! again. So both sides agree once there is room.
 
 use super::rfc_6121_presence::bare_presence;
-use crate::user::{User, timer};
+use crate::user::User;
+use crate::user::timer::Timer;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{BareJid, Condition, FullJid, Jid, Kind, PresenceType, Stanza, ns};
@@ -33,7 +34,7 @@ const GONE_MAX: usize = 256;
 const ENDED_MAX: usize = 8;
 
 /// Contacts with whom presence is exchanged at once. With all at once, the same ones would find no room each time.
-const PAID_AT_ONCE: usize = 16;
+const RESENT_AT_ONCE: usize = 16;
 
 /// Contacts with whom presence has to be exchanged again, in turn. There are no more than on the roster.
 #[derive(Debug, Default)]
@@ -98,7 +99,7 @@ impl User {
             return false;
         };
         self.owe(contact);
-        self.pay_later(effects);
+        self.resend_later(effects);
         true
     }
 
@@ -121,27 +122,27 @@ impl User {
             let contacts = self.roster.subscribers().chain(self.roster.subscriptions());
             let there: Vec<BareJid> = contacts.filter(|it| it.domain() == domain).cloned().collect();
             there.into_iter().for_each(|contact| self.owe(contact));
-            self.contact_clients.doubt(domain);
-            self.pay_later(effects);
+            self.pep.doubt_contacts(domain);
+            self.resend_later(effects);
         }
         true
     }
 
-    fn pay_later(&mut self, effects: &mut Effects) {
+    fn resend_later(&mut self, effects: &mut Effects) {
         if !self.owed.is_empty() && !std::mem::replace(&mut self.owed.is_due, true) {
-            effects.timer(OWED_AFTER + u64::from(self.jid_number()) % OWED_AFTER, timer::OWED);
+            Timer::Resync.set(OWED_AFTER + u64::from(self.jid_number()) % OWED_AFTER, effects);
         }
     }
 
     /// Exchanges presence with the first contacts that wait. Each is finished before the next.
-    pub(crate) fn pay(&mut self, effects: &mut Effects) {
+    pub(crate) fn resend_next(&mut self, effects: &mut Effects) {
         self.owed.is_due = false;
-        let count = PAID_AT_ONCE.min(self.owed.contacts.len());
-        let paid: Vec<BareJid> = self.owed.contacts.drain(..count).collect();
-        for contact in paid {
+        let count = RESENT_AT_ONCE.min(self.owed.contacts.len());
+        let next: Vec<BareJid> = self.owed.contacts.drain(..count).collect();
+        for contact in next {
             self.exchange_again(Some(&contact), effects);
         }
-        self.pay_later(effects);
+        self.resend_later(effects);
     }
 
     /// Presence between this user and its contacts may have been lost with the previous owner, so it is exchanged
@@ -158,7 +159,7 @@ impl User {
         let is_due = self.hosts.is_clustered && self.resources.iter().any(|r| r.presence.is_some());
         if is_due {
             self.owed.is_exchange_due = true;
-            effects.timer(u64::from(self.jid_number()) % EXCHANGE_WITHIN, timer::PROBE);
+            Timer::ResyncAll.set(u64::from(self.jid_number()) % EXCHANGE_WITHIN, effects);
         }
         is_due
     }
@@ -166,14 +167,14 @@ impl User {
     /// Exchanges presence with all contacts, if the loss of the previous owner requires it.
     pub(crate) fn exchange_if_due(&mut self, effects: &mut Effects) {
         if std::mem::take(&mut self.owed.is_exchange_due) {
-            self.contact_clients.begin();
+            self.pep.watch_contacts();
             self.exchange_again(None, effects);
         }
     }
 
     /// The slot is about to move. All exchanges that are due happen at once, since the next owner only asks which
     /// resources are available.
-    pub(crate) fn pay_all(&mut self, effects: &mut Effects) {
+    pub(crate) fn resend_all(&mut self, effects: &mut Effects) {
         for contact in std::mem::take(&mut self.owed.contacts) {
             if !self.owed.is_exchange_due {
                 self.exchange_again(Some(&contact), effects);

@@ -4,7 +4,6 @@ use super::presence_resync::{AGAIN, THERE};
 use crate::Responsible;
 use crate::user::User;
 use crate::user::feature::Decision;
-use crate::user::pep::ContactClients;
 use crate::user::sessions::{Available, Source};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -43,7 +42,7 @@ impl User {
         if is_initial {
             self.show_components(&stanza, effects);
             self.show_to_nodes(&stanza, effects);
-            self.contact_clients.begin();
+            self.pep.watch_contacts();
             self.probe_contacts(index, effects);
             self.show_own(index, effects);
             self.offer_requests(index, effects);
@@ -78,7 +77,7 @@ impl User {
         let stanza =
             stanza.unwrap_or_else(|| bare_presence(PresenceType::Unavailable, resource.jid.clone().into()));
         if self.resources.iter().all(|resource| resource.presence.is_none()) {
-            self.contact_clients = ContactClients::default();
+            self.pep.forget_contacts();
         }
         self.record_online(now, index, false, effects);
         if was_available && is_by_client {

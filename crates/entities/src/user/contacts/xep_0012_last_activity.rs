@@ -1,10 +1,13 @@
 //! XEP-0012 Last Activity, version 2.0: of an account whose user is offline, and the server's uptime.
 
 use crate::user::User;
+use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
+use serde_json::Value;
+use stentor_engine::{Effects, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, ns};
+use stentor_xmpp::{Condition, Stanza, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -15,10 +18,33 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Account, ns::LAST_ACTIVITY, |user, request, _| user.last_activity(request)),
         (Asked::Server, ns::LAST_ACTIVITY, |user, request, _| user.server_uptime(request)),
     ],
+    records: &[(LAST, |user, record| user.last_activity = read(record))],
+    on_removed: |user, _, _| user.last_activity = None,
     ..Feature::named("XEP-0012", "Last Activity", "2.0")
 };
 
+/// The name of the record of the last logout, in the collection `state`.
+const LAST: &str = "last";
+
+/// The time and the status text of the last logout.
+fn read(record: &[u8]) -> Option<(u64, Box<str>)> {
+    let record: Value = serde_json::from_slice(record).ok()?;
+    let status = record.get("status").and_then(Value::as_str).unwrap_or_default();
+    Some((record.get("at")?.as_u64()?, status.into()))
+}
+
 impl User {
+    /// Remembers when the last resource ended.
+    pub(crate) fn note_last_activity(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if self.resources.iter().any(|resource| resource.presence.is_some()) {
+            return;
+        }
+        let status = stanza.text_of("status").unwrap_or_default();
+        self.last_activity = Some((now.unix, status.clone().into()));
+        let value = serde_json::json!({ "v": 1, "at": now.unix, "status": status });
+        effects.put(STATE, LAST, value.to_string());
+    }
+
     /// Seconds since the account was last available (3), for those who see its presence.
     fn last_activity(&self, request: &Request<'_>) -> Answer {
         only_get(request)?;

@@ -26,11 +26,13 @@ pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::BLOCKING],
     requests: &[(Asked::OwnAccount, ns::BLOCKING, answer)],
     guard: Some(refused),
+    records: &[(BLOCKED, |user, record| user.blocked = Blocked::recover(record))],
+    on_removed: |user, _, _| user.blocked = Blocked::default(),
     ..Feature::named("XEP-0191", "Blocking Command", "1.3")
 };
 
 /// The name of the record with the list, in the collection `state`.
-pub(crate) const BLOCKED: &str = "blocked";
+const BLOCKED: &str = "blocked";
 /// Blocked addresses of one account.
 const BLOCKED_MAX: usize = 1_000;
 /// The switch of a client that has asked for the list, and so gets its changes.
@@ -51,7 +53,7 @@ struct Stored {
 
 impl Blocked {
     /// Restores the list from its record.
-    pub(crate) fn recover(value: &[u8]) -> Self {
+    fn recover(value: &[u8]) -> Self {
         let stored = serde_json::from_slice::<Stored>(value).ok().filter(|stored| stored.v == 1);
         Self(stored.map(|stored| stored.jids).unwrap_or_default())
     }

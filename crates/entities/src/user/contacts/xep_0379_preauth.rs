@@ -15,11 +15,13 @@ use subtle::ConstantTimeEq;
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[(Asked::Operator, ns::PARS, expect)],
+    records: &[(EXPECTED, |user, record| user.expected = Expected::recover(record))],
+    on_removed: |user, _, _| user.expected = Expected::default(),
     ..Feature::named("XEP-0379", "Pre-Authenticated Roster Subscription", "0.3.3")
 };
 
 /// The name of the record of all tokens, in the collection `state`.
-pub(crate) const EXPECTED: &str = "expected contacts";
+const EXPECTED: &str = "expected contacts";
 /// Tokens of one account. When there are more, the oldest is removed.
 const TOKENS_MAX: usize = 100;
 
@@ -32,7 +34,7 @@ pub(crate) struct Expected {
 
 impl Expected {
     /// Restores the tokens from their record.
-    pub(crate) fn recover(value: &[u8]) -> Self {
+    fn recover(value: &[u8]) -> Self {
         serde_json::from_slice(value).ok().filter(|expected: &Self| expected.v == 1).unwrap_or_default()
     }
 }

@@ -11,9 +11,10 @@
 use super::xep_0359_stanza_ids;
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0203_delay;
+use crate::user::User;
 use crate::user::feature::Passing;
 use crate::user::sessions::{Reading, Resource, Source};
-use crate::user::{User, timer};
+use crate::user::timer::Timer;
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use stentor_engine::{Effects, LogId, LogRow, Query};
@@ -204,7 +205,7 @@ impl User {
         };
         if are_stored {
             resource.reading = Reading::Arriving;
-            effects.timer(ARRIVAL_TIME, timer::arrival(resource.attachment));
+            Timer::Arrival(resource.attachment).set(ARRIVAL_TIME, effects);
         } else {
             self.arrived(index, effects);
         }

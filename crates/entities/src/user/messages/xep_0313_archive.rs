@@ -14,6 +14,7 @@ use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Handling, Passing};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::sessions::Source;
+use crate::user::timer::Timer;
 use crate::{Archive, Host};
 use stentor_engine::{Effects, LogId, LogRow, Now, Rows};
 use stentor_xmpp::{Condition, Jid, Stanza, ns};
@@ -28,12 +29,20 @@ pub(crate) const FEATURE: Feature = Feature {
         ..Handling::default()
     }),
     is_on: Host::has_archive,
+    records: &[(IDS, |user, record| user.ids = Ids::recover(record))],
+    on_timer: |user, now, timer, effects| {
+        if timer == Timer::Retention && Expiry::is_due(now, user.asked_for_old) {
+            user.asked_for_old = now.monotonic;
+            user.expire(now, effects);
+        }
+    },
+    on_removed: |user, _, _| user.ids = Ids::default(),
     ..Feature::named("XEP-0313", "Message Archive Management", "1.1.3")
 };
 
 /// The token of the store's answer with old entries. No attachment and no request has it.
 pub(crate) const EXPIRED: u64 = 1 << 62;
-const EXPIRY: Expiry = Expiry { token: EXPIRED, timer: crate::user::timer::EXPIRE };
+const EXPIRY: Expiry = Expiry { token: EXPIRED, timer: Timer::Retention.token() };
 
 fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     if request.payload.name() == "prefs" {

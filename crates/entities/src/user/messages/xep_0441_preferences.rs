@@ -3,14 +3,22 @@
 
 use crate::user::User;
 use crate::user::collection::STATE;
+use crate::user::feature::Feature;
 use crate::user::iq::{Answer, Reply, Request};
 use serde::{Deserialize, Serialize};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, ns};
 
+/// See the module. Its requests have the namespace of the archive, which passes them on.
+pub(crate) const FEATURE: Feature = Feature {
+    records: &[(PREFERENCES, |user, record| user.preferences = Preferences::recover(record))],
+    on_removed: |user, _, _| user.preferences = None,
+    ..Feature::named("XEP-0441", "Message Archive Management Preferences", "0.2.0")
+};
+
 /// The name of their record, in the collection `state`.
-pub(crate) const PREFERENCES: &str = "archive";
+const PREFERENCES: &str = "archive";
 /// Addresses in both lists.
 const ADDRESSES_MAX: usize = 1_000;
 
@@ -42,7 +50,7 @@ impl Preferences {
     const UNSAID: Self = Self { v: 1, default: Default::Always, always: Vec::new(), never: Vec::new() };
 
     /// Restores the record. One that cannot be read is ignored.
-    pub(crate) fn recover(value: &[u8]) -> Option<Box<Self>> {
+    fn recover(value: &[u8]) -> Option<Box<Self>> {
         serde_json::from_slice::<Self>(value).ok().filter(|stored| stored.v == 1).map(Box::new)
     }
 

@@ -51,7 +51,7 @@ impl User {
             return;
         }
         let Some(resource) = self.resources.get(index) else { return };
-        let answers = self.followed.answers.get_or_insert_default();
+        let answers = self.pep.followed.answers.get_or_insert_default();
         if let Some(client) = answers.clients.iter_mut().find(|client| client.is(resource)) {
             client.open = client.open.saturating_add(1);
         } else {
@@ -73,7 +73,7 @@ impl User {
 
     /// Counts the answer to such a request.
     pub(crate) fn node_answered(&mut self, now: Now, stanza: &Stanza) {
-        let Some(answers) = &mut self.followed.answers else { return };
+        let Some(answers) = &mut self.pep.followed.answers else { return };
         let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
         let is_it = |client: &Client| *client.resource == *name && client.open > 0;
         let Some(at) = answers.clients.iter().position(is_it) else { return };
@@ -91,7 +91,8 @@ impl User {
     /// The connection of a client has ended. With `is_closed`, the client has closed its stream, and needs no more
     /// answers. If it only lost the connection, it may still have acknowledged all of them.
     pub(crate) fn stops_asking(&mut self, now: Now, index: usize, is_closed: bool) {
-        let (Some(answers), Some(resource)) = (&mut self.followed.answers, self.resources.get(index)) else {
+        let (Some(answers), Some(resource)) = (&mut self.pep.followed.answers, self.resources.get(index))
+        else {
             return;
         };
         let Some(at) = answers.clients.iter().position(|client| client.is(resource)) else { return };
@@ -110,7 +111,7 @@ impl User {
 
     /// Stores the time for the next user, if a node may still need it.
     pub(crate) fn record_answers(&mut self, now: Now, effects: &mut Effects) {
-        let answers = self.followed.answers.as_ref();
+        let answers = self.pep.followed.answers.as_ref();
         if answers.is_some_and(|answers| now.unix < answers.all_at.saturating_add(REMEMBERED)) {
             self.put_followed(effects);
         }

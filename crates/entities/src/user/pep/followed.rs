@@ -13,13 +13,13 @@ use stentor_engine::{Effects, Event, Key, Now};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// The name of their record, in the collection `state`.
-pub(crate) const FOLLOWED: &str = "followed";
+pub(super) const FOLLOWED: &str = "followed";
 /// The number of nodes that an account remembers. Further nodes are not told when a client comes online.
 const NODES_MAX: usize = 1_000;
 
 /// The addresses of the nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Followed {
+pub(super) struct Followed {
     v: u8,
     nodes: BTreeSet<Box<str>>,
     /// Nodes whose readers depend on the account's roster.
@@ -32,7 +32,7 @@ pub(crate) struct Followed {
 
 impl Followed {
     /// Takes up the record; one that cannot be read says nothing.
-    pub(crate) fn recover(value: &[u8]) -> Self {
+    pub(super) fn recover(value: &[u8]) -> Self {
         serde_json::from_slice(value).unwrap_or_default()
     }
 }
@@ -49,7 +49,7 @@ impl User {
             return true;
         }
         let Some(follows) = stanza.child("follows", ns::STENTOR_NODES) else { return false };
-        let nodes = &mut self.followed.nodes;
+        let nodes = &mut self.pep.followed.nodes;
         let is_changed = match follows.attribute("is") {
             Some("1") => nodes.len() < NODES_MAX && nodes.insert(node.as_str().into()),
             _ => nodes.remove(node.as_str()),
@@ -62,13 +62,13 @@ impl User {
 
     /// Stores all of this.
     pub(super) fn put_followed(&mut self, effects: &mut Effects) {
-        self.followed.v = 1;
-        effects.put(STATE, FOLLOWED, serde_json::to_vec(&self.followed).unwrap_or_default());
+        self.pep.followed.v = 1;
+        effects.put(STATE, FOLLOWED, serde_json::to_vec(&self.pep.followed).unwrap_or_default());
     }
 
     /// Sends the presence of a client that has become available to these nodes.
     pub(crate) fn show_to_nodes(&self, presence: &Stanza, effects: &mut Effects) {
-        for node in self.followed.nodes.iter().filter_map(|node| BareJid::parse(node).ok()) {
+        for node in self.pep.followed.nodes.iter().filter_map(|node| BareJid::parse(node).ok()) {
             let mut presence = presence.clone();
             presence.set_to(Some(node.to_jid()));
             effects.send(Key::Node(node), Event::Relay(presence));

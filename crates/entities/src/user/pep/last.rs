@@ -67,7 +67,7 @@ fn request_for(client: Jid, interests: &Interests) -> Stanza {
 
 /// Answers with the last items of these nodes, for a client that has come online.
 pub(crate) fn last_items(user: &User, request: &Request<'_>) -> Answer {
-    if user.usage.nodes == 0 || !user.sees_presence(request.from) {
+    if user.pep.usage.nodes == 0 || !user.sees_presence(request.from) {
         return Ok(Reply::Itself);
     }
     let next = |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
@@ -100,7 +100,7 @@ pub(crate) fn last_items(user: &User, request: &Request<'_>) -> Answer {
         };
         Ok(Reply::Ask(queries, Box::new(next)))
     };
-    Ok(Reply::Ask(vec![query_all(user.usage)], Box::new(next)))
+    Ok(Reply::Ask(vec![query_all(user.pep.usage)], Box::new(next)))
 }
 
 impl User {

@@ -9,7 +9,7 @@ use stentor_xmpp::{BareJid, is_guest};
 impl User {
     /// Notifies the publish-subscribe services, which know the nodes. The removed account has no log from which this
     /// could be sent again. So the message is lost if a member dies at this moment.
-    pub(crate) fn leave_nodes(&self, effects: &mut Effects) {
+    pub(super) fn leave_nodes(&self, effects: &mut Effects) {
         // Guests have no relations with nodes.
         if is_guest(&self.jid) {
             return;

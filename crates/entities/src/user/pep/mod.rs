@@ -27,20 +27,20 @@ use super::collection::STATE;
 use super::iq::{Answer, Reply, Request};
 use crate::pubsub::model::item::{NODES, is_name};
 use crate::pubsub::model::{Config, Node, Refusal, Relation};
+use followed::Followed;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Query, Rows};
 use stentor_xml::Node as Xml;
 use stentor_xmpp::{Condition, Jid, StanzaError};
+use xep_0115_contacts::ContactClients;
 
 pub(crate) use answers::REMEMBERED;
-pub(crate) use followed::{FOLLOWED, Followed};
 pub(crate) use xep_0049_private_storage::FEATURE as PRIVATE_STORAGE;
 pub(crate) use xep_0054_vcard::FEATURE as VCARD;
-pub(crate) use xep_0115_contacts::ContactClients;
 pub(crate) use xep_0115_interests::{Capabilities, KnownHashes};
 pub(crate) use xep_0163_pep::FEATURE as PEP;
 pub(crate) use xep_0292_vcard4::FEATURE as VCARD4;
-pub(crate) use xep_0398_avatars::{AVATAR, FEATURE as AVATARS, read_avatar};
+pub(crate) use xep_0398_avatars::FEATURE as AVATARS;
 pub(crate) use xep_0402_bookmarks::FEATURE as BOOKMARKS;
 pub(crate) use xep_0490_displayed::FEATURE as DISPLAYED;
 
@@ -49,13 +49,33 @@ const NODES_MAX: u32 = 500;
 /// Bytes of all items of one account.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The name of the record of [`Usage`].
-pub(crate) const USAGE: &str = "nodes";
+const USAGE: &str = "nodes";
+
+/// The part of a user's own nodes that is in memory, and what the user knows of other nodes and their readers.
+#[derive(Debug, Default)]
+pub(crate) struct Pep {
+    usage: Usage,
+    /// The number of notifications from the user's nodes since it was loaded.
+    events: u32,
+    /// The hash of the user's picture.
+    avatar: Option<Box<str>>,
+    followed: Followed,
+    /// Clients of contacts on other servers.
+    contact_clients: ContactClients,
+}
+
+impl Pep {
+    /// True if the account has a node.
+    pub(crate) fn has_nodes(&self) -> bool {
+        self.usage.nodes > 0
+    }
+}
 
 /// The space that an account's nodes use. It is kept in memory, so that an account without nodes never reads any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Usage {
-    pub nodes: u32,
-    pub bytes: u64,
+struct Usage {
+    nodes: u32,
+    bytes: u64,
 }
 
 /// The default configuration of nodes, by name. A name that ends in `*` is a prefix. Private data stay private, even
@@ -159,14 +179,14 @@ impl User {
     /// Stores a node. `before` is its earlier size, if it existed.
     fn put_node(&mut self, name: &str, before: Option<u64>, node: &Node, effects: &mut Effects) {
         effects.put(NODES, name, node.to_json());
-        let nodes = self.usage.nodes + u32::from(before.is_none());
-        let bytes = self.usage.bytes.saturating_sub(before.unwrap_or(0)) + node.bytes;
+        let nodes = self.pep.usage.nodes + u32::from(before.is_none());
+        let bytes = self.pep.usage.bytes.saturating_sub(before.unwrap_or(0)) + node.bytes;
         self.use_nodes(Usage { nodes, bytes }, effects);
     }
 
     fn use_nodes(&mut self, usage: Usage, effects: &mut Effects) {
-        if self.usage != usage {
-            self.usage = usage;
+        if self.pep.usage != usage {
+            self.pep.usage = usage;
             let record = serde_json::json!({ "v": 1, "nodes": usage.nodes, "bytes": usage.bytes });
             effects.put(STATE, USAGE, record.to_string());
         }

@@ -48,7 +48,7 @@ impl User {
         let admitted = |who: &BareJid| node.admits(who.as_str(), &self.relation(&who.to_jid())).is_ok();
         for contact in self.roster.subscribers().filter(|contact| admitted(contact)) {
             let own = if subscribed.is_empty() { Vec::new() } else { of(contact) };
-            match self.contact_clients.interested(contact, name) {
+            match self.pep.contact_clients.interested(contact, name) {
                 Some(clients) => {
                     let clients: Vec<&Jid> = clients.collect();
                     // 4.3.2, 3 and 4.
@@ -109,7 +109,7 @@ impl User {
         if !self.sees_presence(who) {
             return self.send_copy(stanza, who.clone(), effects);
         }
-        match self.contact_clients.interested(&contact, name) {
+        match self.pep.contact_clients.interested(&contact, name) {
             Some(mut clients) => {
                 if !clients.any(|client| client == who || who.is_bare()) {
                     self.send_copy(stanza, who.clone(), effects);
@@ -125,8 +125,8 @@ impl User {
     fn notification(&mut self, now: Now, event: &Element) -> Stanza {
         let mut stanza = Stanza::message(MessageType::Headline);
         stanza.set_from(Some(self.jid.to_jid()));
-        self.events += 1;
-        stanza.set_id(Some(&format!("{:x}-{:x}", now.unix, self.events)));
+        self.pep.events += 1;
+        stanza.set_id(Some(&format!("{:x}-{:x}", now.unix, self.pep.events)));
         stanza.push(event);
         stanza
     }

@@ -25,7 +25,7 @@ pub(crate) fn create(request: &Request<'_>, verb: Xml<'_>) -> Answer {
         if read(rows.first()).is_some() {
             return Err(Refusal::Exists.into());
         }
-        if user.usage.nodes >= NODES_MAX {
+        if user.pep.usage.nodes >= NODES_MAX {
             return Err(Refusal::NoRoom.into());
         }
         let config = defaults(&name);
@@ -90,7 +90,7 @@ pub(crate) fn empty(verb: Xml<'_>) -> Answer {
             node.purge();
             if is_deleted {
                 effects.delete(NODES, name.clone());
-                let Usage { nodes, bytes } = user.usage;
+                let Usage { nodes, bytes } = user.pep.usage;
                 let usage = Usage { nodes: nodes.saturating_sub(1), bytes: bytes.saturating_sub(before) };
                 user.use_nodes(usage, effects);
             } else {

@@ -102,14 +102,14 @@ impl User {
                 return Err(Refusal::PreconditionNotMet.into());
             }
             (Some(node), _) => node,
-            (None, _) if self.usage.nodes >= NODES_MAX => return Err(Refusal::NoRoom.into()),
+            (None, _) if self.pep.usage.nodes >= NODES_MAX => return Err(Refusal::NoRoom.into()),
             // 7.1.5, 3: the node is created with these options.
             (None, Some(options)) => {
                 Node::new(defaults(&name).changed_by(Home::Account, options).map_err(Refusal::from)?)
             }
             (None, None) => Node::new(defaults(&name)),
         };
-        if self.usage.bytes + xml.len() as u64 > BYTES_MAX {
+        if self.pep.usage.bytes + xml.len() as u64 > BYTES_MAX {
             return Err(Refusal::NoRoom.into());
         }
         let (count, bytes, last) = (node.count, node.bytes, node.last.clone());

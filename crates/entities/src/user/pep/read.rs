@@ -85,7 +85,7 @@ impl User {
                 Ok(Reply::Ask(all, Box::new(next)))
             });
         }
-        if self.usage.nodes == 0 {
+        if self.pep.usage.nodes == 0 {
             return Ok(Reply::With(ElementBuilder::new("query", DISCO_ITEMS).build()));
         }
         let next = |user: &mut Self, request: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
@@ -96,7 +96,7 @@ impl User {
             });
             Ok(Reply::With(list.build()))
         };
-        Ok(Reply::Ask(vec![query_all(self.usage)], Box::new(next)))
+        Ok(Reply::Ask(vec![query_all(self.pep.usage)], Box::new(next)))
     }
 
     /// The identity, features and metadata of a node (5.3, 5.4).

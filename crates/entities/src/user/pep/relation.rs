@@ -46,7 +46,7 @@ impl User {
     }
 
     fn remember_reader(&mut self, node: &Jid, effects: &mut Effects) {
-        let nodes = &mut self.followed.readers.get_or_insert_default().nodes;
+        let nodes = &mut self.pep.followed.readers.get_or_insert_default().nodes;
         if nodes.len() < NODES_MAX && !nodes.contains(node.as_str()) {
             nodes.insert(node.as_str().into());
             self.put_followed(effects);
@@ -64,7 +64,7 @@ impl User {
     ) -> bool {
         let Some(asked) = stanza.child("relations", ns::RELATION) else { return false };
         if asked.attribute("end") == Some("1") {
-            let readers = self.followed.readers.as_mut();
+            let readers = self.pep.followed.readers.as_mut();
             if readers.is_some_and(|readers| readers.nodes.remove(node.as_str())) {
                 self.put_followed(effects);
             }
@@ -78,7 +78,7 @@ impl User {
 
     /// The item of a contact is about to change. Only people who see the account's presence can lose access.
     pub(crate) fn relation_changes(&mut self, contact: &BareJid) {
-        let Some(readers) = &mut self.followed.readers else { return };
+        let Some(readers) = &mut self.pep.followed.readers else { return };
         let item = self.roster.get(contact);
         if item.is_some_and(|item| item.subscription.state.is_from()) && !readers.changed.contains(contact) {
             readers.changed.push(contact.clone());
@@ -87,7 +87,7 @@ impl User {
 
     /// Tells nodes about changed contacts.
     pub(crate) fn tell_nodes(&mut self, now: Now, effects: &mut Effects) {
-        let readers = self.followed.readers.as_mut().filter(|readers| !readers.changed.is_empty());
+        let readers = self.pep.followed.readers.as_mut().filter(|readers| !readers.changed.is_empty());
         let Some(readers) = readers else { return };
         let changed = std::mem::take(&mut readers.changed);
         let nodes = readers.nodes.iter().filter_map(|node| BareJid::parse(node).ok());

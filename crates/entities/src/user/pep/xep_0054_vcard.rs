@@ -83,7 +83,7 @@ fn get(user: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
     }
     let mut queries = queries().to_vec();
     queries.push(pep::query(NODE));
-    if let Some(hash) = &user.avatar {
+    if let Some(hash) = &user.pep.avatar {
         queries.extend([pep::query(DATA), pep::query(METADATA)]);
         queries.extend([item::query(DATA, hash), item::query(METADATA, hash)]);
     }
@@ -166,7 +166,7 @@ fn store(user: &mut User, request: &Request<'_>, before: Option<&Element>, effec
         publish::put(publication_of_card, Box::new(record))
     };
     let picture = card.child("PHOTO", VCARD).and_then(Picture::read);
-    if picture.as_ref().map(|picture| picture.hash.as_str()) == user.avatar.as_deref() {
+    if picture.as_ref().map(|picture| picture.hash.as_str()) == user.pep.avatar.as_deref() {
         return store(user, request, "", effects);
     }
     let publication = |node: &str, id: &str, payload: Element| publish::Publication {

@@ -5,9 +5,11 @@
 //! An account remembers these clients from the moment at which it asks its contacts for presence, until its own last
 //! client is unavailable. In between it knows all clients of a contact.
 
+use super::Pep;
 use super::xep_0115_interests::{HASH_BYTES_MAX, Interests, hash_of, interests_of, wants};
+use crate::user::User;
 use crate::user::contacts::bare_presence;
-use crate::user::{User, timer};
+use crate::user::timer::Timer;
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::ElementBuilder;
@@ -27,7 +29,7 @@ const DOUBTED_FOR: u64 = 30_000;
 
 /// The clients of contacts on other servers.
 #[derive(Debug, Default)]
-pub(crate) struct ContactClients {
+pub(super) struct ContactClients {
     /// `None` if the contacts were not asked for presence. A part of a contact's clients would be no help: the others
     /// would get nothing.
     contacts: Option<BTreeMap<BareJid, Vec<Client>>>,
@@ -64,18 +66,32 @@ struct Question {
     at: u64,
 }
 
-impl ContactClients {
-    /// The contacts are about to be asked for their presence.
-    pub(crate) fn begin(&mut self) {
-        self.contacts.get_or_insert_default();
+impl Pep {
+    /// The contacts are about to be asked for their presence. Their clients are remembered from now on.
+    pub(crate) fn watch_contacts(&mut self) {
+        self.contact_clients.contacts.get_or_insert_default();
     }
 
+    /// The user's last client is unavailable, so contacts send no more presence.
+    pub(crate) fn forget_contacts(&mut self) {
+        self.contact_clients = ContactClients::default();
+    }
+
+    /// The server of these contacts was lost. Their clients may have gone without a notice.
+    pub(crate) fn doubt_contacts(&mut self, domain: &str) {
+        let contacts = self.contact_clients.contacts.iter_mut().flatten();
+        let of_domain = contacts.filter(|(contact, _)| contact.domain() == domain);
+        of_domain.flat_map(|(_, clients)| clients).for_each(|client| client.is_doubted = true);
+    }
+}
+
+impl ContactClients {
     /// The clients of a contact that get notifications of a node. `None` if the contact's clients are not known. Then
     /// one notification goes to the contact's bare JID (XEP-0163 4.3.2, 2).
     ///
     /// A client whose interests are not known gets the notification too. 4.3.2 demands nothing for this case. Most
     /// clients answer within a moment, and would otherwise miss what happens in it.
-    pub(crate) fn interested(&self, contact: &BareJid, node: &str) -> Option<impl Iterator<Item = &Jid>> {
+    pub(super) fn interested(&self, contact: &BareJid, node: &str) -> Option<impl Iterator<Item = &Jid>> {
         let clients = self.contacts.as_ref()?.get(contact)?;
         let is_wanted = move |client: &&Client| client.interests.as_ref().is_none_or(|all| wants(all, node));
         Some(clients.iter().filter(is_wanted).map(|client| &client.jid))
@@ -141,12 +157,6 @@ impl ContactClients {
         }
     }
 
-    /// The server of these contacts was lost. Their clients may have gone without a notice.
-    pub(crate) fn doubt(&mut self, domain: &str) {
-        let of_domain = self.contacts.iter_mut().flatten().filter(|(contact, _)| contact.domain() == domain);
-        of_domain.flat_map(|(_, clients)| clients).for_each(|client| client.is_doubted = true);
-    }
-
     /// A contact has shown a client. Returns true if others of its clients are doubted, and no end is set for that.
     fn answers(&mut self, now: Now, contact: &BareJid) -> bool {
         let clients = self.contacts.as_ref().and_then(|contacts| contacts.get(contact));
@@ -172,27 +182,27 @@ impl User {
         if presence.presence_type() == PresenceType::Unavailable {
             if from.is_bare() {
                 // Many clients do not know that this stands for all clients of the contact.
-                let gone = self.contact_clients.of(&from.to_bare(), |_| true);
+                let gone = self.pep.contact_clients.of(&from.to_bare(), |_| true);
                 gone.into_iter().for_each(|client| self.contact_client_is_gone(now, client, effects));
             }
-            return self.contact_clients.forget(from);
+            return self.pep.contact_clients.forget(from);
         }
-        if self.contact_clients.answers(now, &from.to_bare()) {
-            effects.timer(DOUBTED_FOR, timer::DOUBTED);
+        if self.pep.contact_clients.answers(now, &from.to_bare()) {
+            Timer::DoubtedClients.set(DOUBTED_FOR, effects);
         }
         let is_seen = self.roster.get(&from.to_bare()).is_some_and(|item| item.subscription.state.is_to());
         let is_remote = || matches!(self.hosts.entity_of(from), Some(Key::Domain(_)));
         let is_available = presence.presence_type() == PresenceType::Available;
-        if is_available && is_seen && is_remote() && self.contact_clients.note(from, presence) {
+        if is_available && is_seen && is_remote() && self.pep.contact_clients.note(from, presence) {
             self.learn_interests_of(now, from, effects);
         }
     }
 
     /// Clients of contacts whose server was lost, and has not shown them again, are gone.
-    pub(crate) fn end_doubts(&mut self, now: Now, effects: &mut Effects) {
+    pub(super) fn end_doubts(&mut self, now: Now, effects: &mut Effects) {
         let is_due = |(at, _): &mut (u64, BareJid)| *at <= now.monotonic;
-        while let Some((_, contact)) = self.contact_clients.answered.pop_front_if(is_due) {
-            for client in self.contact_clients.of(&contact, |client| client.is_doubted) {
+        while let Some((_, contact)) = self.pep.contact_clients.answered.pop_front_if(is_due) {
+            for client in self.pep.contact_clients.of(&contact, |client| client.is_doubted) {
                 self.contact_client_is_gone(now, client, effects);
             }
         }
@@ -200,7 +210,7 @@ impl User {
 
     /// Notifies the account's clients, as the contact's server would have done.
     fn contact_client_is_gone(&mut self, now: Now, client: Jid, effects: &mut Effects) {
-        self.contact_clients.forget(&client);
+        self.pep.contact_clients.forget(&client);
         let mut gone = bare_presence(PresenceType::Unavailable, client);
         gone.set_to(Some(self.jid.to_jid()));
         if !self.is_said_again(now, &gone) {
@@ -215,10 +225,10 @@ impl User {
             // It gets no notifications. A question would show it that this account is online.
             return;
         }
-        let questions = &mut self.contact_clients.questions;
+        let questions = &mut self.pep.contact_clients.questions;
         questions.retain(|question| question.at + ANSWER_WITHIN > now.monotonic);
         let has_room = questions.len() < QUESTIONS_MAX;
-        let Some(client) = self.contact_clients.find(jid) else { return };
+        let Some(client) = self.pep.contact_clients.find(jid) else { return };
         if client.interests.is_none() && client.is_checkable {
             let hash = client.name.rsplit_once('#').map_or("", |(_, hash)| hash);
             client.interests = self.hosts.known_hashes.get(hash);
@@ -229,14 +239,14 @@ impl User {
             }
         } else if has_room && !std::mem::replace(&mut client.is_asked, true) {
             let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", &client.name).build();
-            self.contact_clients.last += 1;
-            let id = format!("capabilities-{}", self.contact_clients.last);
+            self.pep.contact_clients.last += 1;
+            let id = format!("capabilities-{}", self.pep.contact_clients.last);
             let mut question = Stanza::iq(IqType::Get, &id);
             question.push(&query);
             question.set_from(Some(self.jid.to_jid()));
             question.set_to(Some(jid.clone()));
             let (id, client) = (id.into(), jid.clone());
-            self.contact_clients.questions.push(Question { id, client, at: now.monotonic });
+            self.pep.contact_clients.questions.push(Question { id, client, at: now.monotonic });
             self.route(question, effects);
         }
     }
@@ -244,14 +254,14 @@ impl User {
     /// Handles a contact's answer to such a question. Other answers are ignored. After an error, for example because
     /// the other server cannot be reached, the client's interests stay unknown.
     pub(crate) fn contact_answered(&mut self, now: Now, answer: &Stanza, effects: &mut Effects) {
-        let questions = &mut self.contact_clients.questions;
+        let questions = &mut self.pep.contact_clients.questions;
         let is_it = |question: &Question| {
             answer.id() == Some(&*question.id) && answer.from() == Some(&question.client)
         };
         let Some(at) = questions.iter().position(is_it) else { return };
         let jid = questions.swap_remove(at).client;
         let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
-        if let (Some(info), Some(client)) = (info, self.contact_clients.find(&jid)) {
+        if let (Some(info), Some(client)) = (info, self.pep.contact_clients.find(&jid)) {
             let interests = interests_of(&info);
             if client.is_checkable
                 && let Some(hash) = hash_of(&info).filter(|hash| client.name.ends_with(&format!("#{hash}")))
@@ -260,7 +270,7 @@ impl User {
             }
             client.interests = Some(interests);
         }
-        for jid in [jid].into_iter().chain(self.contact_clients.unknown()) {
+        for jid in [jid].into_iter().chain(self.pep.contact_clients.unknown()) {
             self.learn_interests_of(now, &jid, effects);
         }
     }
@@ -268,7 +278,7 @@ impl User {
     /// A contact on another server was allowed to see the account's presence. Its clients get the last items, too
     /// (XEP-0163 4.3.4).
     pub(crate) fn welcome_contact(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
-        let contacts = self.contact_clients.contacts.as_mut();
+        let contacts = self.pep.contact_clients.contacts.as_mut();
         let Some(clients) = contacts.and_then(|contacts| contacts.get_mut(contact)) else { return };
         clients.iter_mut().for_each(|client| client.is_new = true);
         for jid in clients.iter().map(|client| client.jid.clone()).collect::<Vec<_>>() {

@@ -6,13 +6,15 @@
 //! nodes, publishers other than the owner, subscription options, and the address of the client that published (4.3.1,
 //! 3).
 
+use super::followed::{FOLLOWED, Followed};
 use super::last::last_items;
 use super::relation::relation;
-use super::{owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
+use super::{USAGE, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
 use crate::pubsub::model::Refusal;
 use crate::user::User;
 use crate::user::feature::{Asked, Decision, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::user::timer::Timer;
 use stentor_engine::Effects;
 use stentor_xml::Node;
 use stentor_xmpp::{Condition, IqType, ns};
@@ -63,6 +65,19 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Account, ns::LAST_ITEMS, |user, request, _| last_items(user, request)),
         (Asked::Account, ns::RELATION, relation),
     ],
+    records: &[
+        (USAGE, |user, record| user.pep.usage = serde_json::from_slice(record).unwrap_or_default()),
+        (FOLLOWED, |user, record| user.pep.followed = Followed::recover(record)),
+    ],
+    on_timer: |user, now, timer, effects| {
+        if timer == Timer::DoubtedClients {
+            user.end_doubts(now, effects);
+        }
+    },
+    on_removed: |user, _, effects| {
+        (user.pep.usage, user.pep.followed) = Default::default();
+        user.leave_nodes(effects);
+    },
     ..Feature::named("XEP-0163", "Personal Eventing Protocol", "1.2.2")
 };
 

@@ -14,19 +14,21 @@ pub(crate) const DATA: &str = "urn:xmpp:avatar:data";
 /// The node with the metadata, which names the current picture.
 pub(crate) const METADATA: &str = "urn:xmpp:avatar:metadata";
 /// The name of the record of the picture's hash.
-pub(crate) const AVATAR: &str = "avatar";
+const AVATAR: &str = "avatar";
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     account_features: &["urn:xmpp:pep-vcard-conversion:0"],
     on_available: Some(name_avatar),
     on_item: &[(METADATA, note_avatar)],
+    records: &[(AVATAR, |user, record| user.pep.avatar = read_avatar(record))],
+    on_removed: |user, _, _| user.pep.avatar = None,
     ..Feature::named("XEP-0398", "User Avatar to vCard-Based Avatars Conversion", "1.0.0")
 };
 
 /// 4: adds the hash to presence, unless the client says that there is no picture.
 fn name_avatar(user: &User, presence: &Stanza) -> Option<Decision> {
-    let hash = user.avatar.as_deref()?;
+    let hash = user.pep.avatar.as_deref()?;
     let written = presence.child("x", ns::VCARD_UPDATE);
     let photo = written.as_ref().and_then(|x| x.child("photo", ns::VCARD_UPDATE));
     if photo.is_some_and(|photo| photo.text().trim().is_empty()) {
@@ -44,19 +46,19 @@ fn note_avatar(user: &mut User, metadata: Option<&Element>, effects: &mut Effect
     let mut here = infos.filter(|info| info.name() == "info" && info.attribute("url").is_none());
     let is_hash = |id: &&str| id.len() == 40 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     let hash: Option<Box<str>> = here.find_map(|info| info.attribute("id")).filter(is_hash).map(Into::into);
-    if user.avatar == hash {
+    if user.pep.avatar == hash {
         return;
     }
     match &hash {
         Some(hash) => effects.put(STATE, AVATAR, serde_json::json!({ "v": 1, "hash": hash }).to_string()),
         None => effects.delete(STATE, AVATAR),
     }
-    user.avatar = hash;
+    user.pep.avatar = hash;
     user.show_again(effects);
 }
 
 /// Reads what [`note_avatar`] stored.
-pub(crate) fn read_avatar(record: &[u8]) -> Option<Box<str>> {
+fn read_avatar(record: &[u8]) -> Option<Box<str>> {
     let record: serde_json::Value = serde_json::from_slice(record).ok()?;
     Some(record.get("hash")?.as_str()?.into())
 }
@@ -70,7 +72,7 @@ impl User {
                 continue;
             };
             stanza.remove(|child| child.is("x", ns::VCARD_UPDATE));
-            if self.avatar.is_none() {
+            if self.pep.avatar.is_none() {
                 let none = ElementBuilder::new("x", ns::VCARD_UPDATE).open("photo", ns::VCARD_UPDATE);
                 stanza.push(&none.build());
             }

@@ -5,5 +5,22 @@ mod schedule;
 mod xep_0357_push;
 mod xep_0492_muted;
 
-pub(crate) use schedule::{AWAITED, AWAITED_LAST};
-pub(crate) use xep_0357_push::{FEATURE as PUSH, PUSHES, Pushes};
+use crate::seldom::Empty;
+use schedule::Considered;
+use xep_0357_push::Registration;
+
+pub(crate) use xep_0357_push::FEATURE as PUSH;
+
+/// The clients of an account that can be woken.
+#[derive(Debug, Default)]
+pub(crate) struct Push {
+    clients: Vec<Registration>,
+    /// Messages that wait until the store has read whether their chats are muted.
+    considered: Vec<Considered>,
+    /// The number of the last such question.
+    questions: u64,
+}
+
+impl Empty for Push {
+    const EMPTY: &'static Self = &Self { clients: Vec::new(), considered: Vec::new(), questions: 0 };
+}

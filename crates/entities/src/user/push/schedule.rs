@@ -11,6 +11,7 @@ use crate::pubsub::model::item;
 use crate::stanza::xep_0004_forms::{self as forms, Field};
 use crate::user::User;
 use crate::user::sessions::Resource;
+use crate::user::timer::Timer;
 use stentor_engine::{Effects, Now, Rows};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, Counter, ErrorType, IqType, Jid, Kind, MessageType, Stanza, StanzaError, ns};
@@ -27,16 +28,12 @@ const AWAITED_MAX: usize = 8;
 const CONSIDERED_MAX: usize = 32;
 /// The prefix of the ids of publications.
 const ID: &str = "push-";
-/// The first timer token of clients that have to acknowledge a message.
-pub(crate) const AWAITED: u64 = 16;
-/// The last of these tokens. There is one for each number of a registration.
-pub(crate) const AWAITED_LAST: u64 = AWAITED + u8::MAX as u64;
 /// Questions to the store about muted chats have tokens from here on.
 const QUESTION: u64 = crate::user::messages::EXPIRED;
 
 /// Messages that a client was sent and has not acknowledged.
 #[derive(Clone, Debug)]
-pub(crate) struct Awaited {
+pub(super) struct Awaited {
     /// The counts of the stream that acknowledge the first and the last of them.
     first: Counter,
     last: Counter,
@@ -46,7 +43,7 @@ pub(crate) struct Awaited {
 
 /// Messages for which clients are woken, unless the chats are muted.
 #[derive(Debug)]
-pub(crate) struct Considered {
+pub(super) struct Considered {
     question: u64,
     clients: Vec<u8>,
     stanzas: Vec<Stanza>,
@@ -78,7 +75,7 @@ fn is_reached(count: Counter, by: Counter) -> bool {
 impl User {
     /// Wakes clients for a stanza that has just arrived, and was delivered where possible.
     pub(crate) fn wake_for(&mut self, at: u64, stanza: &Stanza, effects: &mut Effects) {
-        if self.pushes.clients.is_empty() {
+        if self.push.clients.is_empty() {
             return;
         }
         let Some(notable) = notable(&self.jid, stanza) else { return };
@@ -91,7 +88,7 @@ impl User {
         };
         let named = stanza.to().and_then(Jid::resource).filter(|_| is_for_one);
         let mut sleeping = Vec::new();
-        for client in &mut self.pushes.clients {
+        for client in &mut self.push.clients {
             let is_meant = named.is_none_or(|name| name == &*client.resource);
             if !is_meant || !client.is_to_be_woken(notable, at) {
                 continue;
@@ -111,9 +108,8 @@ impl User {
     }
 
     /// The time in which a client had to acknowledge its messages is over.
-    pub(crate) fn check_awaited(&mut self, now: Now, token: u64, effects: &mut Effects) {
-        let number = u8::try_from(token - AWAITED).unwrap_or(u8::MAX);
-        let Some(client) = self.pushes.client(number) else { return };
+    pub(super) fn check_awaited(&mut self, now: Now, number: u8, effects: &mut Effects) {
+        let Some(client) = self.push.client(number) else { return };
         let Some(mut awaited) = client.awaited.take() else { return };
         let name = client.resource.clone();
         let resource = self.resources.iter().find(|resource| resource.name() == &*name);
@@ -124,8 +120,8 @@ impl User {
         }
         if has(awaited.first) {
             awaited.first = awaited.last;
-            effects.timer(ACKNOWLEDGED_WITHIN, token);
-            if let Some(client) = self.pushes.client(number) {
+            Timer::PushAwaited(number).set(ACKNOWLEDGED_WITHIN, effects);
+            if let Some(client) = self.push.client(number) {
                 client.awaited = Some(awaited);
             }
             return;
@@ -138,26 +134,26 @@ impl User {
         if clients.is_empty() {
             return;
         }
-        if self.usage.nodes == 0 {
+        if !self.pep.has_nodes() {
             // Without bookmarks nothing is muted.
             return self.wake(at, &clients, &stanzas, effects);
         }
-        if self.pushes.considered.len() >= CONSIDERED_MAX {
+        if self.push.considered.len() >= CONSIDERED_MAX {
             return;
         }
-        self.pushes.questions += 1;
-        let question = QUESTION | self.pushes.questions;
+        self.push.questions += 1;
+        let question = QUESTION | self.push.questions;
         let chat = |stanza: &Stanza| stanza.from().map(|from| from.to_bare());
         let queries = stanzas.iter().filter_map(chat).map(|chat| item::query(ns::BOOKMARKS, chat.as_str()));
         effects.query(question, queries.collect());
-        self.pushes.considered.push(Considered { question, clients, stanzas });
+        self.push.considered.push(Considered { question, clients, stanzas });
     }
 
     /// Continues with the bookmarks of the chats, which the store has read.
     pub(crate) fn considered(&mut self, now: Now, question: u64, rows: &[Rows], effects: &mut Effects) {
-        let at = self.pushes.considered.iter().position(|considered| considered.question == question);
+        let at = self.push.considered.iter().position(|considered| considered.question == question);
         let Some(at) = at else { return };
-        let Considered { clients, mut stanzas, .. } = self.pushes.considered.swap_remove(at);
+        let Considered { clients, mut stanzas, .. } = self.push.considered.swap_remove(at);
         let mut bookmarks = rows.iter().map(|row| item::read(Some(row)).and_then(|item| item.payload()));
         stanzas.retain(|stanza| {
             let bookmark = bookmarks.next().flatten();
@@ -174,7 +170,7 @@ impl User {
         let mut publications = Vec::new();
         for number in clients {
             // The client may have been woken while the store was asked.
-            let client = self.pushes.client(*number).filter(|client| client.is_to_be_woken(reason, at));
+            let client = self.push.client(*number).filter(|client| client.is_to_be_woken(reason, at));
             let Some(client) = client else { continue };
             let Ok(service) = Jid::parse(&client.service) else { continue };
             client.woken = Some(at);
@@ -205,7 +201,7 @@ impl User {
     /// Handles a service's answer to a publication (7.1).
     pub(crate) fn push_answered(&mut self, at: u64, stanza: &Stanza, effects: &mut Effects) {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse().ok());
-        let Some(client) = number.and_then(|number| self.pushes.client(number)) else { return };
+        let Some(client) = number.and_then(|number| self.push.client(number)) else { return };
         if stanza.from().is_none_or(|from| from.as_str() != &*client.service) {
             return;
         }
@@ -233,11 +229,11 @@ impl User {
 
     /// The client with this resource is awake.
     pub(crate) fn is_awake(&mut self, name: &str, effects: &mut Effects) {
-        if self.pushes.clients.is_empty() {
+        if self.push.clients.is_empty() {
             return;
         }
         let mut was_woken = false;
-        for client in self.pushes.clients.iter_mut().filter(|client| &*client.resource == name) {
+        for client in self.push.clients.iter_mut().filter(|client| &*client.resource == name) {
             was_woken |= client.woken.take().is_some();
         }
         if was_woken {
@@ -269,7 +265,7 @@ impl Registration {
     /// The client was sent a message. This count of the stream acknowledges it.
     fn awaits(&mut self, count: Counter, stanza: &Stanza, effects: &mut Effects) {
         let awaited = self.awaited.get_or_insert_with(|| {
-            effects.timer(ACKNOWLEDGED_WITHIN, AWAITED + u64::from(self.number));
+            Timer::PushAwaited(self.number).set(ACKNOWLEDGED_WITHIN, effects);
             Awaited { first: count, last: count, stanzas: Vec::new() }
         });
         awaited.last = count;

@@ -4,13 +4,15 @@
 //!
 //! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
 
+use super::Push;
 use super::schedule::Awaited;
 use crate::pubsub::model::item::text_of;
-use crate::seldom::Empty;
+use crate::seldom::Seldom;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::user::timer::Timer;
 use serde::{Deserialize, Serialize};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
@@ -21,13 +23,21 @@ pub(crate) const FEATURE: Feature = Feature {
     account_features: &[ns::PUSH],
     requests: &[
         (Asked::OwnAccount, ns::PUSH, answer),
-        (Asked::Operator, ns::PUSH, |user, _, _| Ok(Reply::With(user.pushes.report(user)))),
+        (Asked::Operator, ns::PUSH, |user, _, _| Ok(Reply::With(user.push.report(user)))),
     ],
+    records: &[(PUSHES, |user, record| *user.push = Push::recover(record))],
+    on_timer: |user, now, timer, effects| {
+        if let Timer::PushAwaited(number) = timer {
+            user.check_awaited(now, number, effects);
+        }
+    },
+    on_removed: |user, _, _| user.push = Seldom::default(),
+    is_idle: |user| user.push.considered.is_empty(),
     ..Feature::named("XEP-0357", "Push Notifications", "0.4.1")
 };
 
 /// The name of the record of all registrations, in the collection `state`.
-pub(crate) const PUSHES: &str = "push";
+pub(super) const PUSHES: &str = "push";
 /// Registrations of one account. When there are more, the oldest is removed.
 const CLIENTS_MAX: usize = 10;
 /// Bytes of the options that a service wants with each publication.
@@ -35,23 +45,9 @@ const OPTIONS_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of the name of a service's node.
 const NODE_BYTES_MAX: usize = 1_024;
 
-/// The clients of an account that can be woken.
-#[derive(Debug, Default)]
-pub(crate) struct Pushes {
-    pub clients: Vec<Registration>,
-    /// Messages that wait until the store has read whether their chats are muted.
-    pub considered: Vec<super::schedule::Considered>,
-    /// The number of the last such question.
-    pub questions: u64,
-}
-
-impl Empty for Pushes {
-    const EMPTY: &'static Self = &Self { clients: Vec::new(), considered: Vec::new(), questions: 0 };
-}
-
 /// A client that can be woken.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Registration {
+pub(super) struct Registration {
     /// Distinguishes it from the account's other registrations.
     pub number: u8,
     pub service: Box<str>,
@@ -98,7 +94,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
             }
             let (service, resource) = (service.as_str().into(), resource.name().into());
             let node = node.into();
-            user.pushes.register(Registration {
+            user.push.register(Registration {
                 number: 0,
                 service,
                 node,
@@ -113,7 +109,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
             });
         }
         // 6: for one node, or for all nodes of the service.
-        ("disable", IqType::Set) => user.pushes.clients.retain(|client| {
+        ("disable", IqType::Set) => user.push.clients.retain(|client| {
             *client.service != *service.as_str() || node.is_some_and(|node| *client.node != *node)
         }),
         _ => return Err(Condition::BadRequest.into()),
@@ -122,9 +118,9 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
     Ok(Reply::Done)
 }
 
-impl Pushes {
+impl Push {
     /// Restores the registrations from their record.
-    pub(crate) fn recover(value: &[u8]) -> Self {
+    pub(super) fn recover(value: &[u8]) -> Self {
         let stored = serde_json::from_slice::<Stored>(value).ok().filter(|stored| stored.v == 1);
         Self { clients: stored.map(|stored| stored.clients).unwrap_or_default(), ..Self::default() }
     }
@@ -143,7 +139,7 @@ impl Pushes {
     }
 
     /// The registration with this number.
-    pub(crate) fn client(&mut self, number: u8) -> Option<&mut Registration> {
+    pub(super) fn client(&mut self, number: u8) -> Option<&mut Registration> {
         self.clients.iter_mut().find(|client| client.number == number)
     }
 
@@ -177,12 +173,18 @@ impl Pushes {
 }
 
 impl User {
+    /// Removes the registrations of the resources with such names.
+    pub(crate) fn stop_pushes(&mut self, is_meant: impl Fn(&str) -> bool, effects: &mut Effects) {
+        self.push.clients.retain(|client| !is_meant(&client.resource));
+        self.record_pushes(effects);
+    }
+
     /// Stores all registrations.
-    pub(crate) fn record_pushes(&self, effects: &mut Effects) {
-        if self.pushes.clients.is_empty() {
+    pub(super) fn record_pushes(&self, effects: &mut Effects) {
+        if self.push.clients.is_empty() {
             return effects.delete(STATE, PUSHES);
         }
-        let stored = Stored { v: 1, clients: self.pushes.clients.clone() };
+        let stored = Stored { v: 1, clients: self.push.clients.clone() };
         effects.put(STATE, PUSHES, serde_json::to_vec(&stored).unwrap_or_default());
     }
 }

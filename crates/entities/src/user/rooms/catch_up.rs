@@ -3,7 +3,8 @@
 //! the account. That one asks the room for the later messages. Only in a cluster, and only for rooms of this server.
 
 use crate::seldom::Empty;
-use crate::user::{User, timer};
+use crate::user::User;
+use crate::user::timer::Timer;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Heard, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
@@ -33,7 +34,7 @@ struct Gap {
 
 /// The questions to rooms that have no answer yet.
 #[derive(Debug, Default)]
-pub(crate) struct Gaps(Vec<Gap>);
+pub(super) struct Gaps(Vec<Gap>);
 
 impl Empty for Gaps {
     const EMPTY: &'static Self = &Self(Vec::new());
@@ -62,8 +63,8 @@ impl User {
         if !self.is_room(room) {
             return None;
         }
-        if !self.gaps.0.is_empty() {
-            self.gaps.0.retain(|gap| gap.client != resource.jid || gap.room.as_str() != room.bare());
+        if !self.rooms.gaps.0.is_empty() {
+            self.rooms.gaps.0.retain(|gap| gap.client != resource.jid || gap.room.as_str() != room.bare());
         }
         Some(told(heard, room.bare()))
     }
@@ -78,9 +79,9 @@ impl User {
         let questions = rooms.into_iter().map(|room| (told(heard, room.as_str()), room));
         let questions: Vec<(Element, BareJid)> = questions.collect();
         let (client, id) = (resource.jid.clone(), format!("{ID}{}", resource.attachment));
-        if !self.gaps.0.is_empty() {
+        if !self.rooms.gaps.0.is_empty() {
             // If the client attaches a second time, the new answers cover the old ones.
-            self.gaps.0.retain(|gap| gap.client != client);
+            self.rooms.gaps.0.retain(|gap| gap.client != client);
         }
         if questions.is_empty() {
             return;
@@ -94,9 +95,9 @@ impl User {
             self.route(question, effects);
             let (client, id) = (client.clone(), id.clone());
             let until = now.monotonic.saturating_add(ANSWERS_WITHIN);
-            self.gaps.0.push(Gap { client, room, id, until, waiting: Vec::new() });
+            self.rooms.gaps.0.push(Gap { client, room, id, until, waiting: Vec::new() });
         }
-        effects.timer(ANSWERS_WITHIN, timer::MISSED);
+        Timer::RoomCatchUp.set(ANSWERS_WITHIN, effects);
     }
 
     /// Handles a message of a room for a client that may have missed others. Returns true if the message waits, or is
@@ -109,8 +110,8 @@ impl User {
         let is_of_room = from.is_bare() && self.hosts.has_rooms(from.domain());
         let is_answer = is_of_room && stanza.id().is_some_and(|id| id.starts_with(ID));
         let is_its = |gap: &Gap| gap.room.as_str() == from.bare() && gap.client.as_str() == to.as_str();
-        let Some(place) = self.gaps.0.iter().position(is_its) else { return is_answer };
-        let Some(gap) = self.gaps.0.get_mut(place) else { return is_answer };
+        let Some(place) = self.rooms.gaps.0.iter().position(is_its) else { return is_answer };
+        let Some(gap) = self.rooms.gaps.0.get_mut(place) else { return is_answer };
         if is_answer && stanza.id() != Some(&gap.id) {
             return true;
         }
@@ -121,7 +122,7 @@ impl User {
             gap.waiting.push(stanza.clone());
             return true;
         }
-        let gap = self.gaps.0.swap_remove(place);
+        let gap = self.rooms.gaps.0.swap_remove(place);
         if !is_answer || stanza.is_error() {
             self.let_through(now, gap, effects);
         }
@@ -129,11 +130,11 @@ impl User {
     }
 
     /// Ends the wait for rooms that have not answered in time.
-    pub(crate) fn stop_waiting_for_missed(&mut self, now: Now, effects: &mut Effects) {
-        if self.gaps.0.is_empty() {
+    pub(super) fn stop_waiting_for_missed(&mut self, now: Now, effects: &mut Effects) {
+        if self.rooms.gaps.0.is_empty() {
             return;
         }
-        let late = self.gaps.0.extract_if(.., |gap| gap.until <= now.monotonic);
+        let late = self.rooms.gaps.0.extract_if(.., |gap| gap.until <= now.monotonic);
         let late: Vec<Gap> = late.collect();
         late.into_iter().for_each(|gap| self.let_through(now, gap, effects));
     }

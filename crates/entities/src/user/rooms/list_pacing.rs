@@ -11,7 +11,7 @@ const ASKED_MAX: usize = 256;
 
 /// The pings of rooms that wait until a client has room.
 #[derive(Debug, Default)]
-pub(crate) struct Asked(Vec<Stanza>);
+pub(super) struct Pings(Vec<Stanza>);
 
 impl User {
     /// Handles a request if it is such a ping. Returns whether it was one.
@@ -23,10 +23,10 @@ impl User {
             && stanza.from().is_some_and(is_of_room);
         if is_question {
             // If the same room sends several pings to the same client, only the last one counts.
-            self.asked.0.retain(|other| (other.from(), other.to()) != (stanza.from(), stanza.to()));
-            self.asked.0.push(stanza.clone());
-            if self.asked.0.len() > ASKED_MAX {
-                let oldest = self.asked.0.remove(0);
+            self.rooms.pings.0.retain(|other| (other.from(), other.to()) != (stanza.from(), stanza.to()));
+            self.rooms.pings.0.push(stanza.clone());
+            if self.rooms.pings.0.len() > ASKED_MAX {
+                let oldest = self.rooms.pings.0.remove(0);
                 self.route(oldest.result_reply(None), effects);
             }
         }
@@ -36,16 +36,16 @@ impl User {
     /// Called after each event. Answers the pings for clients that have room again, and removes those for clients
     /// that have left.
     pub(crate) fn answer_rooms(&mut self, effects: &mut Effects) {
-        if self.asked.0.is_empty() {
+        if self.rooms.pings.0.is_empty() {
             return;
         }
-        for question in std::mem::take(&mut self.asked.0) {
+        for question in std::mem::take(&mut self.rooms.pings.0) {
             let is_meant = |name: &str| question.to().and_then(Jid::resource) == Some(name);
             match self.resources.iter().find(|resource| is_meant(resource.name())) {
                 Some(resource) if resource.has_room(&self.hosts.limits) => {
                     self.route(question.result_reply(None), effects);
                 }
-                Some(_) => self.asked.0.push(question),
+                Some(_) => self.rooms.pings.0.push(question),
                 None => {}
             }
         }

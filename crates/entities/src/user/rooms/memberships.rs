@@ -11,20 +11,20 @@ use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
 
 /// The name of their record, in the collection `state`.
-pub(crate) const ROOMS: &str = "rooms";
+pub(super) const ROOMS: &str = "rooms";
 /// Rooms that are remembered. In further rooms, the account stays a member after its removal.
 const ROOMS_MAX: usize = 5_000;
 
 /// The addresses of the rooms.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Memberships {
+pub(super) struct Memberships {
     v: u8,
     rooms: BTreeSet<Box<str>>,
 }
 
 impl Memberships {
     /// Restores the record. One that cannot be read is ignored.
-    pub(crate) fn recover(value: &[u8]) -> Self {
+    pub(super) fn recover(value: &[u8]) -> Self {
         serde_json::from_slice(value).unwrap_or_default()
     }
 }
@@ -37,20 +37,21 @@ impl User {
         // A room never forwards messages from its bare address, so this comes from the room itself.
         let is_room = |from: &&stentor_xmpp::Jid| from.is_bare() && self.hosts.has_rooms(from.domain());
         let Some(room) = stanza.from().filter(is_room) else { return false };
-        let rooms = &mut self.memberships.rooms;
+        let rooms = &mut self.rooms.memberships.rooms;
         let is_changed = match belongs.attribute("is") {
             Some("1") => rooms.len() < ROOMS_MAX && rooms.insert(room.as_str().into()),
             _ => rooms.remove(room.as_str()),
         };
         if is_changed {
-            self.memberships.v = 1;
-            effects.put(STATE, ROOMS, serde_json::to_vec(&self.memberships).unwrap_or_default());
+            self.rooms.memberships.v = 1;
+            effects.put(STATE, ROOMS, serde_json::to_vec(&self.rooms.memberships).unwrap_or_default());
         }
         true
     }
 
     /// Notifies the rooms that the account was removed.
-    pub(crate) fn leave_rooms(&mut self, now: Now, memberships: Memberships, effects: &mut Effects) {
+    pub(super) fn leave_rooms(&mut self, now: Now, effects: &mut Effects) {
+        let memberships = std::mem::take(&mut self.rooms.memberships);
         for room in memberships.rooms.iter().filter_map(|room| BareJid::parse(room).ok()) {
             let mut told = Stanza::message(MessageType::Normal);
             told.set_from(Some(self.jid.to_jid()));

@@ -6,13 +6,25 @@
 
 use crate::seldom::Empty;
 use crate::stanza::xep_0203_delay::timestamp;
+use crate::user::User;
 use crate::user::contacts::bare_presence;
-use crate::user::{User, timer};
+use crate::user::feature::Feature;
+use crate::user::timer::Timer;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Event, Key, Now};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{
     Condition, FullJid, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns,
+};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    on_timer: |user, now, timer, effects| {
+        if timer == Timer::SelfPing {
+            user.ask_rooms(now, effects);
+        }
+    },
+    ..Feature::named("XEP-0410", "MUC Self-Ping (Schrödinger's Chat)", "1.1.0")
 };
 
 /// The prefix of the switches that remember a client's rooms. The address in the room follows. The value is the
@@ -51,7 +63,7 @@ struct Seat {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct Seats {
+pub(super) struct Seats {
     seats: Vec<Seat>,
     /// When the timer runs out, on the monotonic clock.
     due: Option<u64>,
@@ -78,7 +90,7 @@ impl Seats {
     }
 
     /// True if no client is in a room of another server.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.seats.is_empty()
     }
 }
@@ -114,12 +126,12 @@ impl User {
                     continue;
                 };
                 let is_known = |seat: &Seat| seat.client == resource.jid && seat.address == address;
-                if self.seats.seats.len() < SEATS_MAX && !self.seats.seats.iter().any(is_known) {
+                if self.rooms.seats.seats.len() < SEATS_MAX && !self.rooms.seats.seats.iter().any(is_known) {
                     let (client, heard) = (resource.jid.clone(), now.unix);
                     // If another process had this user, only that one knew the state of the connection.
                     let ask = now.monotonic + if is_in { BROKEN } else { SILENT };
                     let (others, unseen) = Default::default();
-                    self.seats.seats.push(Seat { client, address, is_in, heard, ask, others, unseen });
+                    self.rooms.seats.seats.push(Seat { client, address, is_in, heard, ask, others, unseen });
                 }
             }
         }
@@ -128,17 +140,19 @@ impl User {
 
     /// A client leaves a room, or all of them.
     pub(crate) fn leaves_seat(&mut self, index: usize, address: Option<&Jid>) {
-        let Some(resource) = self.resources.get_mut(index).filter(|_| !self.seats.is_empty()) else { return };
+        let Some(resource) = self.resources.get_mut(index).filter(|_| !self.rooms.seats.is_empty()) else {
+            return;
+        };
         let is_left = |seat: &Seat| {
             seat.client == resource.jid && address.is_none_or(|left| left.as_str() == seat.address.as_str())
         };
-        for seat in self.seats.seats.extract_if(.., |seat| is_left(seat)).collect::<Vec<_>>() {
+        for seat in self.rooms.seats.seats.extract_if(.., |seat| is_left(seat)).collect::<Vec<_>>() {
             resource.switches.set(&format!("{SWITCH}{}", seat.address), None);
         }
     }
 
     fn leaves_at(&mut self, place: usize, effects: &mut Effects) {
-        let Some(Seat { client, address, .. }) = self.seats.seats.get(place) else { return };
+        let Some(Seat { client, address, .. }) = self.rooms.seats.seats.get(place) else { return };
         let (client, address) = (client.clone(), address.to_jid());
         if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
             self.leaves_seat(index, Some(&address));
@@ -151,9 +165,10 @@ impl User {
 
     /// Handles a stanza that may come from such a room. Returns true if it was only for the server.
     pub(crate) fn heard_of_room(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some(from) = stanza.from() else { return false };
+        let Some(from) = stanza.from().filter(|_| !self.rooms.seats.is_empty()) else { return false };
         if stanza.kind() == Kind::Message && stanza.has_child("broken", ns::STENTOR_REMOTE) {
-            let of_domain = self.seats.seats.iter_mut().filter(|seat| seat.address.domain() == from.domain());
+            let of_domain =
+                self.rooms.seats.seats.iter_mut().filter(|seat| seat.address.domain() == from.domain());
             of_domain.for_each(|seat| seat.ask = now.monotonic + BROKEN);
             self.schedule_rooms(now, effects);
             return true;
@@ -161,15 +176,15 @@ impl User {
         let Some(client) = stanza.to().and_then(Jid::to_full) else { return false };
         let room = from.to_bare();
         if stanza.kind() == Kind::Presence {
-            self.seats.note(&client, from, stanza.presence_type());
+            self.rooms.seats.note(&client, from, stanza.presence_type());
         }
-        for seat in self.seats.seats.iter_mut().filter(|seat| seat.client == client) {
+        for seat in self.rooms.seats.seats.iter_mut().filter(|seat| seat.client == client) {
             if seat.address.to_bare() == room && !stanza.is_error() {
                 (seat.heard, seat.ask) = (now.unix, now.monotonic + SILENT);
             }
         }
         let is_own = |seat: &Seat| seat.client == client && seat.address.as_str() == from.as_str();
-        let Some(place) = self.seats.seats.iter().position(is_own) else { return false };
+        let Some(place) = self.rooms.seats.seats.iter().position(is_own) else { return false };
         let is_ours = stanza.id().is_some_and(|id| id.starts_with(ID));
         match stanza.kind() {
             Kind::Iq if is_ours => {
@@ -194,7 +209,7 @@ impl User {
         is_ours: bool,
         effects: &mut Effects,
     ) -> bool {
-        let Some(seat) = self.seats.seats.get_mut(place) else { return false };
+        let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return false };
         match stanza.presence_type() {
             PresenceType::Unavailable => self.leaves_at(place, effects),
             PresenceType::Error if seat.is_in && is_unreachable(stanza) => {
@@ -255,7 +270,7 @@ impl User {
 
     /// 3.2: handles the answer to a ping.
     fn room_answers(&mut self, now: Now, place: usize, answer: &Stanza, effects: &mut Effects) {
-        let Some(seat) = self.seats.seats.get_mut(place) else { return };
+        let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return };
         let condition = condition_of(answer).filter(|_| answer.iq_type() == IqType::Error);
         match condition {
             None | Some(Condition::ServiceUnavailable | Condition::FeatureNotImplemented) => {
@@ -273,7 +288,7 @@ impl User {
 
     /// Repeats a client's request to enter. The room sends the messages since it was last heard.
     fn enters_again(&mut self, now: Now, place: usize, effects: &mut Effects) {
-        let Some(seat) = self.seats.seats.get_mut(place) else { return };
+        let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return };
         let Some(resource) = self.resources.iter().find(|resource| resource.jid == seat.client) else {
             return;
         };
@@ -296,10 +311,10 @@ impl User {
     }
 
     /// Asks the rooms that have been silent for too long.
-    pub(crate) fn ask_rooms(&mut self, now: Now, effects: &mut Effects) {
-        self.seats.due = None;
+    pub(super) fn ask_rooms(&mut self, now: Now, effects: &mut Effects) {
+        self.rooms.seats.due = None;
         let mut pings = Vec::new();
-        for seat in self.seats.seats.iter_mut().filter(|seat| seat.ask <= now.monotonic) {
+        for seat in self.rooms.seats.seats.iter_mut().filter(|seat| seat.ask <= now.monotonic) {
             seat.ask = now.monotonic + AGAIN;
             let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", now.monotonic));
             ping.set_from(Some(seat.client.to_jid()));
@@ -312,10 +327,10 @@ impl User {
     }
 
     fn schedule_rooms(&mut self, now: Now, effects: &mut Effects) {
-        let next = self.seats.seats.iter().map(|seat| seat.ask).min();
-        if let Some(next) = next.filter(|next| self.seats.due.is_none_or(|due| *next < due)) {
-            self.seats.due = Some(next);
-            effects.timer(next.saturating_sub(now.monotonic), timer::ROOMS);
+        let next = self.rooms.seats.seats.iter().map(|seat| seat.ask).min();
+        if let Some(next) = next.filter(|next| self.rooms.seats.due.is_none_or(|due| *next < due)) {
+            self.rooms.seats.due = Some(next);
+            Timer::SelfPing.set(next.saturating_sub(now.monotonic), effects);
         }
     }
 }

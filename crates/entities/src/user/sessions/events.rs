@@ -2,10 +2,11 @@
 
 use super::resource::{Management, Resource};
 use super::unacknowledged::{Pending, Source};
+use crate::user::User;
 use crate::user::collection::STREAMS;
 use crate::user::contacts::GIVEN_LATELY;
 use crate::user::load::{Over, put_stream};
-use crate::user::{User, timer};
+use crate::user::timer::Timer;
 use core::net::IpAddr;
 use stentor_engine::{
     Effects, FromSession, MemberId, Now, Planted, Resumed, SessionKey, StreamId, ToSession,
@@ -227,7 +228,7 @@ impl User {
                 // The session has checked the count already, but may have lacked some data.
                 if let Some(session) = resource.session.take() {
                     effects.session(session, ToSession::End(error.into()));
-                    effects.timer(0, timer::expiry(resource.attachment));
+                    Timer::Resumption(resource.attachment).set(0, effects);
                 }
             }
         }
@@ -254,7 +255,7 @@ impl User {
             Some(management) if resumable && management.is_resumable => {
                 resource.session = None;
                 resource.lost = now.monotonic;
-                effects.timer(u64::from(management.max) * 1_000, timer::expiry(attachment));
+                Timer::Resumption(attachment).set(u64::from(management.max) * 1_000, effects);
             }
             _ => self.end_resource(now, index, None, effects),
         }
@@ -311,7 +312,7 @@ impl User {
                 effects.session(session, ToSession::End(error));
             }
             // The resource ends by a timer, since the caller may still be sending to other resources.
-            effects.timer(0, timer::expiry(resource.attachment));
+            Timer::Resumption(resource.attachment).set(0, effects);
         }
     }
 

@@ -9,8 +9,9 @@ use super::replay::Replay;
 use super::resource::{Management, Reading, Resource};
 use super::unacknowledged::{Pending, Source};
 use crate::stanza::xep_0334_hints;
+use crate::user::User;
 use crate::user::load::epoch_of;
-use crate::user::{User, timer};
+use crate::user::timer::Timer;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::limits::{ATTACH_TIME_MAX, ENTITY_EVENTS_MAX};
@@ -87,7 +88,7 @@ impl User {
             return;
         }
         if !lost.resources.is_empty() {
-            effects.timer(ATTACH_TIME_MAX, timer::GATHERED);
+            Timer::Gathered.set(ATTACH_TIME_MAX, effects);
         }
         let (expected, gone) = lost.resources.into_iter().partition(|expected| expected.session.is_some());
         let (is_open, until) = (lost.gathers, now.monotonic.saturating_add(ATTACH_TIME_MAX));
@@ -100,7 +101,7 @@ impl User {
         if let Some(gathering) = &mut self.gathering {
             if let left @ 1.. = gathering.until.saturating_sub(now.monotonic) {
                 // An earlier user set this timer, and was lost as well.
-                return effects.timer(left, timer::GATHERED);
+                return Timer::Gathered.set(left, effects);
             }
             gathering.gone.append(&mut gathering.expected);
         }

@@ -2,8 +2,9 @@
 //! next process does. The records are written when the server stops, and deleted when the user is loaded.
 
 use super::resource::{Management, Reading, Resource};
+use crate::user::User;
 use crate::user::account::LEFT;
-use crate::user::{User, timer};
+use crate::user::timer::Timer;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use stentor_engine::{Collection, Effects, LogId, Managed, Now, OutboundCopy, Record, Snapshot, StreamId};
@@ -98,7 +99,7 @@ impl User {
         resource.management = Some(Box::new(management));
         self.resources.push(resource);
         self.find_seats(now, true, effects);
-        effects.timer(left, timer::expiry(attachment));
+        Timer::Resumption(attachment).set(left, effects);
     }
 }
 
