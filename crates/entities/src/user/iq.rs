@@ -4,6 +4,7 @@
 use super::User;
 use super::feature::Asked;
 use super::received::refused;
+use super::sessions::Resource;
 use crate::seldom::Empty;
 use std::collections::VecDeque;
 use std::fmt;
@@ -22,6 +23,31 @@ const REQUEST: u64 = 1 << 63;
 /// The prefix of the ids of operators' requests.
 const OPERATOR: &str = "operator-";
 
+/// Where a request comes from, and so where its answer goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// The account's own resource at this index.
+    Client(usize),
+    /// Anybody else: another account, another server, or a component in its own name.
+    Other,
+    /// A component, in the account's name (XEP-0356).
+    Component,
+    /// An operator, or a session on behalf of its client.
+    Operator,
+    /// The server itself, which does something for the account.
+    Server,
+}
+
+impl Origin {
+    /// The index of the resource, if it is one of the account's own.
+    pub(crate) fn client(self) -> Option<usize> {
+        match self {
+            Self::Client(index) => Some(index),
+            Self::Other | Self::Component | Self::Operator | Self::Server => None,
+        }
+    }
+}
+
 /// A request to be answered here.
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
@@ -30,8 +56,7 @@ pub(crate) struct Request<'a> {
     pub kind: IqType,
     /// The sender.
     pub from: &'a Jid,
-    /// The resource that sent it, if it is one of the account's own. For others this has no meaning.
-    pub index: usize,
+    pub origin: Origin,
     /// The domain of the recipient.
     pub to_domain: &'a str,
     /// The complete stanza.
@@ -71,7 +96,7 @@ pub(crate) struct Waiting {
     /// True if a request that is answered in turn is under way.
     is_turn_taken: bool,
     /// Requests that wait for their turn.
-    turns: VecDeque<(Stanza, Handler)>,
+    turns: VecDeque<(Origin, Stanza, Handler)>,
     /// Requests of operators without an answer.
     asks: Vec<Ask>,
 }
@@ -89,6 +114,7 @@ impl Empty for Waiting {
 /// A request that waits for the store.
 struct Waits {
     question: u64,
+    origin: Origin,
     stanza: Stanza,
     next: Next,
     /// True if the answer to this request allows the next request in turn to begin.
@@ -109,10 +135,8 @@ impl Waiting {
         }
     }
 
-    /// The operator's request to which this stanza is the answer, if there is one. Nobody else can send from the
-    /// address of a served domain.
-    fn take_ask(&mut self, reply: &Stanza, domain: &str) -> Option<Ask> {
-        reply.to().filter(|to| to.as_str() == domain)?;
+    /// The operator's request to which this stanza is the answer.
+    fn take_ask(&mut self, reply: &Stanza) -> Option<Ask> {
         let ask = Ask(reply.id()?.strip_prefix(OPERATOR)?.parse().ok()?);
         let at = self.asks.iter().position(|waits| *waits == ask)?;
         Some(self.asks.swap_remove(at))
@@ -126,18 +150,18 @@ impl User {
         stanza.set_to(Some(self.jid.to_jid()));
         stanza.set_id(Some(&format!("{OPERATOR}{}", ask.0)));
         self.waiting.asks.push(ask);
-        self.ask(now, usize::MAX, Asked::Operator, &stanza, effects);
+        self.ask(now, Origin::Operator, Asked::Operator, &stanza, effects);
     }
 
-    /// Handles a request from one of the account's own resources, to the account or to the server.
-    pub(crate) fn serve(&mut self, now: Now, index: usize, stanza: &Stanza, effects: &mut Effects) {
+    /// Handles a request in the account's own name, to the account or to the server.
+    pub(crate) fn serve(&mut self, now: Now, origin: Origin, stanza: &Stanza, effects: &mut Effects) {
         let asked = match stanza.to() {
             Some(to) if to.local().is_some() => Asked::OwnAccount,
             Some(to) if self.hosts.has_uploads(to.domain()) => Asked::Uploads,
             Some(_) => Asked::Server,
             None => Asked::OwnAccount,
         };
-        self.ask(now, index, asked, stanza, effects);
+        self.ask(now, origin, asked, stanza, effects);
     }
 
     /// Handles a request from somebody else, to the account or to the server. The server answers for the account.
@@ -152,20 +176,20 @@ impl User {
             (Some(_), Some(false)) => return refused(Condition::Forbidden),
             (Some(_), None) => Asked::Account,
         };
-        self.ask(now, usize::MAX, asked, stanza, effects);
+        self.ask(now, Origin::Other, asked, stanza, effects);
         Outcome::Accepted
     }
 
-    /// Answers a request. `index` is the resource that sent it, if it is one of the user's own.
+    /// Answers a request.
     pub(crate) fn ask(
         &mut self,
         now: Now,
-        index: usize,
+        origin: Origin,
         asked: Asked,
         stanza: &Stanza,
         effects: &mut Effects,
     ) {
-        let answer = match request(now, index, stanza) {
+        let answer = match request(now, origin, stanza) {
             Some(request) => match self.delegated(asked, &request) {
                 Some(component) => self.forward_to_component(&request, component, effects),
                 None => match self.handler(asked, request.payload.namespace()) {
@@ -175,7 +199,7 @@ impl User {
             },
             None => Err(Condition::BadRequest.into()),
         };
-        self.answer_request(index, stanza, false, answer, effects);
+        self.answer_request(origin, stanza, false, answer, effects);
         self.take_turns(now, effects);
     }
 
@@ -183,16 +207,16 @@ impl User {
     fn take_turns(&mut self, now: Now, effects: &mut Effects) {
         while !self.waiting.is_turn_taken
             && !self.waiting.turns.is_empty()
-            && let Some((stanza, handler)) = self.waiting.turns.pop_front()
+            && let Some((origin, stanza, handler)) = self.waiting.turns.pop_front()
         {
             self.waiting.is_turn_taken = true;
-            let index = self.asking(&stanza);
-            let answer = match request(now, index, &stanza) {
+            let origin = self.origin_now(origin, &stanza);
+            let answer = match request(now, origin, &stanza) {
                 _ if self.is_removed() => Err(Condition::ServiceUnavailable.into()),
                 Some(request) => handler(self, &request, effects),
                 None => Err(Condition::BadRequest.into()),
             };
-            self.answer_request(index, &stanza, true, answer, effects);
+            self.answer_request(origin, &stanza, true, answer, effects);
         }
     }
 
@@ -204,15 +228,23 @@ impl User {
 
     /// Answers a request for which the handler returned [`Reply::Itself`]. The payload of the request is not needed.
     pub(super) fn answer_later(&mut self, request: &Stanza, answer: Answer, effects: &mut Effects) {
-        self.answer_request(self.asking(request), request, false, answer, effects);
+        self.answer_request(self.origin_now(Origin::Other, request), request, false, answer, effects);
     }
 
-    /// The current index of the resource that sent the request. If the resource has ended, nobody gets the answer.
-    fn asking(&self, stanza: &Stanza) -> usize {
-        let asks = |resource: &super::Resource| {
-            stanza.from().is_some_and(|from| from.as_str() == resource.jid.as_str())
-        };
-        self.resources.iter().position(asks).unwrap_or(usize::MAX)
+    /// The origin of a request that has waited. Its resource may have another index now. If it has ended, nobody gets
+    /// the answer.
+    fn origin_now(&self, before: Origin, stanza: &Stanza) -> Origin {
+        let index =
+            || self.resources.iter().position(|it| stanza.from().map(Jid::as_str) == Some(it.jid.as_str()));
+        match before {
+            Origin::Client(_) | Origin::Other => index().map_or(Origin::Other, Origin::Client),
+            Origin::Component | Origin::Operator | Origin::Server => before,
+        }
+    }
+
+    /// The resource that sent a request, if it is one of the account's own.
+    pub(super) fn client_of(&mut self, request: &Request<'_>) -> Option<&mut Resource> {
+        self.resources.get_mut(request.origin.client()?)
     }
 
     /// Continues a request, if the store's answer is for one. Otherwise returns the rows.
@@ -227,15 +259,15 @@ impl User {
             return Some(rows);
         }
         let at = self.waiting.requests.iter().position(|waits| waits.question == question)?;
-        let Waits { stanza, next, has_turn, .. } = self.waiting.requests.swap_remove(at);
-        let index = self.asking(&stanza);
+        let Waits { origin, stanza, next, has_turn, .. } = self.waiting.requests.swap_remove(at);
+        let origin = self.origin_now(origin, &stanza);
         let is_failed = rows.iter().any(|rows| matches!(rows, Rows::Failed(_)));
-        let answer = match request(now, index, &stanza) {
+        let answer = match request(now, origin, &stanza) {
             _ if self.is_removed() => Err(Condition::ServiceUnavailable.into()),
             Some(request) if !is_failed => next(self, &request, rows, effects),
             _ => Err(Condition::InternalServerError.into()),
         };
-        self.answer_request(index, &stanza, has_turn, answer, effects);
+        self.answer_request(origin, &stanza, has_turn, answer, effects);
         self.take_turns(now, effects);
         None
     }
@@ -248,7 +280,7 @@ impl User {
             [self.jid.as_str(), self.jid.domain()].iter().position(|known| *known == from)
         };
         let waiting = self.waiting.requests.iter().map(|waits| &waits.stanza);
-        let waiting = waiting.chain(self.waiting.turns.iter().map(|(stanza, _)| stanza));
+        let waiting = waiting.chain(self.waiting.turns.iter().map(|(_, stanza, _)| stanza));
         let asks = sender(stanza);
         let (count, bytes) = waiting
             .filter(|other| sender(other) == asks)
@@ -258,7 +290,7 @@ impl User {
 
     fn answer_request(
         &mut self,
-        index: usize,
+        origin: Origin,
         stanza: &Stanza,
         has_turn: bool,
         answer: Answer,
@@ -273,13 +305,19 @@ impl User {
                 stanza.error_reply(Condition::ResourceConstraint.into())
             }
             Ok(Reply::InTurn(handler)) => {
-                self.waiting.turns.push_back((stanza.clone(), handler));
+                self.waiting.turns.push_back((origin, stanza.clone(), handler));
                 return;
             }
             Ok(Reply::Ask(queries, next)) => {
                 self.waiting.last += 1;
                 let question = REQUEST | self.waiting.last;
-                self.waiting.requests.push(Waits { question, stanza: stanza.clone(), next, has_turn });
+                self.waiting.requests.push(Waits {
+                    question,
+                    origin,
+                    stanza: stanza.clone(),
+                    next,
+                    has_turn,
+                });
                 effects.query(question, queries);
                 return;
             }
@@ -288,21 +326,23 @@ impl User {
         if has_turn {
             self.waiting.is_turn_taken = false;
         }
-        match reply {
-            Some(reply) if index == usize::MAX => match self.waiting.take_ask(&reply, self.jid.domain()) {
-                Some(ask) => effects.reply(ask, stentor_engine::Reply::Answer(reply)),
-                None => self.route(reply, effects),
-            },
-            Some(reply) => self.reply(index, &reply, effects),
-            None => {}
+        let Some(reply) = reply else { return };
+        match origin {
+            Origin::Client(index) => self.reply(index, &reply, effects),
+            Origin::Operator => {
+                if let Some(ask) = self.waiting.take_ask(&reply) {
+                    effects.reply(ask, stentor_engine::Reply::Answer(reply));
+                }
+            }
+            Origin::Other | Origin::Component | Origin::Server => self.route(reply, effects),
         }
     }
 }
 
-fn request(now: Now, index: usize, stanza: &Stanza) -> Option<Request<'_>> {
+fn request(now: Now, origin: Origin, stanza: &Stanza) -> Option<Request<'_>> {
     let (payload, from) = (stanza.payload()?, stanza.from()?);
     let to_domain = stanza.to().unwrap_or(from).domain();
-    Some(Request { now, kind: stanza.iq_type(), from, index, to_domain, stanza, payload })
+    Some(Request { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
 }
 
 /// Refuses a `set` for data that can only be read.

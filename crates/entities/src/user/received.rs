@@ -3,6 +3,7 @@
 use super::User;
 use super::contacts::{SubscriptionType, hidden_from};
 use super::feature::Passing;
+use super::iq::Origin;
 use super::messages::{Addressed, Available, Delivery, of_message};
 use super::sessions::Source;
 use crate::mail::Mark;
@@ -73,12 +74,12 @@ impl User {
         (of_message(stanza.message_type(), addressed, self.available()), index)
     }
 
-    /// Stores a message from the resource at `index` to its own account. One log entry serves as outbox, delivery
+    /// Stores a message of the account to itself. One log entry serves as outbox, delivery
     /// decision and waiting message, so nothing is forwarded or confirmed.
     pub(crate) fn sent_to_self(
         &mut self,
         now: Now,
-        index: usize,
+        origin: Origin,
         stanza: Stanza,
         mark: Option<Mark>,
         effects: &mut Effects,
@@ -89,13 +90,19 @@ impl User {
             Delivery::All | Delivery::Offline => For::Any,
             Delivery::Ignore => return,
             Delivery::Refuse => {
-                return self.refuse_kept(now, index, &stanza, Condition::ServiceUnavailable, effects);
+                return self.refuse_kept(
+                    now,
+                    origin.client(),
+                    &stanza,
+                    Condition::ServiceUnavailable,
+                    effects,
+                );
             }
         };
         if !self.has_room_for(delivery, stanza.size()) {
-            return self.refuse_kept(now, index, &stanza, Condition::ServiceUnavailable, effects);
+            return self.refuse_kept(now, origin.client(), &stanza, Condition::ServiceUnavailable, effects);
         }
-        let counted = self.resources.get_mut(index).and_then(|resource| resource.logged());
+        let counted = origin.client().and_then(|index| self.resources.get_mut(index)?.logged());
         if let Some(mark) = mark {
             // The mark is stored at once, because entries of the inbox are settled without one.
             self.mail.accept(now, mark, effects);

@@ -3,6 +3,7 @@
 use super::User;
 use super::contacts::SubscriptionType;
 use super::feature::Passing;
+use super::iq::Origin;
 use super::sessions::Source;
 use crate::mail::entry::Entry;
 use crate::mail::{Letter, Mark};
@@ -131,7 +132,7 @@ impl User {
         if let Some(error) = self.guarded(Passing::Sent, &stanza) {
             self.note_uncopied(&stanza);
             return match self.stores(&stanza) {
-                true => self.refuse_kept(now, index, &stanza, error, effects),
+                true => self.refuse_kept(now, Some(index), &stanza, error, effects),
                 false => self.refuse(index, &stanza, error, effects),
             };
         }
@@ -183,11 +184,13 @@ impl User {
         };
         let target = match target {
             Ok(target) => target,
-            Err(condition) if is_kept => return self.refuse_kept(now, index, &stanza, condition, effects),
+            Err(condition) if is_kept => {
+                return self.refuse_kept(now, Some(index), &stanza, condition, effects);
+            }
             Err(condition) => return self.refuse(index, &stanza, condition, effects),
         };
         if is_kept && target == self.key {
-            return self.sent_to_self(now, index, stanza, mark, effects);
+            return self.sent_to_self(now, Origin::Client(index), stanza, mark, effects);
         }
         if !is_kept {
             if decision.is_copied && target != self.key {
@@ -226,25 +229,28 @@ impl User {
     pub(crate) fn refuse_kept(
         &mut self,
         now: Now,
-        index: usize,
+        client: Option<usize>,
         stanza: &Stanza,
         error: impl Into<StanzaError>,
         effects: &mut Effects,
     ) {
         if let Some(reply) = stanza.error_reply(error.into()) {
-            let is_managed = self.resources.get(index).is_some_and(|resource| resource.management.is_some());
+            let is_managed =
+                |index: &usize| self.resources.get(*index).is_some_and(|it| it.management.is_some());
             if self.has_room_for_error(reply.size()) {
                 let mark = Mark::of(stanza);
                 mark.into_iter().for_each(|mark| self.mail.recover_mark(now.unix, mark));
                 self.take_in(Entry::answering(now, reply, mark), effects);
-            } else if is_managed {
+            } else if let Some(index) = client.filter(is_managed) {
                 return self.hold_back(index, effects);
             } else {
                 self.deliver_to_named(reply, effects);
             }
         }
         // This is in the same write as the error, since the client must get both or none.
-        self.note_handled(now, index, effects);
+        if let Some(index) = client {
+            self.note_handled(now, index, effects);
+        }
     }
 
     /// Treats the last stanza of a resource as not handled, and ends the stream. To resume it, the client
@@ -290,7 +296,9 @@ impl User {
     fn sent_iq(&mut self, now: Now, index: usize, mut stanza: Stanza, effects: &mut Effects) {
         let is_request = matches!(stanza.iq_type(), IqType::Get | IqType::Set);
         match self.destination(stanza.to()) {
-            Destination::Own | Destination::Server if is_request => self.serve(now, index, &stanza, effects),
+            Destination::Own | Destination::Server if is_request => {
+                self.serve(now, Origin::Client(index), &stanza, effects)
+            }
             Destination::Own => self.client_answered(index, &stanza, effects),
             Destination::Server => {}
             Destination::Entity(target) => {

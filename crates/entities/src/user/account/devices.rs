@@ -45,7 +45,7 @@ fn devices(user: &User, request: &Request<'_>, records: &[Record]) -> Vec<Device
     let known =
         records.iter().filter_map(|record| Some((&record.key, KnownClient::from_json(&record.value)?)));
     let known: Vec<_> = known.collect();
-    let asking = user.resources.get(request.index).map_or("", |resource| resource.name());
+    let asking = request.from.resource().filter(|_| request.origin.client().is_some()).unwrap_or_default();
     let mut devices: Vec<(bool, Device)> = Vec::new();
     for (id, client) in &known {
         let name = match (&client.software, &client.device) {
@@ -95,7 +95,9 @@ fn remove(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects:
     let text = "The device has no access any more. Whoever knows the password can log in again: change it if the device is lost.";
     let payload = completed(user, request, &note("info", text));
     // Answers first, because the device that asks may be the one that is removed.
-    user.reply(request.index, &request.stanza.result_reply(Some(&payload)), effects);
+    if let Some(index) = request.origin.client() {
+        user.reply(index, &request.stanza.result_reply(Some(&payload)), effects);
+    }
     if records.iter().any(|record| *record.key == *id) {
         remove_client(user, request.now, &id, &records, effects)?;
     } else if let Some(name) = id.strip_prefix(SESSION)

@@ -42,12 +42,12 @@ pub(crate) struct PasswordChange {
 impl User {
     /// Handles a request for the registration (3.1), or a change to it.
     fn registration(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        if request.to_domain != self.jid.domain() || request.index == usize::MAX {
+        let Some(index) = request.origin.client().filter(|_| request.to_domain == self.jid.domain()) else {
             // Users of other servers have no account here.
             return Err(Condition::ServiceUnavailable.into());
-        }
+        };
         if request.kind == IqType::Set {
-            return self.change_registration(request, effects);
+            return self.change_registration(index, request, effects);
         }
         let query = ElementBuilder::new("query", ns::REGISTER).open("registered", ns::REGISTER).close();
         let query = query.open("instructions", ns::REGISTER).text(INSTRUCTIONS).close();
@@ -57,18 +57,18 @@ impl User {
 
     /// Removes the account (3.2) or changes the password (3.3). Both handlers answer by themselves. The answer to a
     /// removal is the last stanza on the stream. The other one follows after the keys are derived.
-    fn change_registration(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        let Request { now, index, stanza, payload, .. } = request;
+    fn change_registration(&mut self, index: usize, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        let Request { now, stanza, payload, .. } = request;
         let is_removal = payload.child("remove", ns::REGISTER).is_some();
         if is_removal && payload.children().count() > 1 {
             // 3.2: `<remove/>` must be the only child.
             return Err(Condition::BadRequest.into());
         }
         if is_removal {
-            self.reply(*index, &stanza.result_reply(None), effects);
+            self.reply(index, &stanza.result_reply(None), effects);
             self.remove(*now, effects);
         } else {
-            self.change_password(*index, stanza, payload, effects)?;
+            self.change_password(index, stanza, payload, effects)?;
         }
         Ok(Reply::Itself)
     }

@@ -62,7 +62,7 @@ fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
 /// An account of the host invites somebody. This request comes from the account's own entity, because clients'
 /// requests to the server are answered by their account. The same request from another server is refused.
 fn answer_user(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
-    let is_host = user.jid.local().is_none() && request.index == usize::MAX;
+    let is_host = user.jid.local().is_none() && request.origin.client().is_none();
     let is_its_account = request.from.domain() == user.jid.domain() && request.from.local().is_some();
     let is_allowed = user.hosts.invitations.get(user.jid.domain()).is_some_and(|it| it.with_account);
     if !(is_host && is_its_account && is_allowed && request.payload.name() == "invite") {

@@ -84,8 +84,7 @@ fn invite(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
 /// Creates a token. Entities have no random numbers, so it is computed from the secret seed of the process and from
 /// data that is unique to this request.
 fn fresh_token(user: &mut User, request: &Request<'_>) -> String {
-    let number =
-        user.resources.get_mut(request.index).map(crate::user::Resource::next_iq_id).unwrap_or_default();
+    let number = user.client_of(request).map(crate::user::Resource::next_iq_id).unwrap_or_default();
     let (seed, other) = user.hosts.seed.split_at(16);
     let mut hasher = SipHasher24::new_with_key(&seed.try_into().unwrap_or_default());
     hasher.write(other);

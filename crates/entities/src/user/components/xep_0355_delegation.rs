@@ -132,7 +132,7 @@ impl User {
         }
         if request.payload.namespace() == ns::ROSTER && request.kind == IqType::Get {
             // The component may change the roster later.
-            self.asks_for_roster(request.index, effects);
+            self.asks_for_roster(request, effects);
         }
         let text = String::from_utf8_lossy(&request.stanza.to_bytes()).into_owned();
         let inner = Element::parse(&text, ns::CLIENT).map_err(|_| Condition::BadRequest)?;

@@ -4,7 +4,7 @@
 use crate::mail::Letter;
 use crate::seldom::Empty;
 use crate::user::feature::{Asked, Feature, Passing};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::{User, messages};
 use crate::{Hosts, Responsible, Rights, Watched, internal};
 use stentor_engine::{Effects, Event, Now};
@@ -195,7 +195,7 @@ impl User {
             return Ok(());
         }
         if is_to_self {
-            self.sent_to_self(now, usize::MAX, said, None, effects);
+            self.sent_to_self(now, Origin::Component, said, None, effects);
             return Ok(());
         }
         if self.mail.is_full(&self.hosts.limits, &target) {
@@ -257,7 +257,7 @@ impl User {
         inner.set_to(Some(to));
         // The answer goes to the account's address, wherever it comes from.
         if is_here {
-            self.serve(request.now, usize::MAX, &inner, effects);
+            self.serve(request.now, Origin::Component, &inner, effects);
         } else {
             self.route(inner, effects);
         }

@@ -46,8 +46,8 @@ impl User {
     }
 
     /// 2.1.6: a client that has asked for the roster gets its changes.
-    pub(crate) fn asks_for_roster(&mut self, index: usize, effects: &mut Effects) {
-        if let Some(resource) = self.resources.get_mut(index)
+    pub(crate) fn asks_for_roster(&mut self, request: &Request<'_>, effects: &mut Effects) {
+        if let Some(resource) = self.client_of(request)
             && !std::mem::replace(&mut resource.is_interested, true)
         {
             resource.show(effects);
@@ -55,7 +55,7 @@ impl User {
     }
 
     fn roster_get(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        self.asks_for_roster(request.index, effects);
+        self.asks_for_roster(request, effects);
         let version = self.roster.version.to_string();
         if request.payload.attribute("ver") == Some(&version) {
             // 2.6.3: the client has the current version.

@@ -95,7 +95,7 @@ fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError
 fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     match (request.payload.name(), request.kind) {
         ("blocklist", IqType::Get) => {
-            let resource = user.resources.get_mut(request.index).ok_or(Condition::NotAllowed)?;
+            let resource = user.client_of(request).ok_or(Condition::NotAllowed)?;
             resource.switches.set(WATCHES, Some("1"));
             resource.show(effects);
             Ok(Reply::With(list("blocklist", &user.blocked.0)))

@@ -49,7 +49,7 @@ fn switch(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
         (IqType::Set, "disable") => false,
         _ => return Err(Condition::BadRequest.into()),
     };
-    let resource = user.resources.get_mut(request.index).ok_or(Condition::NotAllowed)?;
+    let resource = user.client_of(request).ok_or(Condition::NotAllowed)?;
     resource.want_copies(wants, effects);
     Ok(Reply::Done)
 }

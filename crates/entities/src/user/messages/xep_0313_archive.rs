@@ -12,7 +12,7 @@ use crate::mail::entry::{Entry, contact};
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Handling, Passing};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::sessions::Source;
 use crate::user::timer::Timer;
 use crate::{Archive, Host};
@@ -65,8 +65,9 @@ fn go_on(user: &mut User, request: &Request<'_>, step: Step, effects: &mut Effec
         Step::Answer(found, payload) => {
             let account = user.jid.to_jid();
             for found in found {
-                let source = user.page_source(request.index, found.id);
-                let Some(resource) = user.resources.get_mut(request.index) else { break };
+                let Origin::Client(index) = request.origin else { break };
+                let source = user.page_source(index, found.id);
+                let Some(resource) = user.resources.get_mut(index) else { break };
                 let result = found.carried(&account, &resource.jid);
                 resource.deliver(result, source, effects);
             }

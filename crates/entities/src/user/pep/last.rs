@@ -11,7 +11,7 @@ use crate::pubsub::model::item::{self, Item};
 use crate::stanza::xep_0203_delay;
 use crate::user::User;
 use crate::user::feature::Asked;
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Origin, Reply, Request};
 use stentor_engine::{Effects, Now, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
@@ -115,7 +115,7 @@ impl User {
         if !interests.is_empty() {
             let mut request = request_for(client.clone(), interests);
             request.set_to(Some(self.jid.to_jid()));
-            self.ask(now, usize::MAX, Asked::Account, &request, effects);
+            self.ask(now, Origin::Server, Asked::Account, &request, effects);
         }
     }
 

@@ -4,6 +4,7 @@
 
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
+use crate::user::iq::Origin;
 use stentor_engine::{Effects, Now};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns::{DISPLAYED, PUBSUB};
@@ -29,6 +30,6 @@ impl User {
         // The account sends the request to itself, so no client gets the answer.
         request.set_from(Some(self.jid.to_jid()));
         request.set_to(Some(self.jid.to_jid()));
-        self.ask(now, usize::MAX, Asked::OwnAccount, &request, effects);
+        self.ask(now, Origin::Server, Asked::OwnAccount, &request, effects);
     }
 }

@@ -84,7 +84,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
     let node = payload.attribute("node");
     match (payload.name(), request.kind) {
         ("enable", IqType::Set) => {
-            let resource = user.resources.get(request.index).ok_or(Condition::NotAllowed)?;
+            let resource = user.client_of(request).ok_or(Condition::NotAllowed)?.name().into();
             let options = payload.child("x", ns::DATA_FORMS).map(text_of);
             let node = node.unwrap_or_default();
             let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
@@ -92,8 +92,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
             if is_too_long || service == user.jid.to_jid() {
                 return Err(Condition::NotAcceptable.into());
             }
-            let (service, resource) = (service.as_str().into(), resource.name().into());
-            let node = node.into();
+            let (service, node) = (service.as_str().into(), node.into());
             user.push.register(Registration {
                 number: 0,
                 service,

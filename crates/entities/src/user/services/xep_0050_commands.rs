@@ -32,7 +32,7 @@ pub(crate) struct Command {
 
 /// True if the sender has commands here. Accounts have commands at their own server. Guests have none.
 fn is_served(user: &User, request: &Request<'_>) -> bool {
-    let is_own_client = request.index != usize::MAX && request.to_domain == user.jid.domain();
+    let is_own_client = request.origin.client().is_some() && request.to_domain == user.jid.domain();
     is_own_client && !stentor_xmpp::is_guest(&user.jid)
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn note(kind: &str, text: &str) -> Element {
 /// Starts an answer. It has the session id that the client sent, or a new one.
 fn answer(user: &mut User, request: &Request<'_>, status: &str) -> ElementBuilder {
     let given = |name| request.payload.attribute(name).filter(|value| !value.is_empty());
-    let fresh = || user.resources.get_mut(request.index).map(crate::user::Resource::next_iq_id);
+    let fresh = || user.client_of(request).map(crate::user::Resource::next_iq_id);
     let session = given("sessionid").map(str::to_owned).or_else(fresh).unwrap_or_default();
     let answer = ElementBuilder::new("command", ns::COMMANDS).attr("node", given("node").unwrap_or_default());
     answer.attr("sessionid", &session).attr("status", status)

@@ -60,7 +60,7 @@ impl CallServer {
 fn answer(user: &User, request: &Request<'_>) -> Answer {
     only_get(request)?;
     // 3: only clients of this server may use the servers for calls.
-    if user.resources.get(request.index).is_none() {
+    if request.origin.client().is_none() {
         return Err(Condition::Forbidden.into());
     }
     let all = &user.hosts.calls;

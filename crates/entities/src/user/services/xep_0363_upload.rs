@@ -88,7 +88,7 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
     if bytes > uploads.bytes_max {
         return Err(too_large(uploads.bytes_max));
     }
-    let number = match user.resources.get(request.index) {
+    let number = match user.client_of(request) {
         // The number is unique: `handled` differs for each stanza of a stream, and `attachment` for each stream of
         // the account.
         Some(resource) => resource.attachment << 32 | (resource.handled & u64::from(u32::MAX)),
