@@ -1,12 +1,13 @@
 //! Stanzas from users of other servers: which entity handles each, and when the other server may forget it.
 
 use super::contacts::Item;
+use super::received::{Received, Step, refused};
 use super::{User, messages};
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0334_hints;
 use crate::{Hosts, Responsible, internal};
 use stentor_engine::{Effects, Key, Now, Outcome, Reply};
-use stentor_xmpp::{BareJid, IqType, Kind, MessageType, PresenceType, Stanza};
+use stentor_xmpp::{BareJid, Condition, IqType, Kind, MessageType, PresenceType, Stanza};
 
 /// How to handle a stanza from another server.
 #[derive(Debug)]
@@ -95,34 +96,43 @@ impl User {
         }
     }
 
-    /// Handles an error for a message that another server had already accepted. It is stored like the errors that
-    /// this server makes, until a client has received it. This can be another client than the sender. Returns whether
-    /// the error was stored. It is not if it answers no such message, or if there is no room.
-    pub(super) fn keeps_error(&mut self, now: Now, error: &Stanza, effects: &mut Effects) -> bool {
+    /// Stores an error for a message that another server had already accepted. It stays like the errors that this
+    /// server makes, until a client has received it. This can be another client than the sender. An error that answers
+    /// no such message, or finds no room, goes on like any other stanza.
+    pub(crate) fn keep_late_error(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza: error, .. } = received;
+        if !error.is_error() {
+            return Step::Continue;
+        }
+        self.mail.refused_later(error);
         let is_kept =
             self.keeps_sent() && self.has_room_for_error(error.size()) && self.mail.is_answered_by(error);
         if is_kept {
             self.mail.record_refusal(now, error, effects);
             self.take_in(Entry::answering(now, error.clone(), None), effects);
         }
-        is_kept
+        Step::taken_if(is_kept)
     }
 
-    /// True if a message comes from a stranger on another server, and this server does not accept those. Contacts are
-    /// no strangers. The same holds for addresses to which a client has sent presence, such as rooms.
-    pub(super) fn is_of_unwanted_stranger(&self, stanza: &Stanza) -> bool {
-        let Some(from) = stanza.from() else { return false };
+    /// Refuses a message from a stranger on another server, if this server does not accept those. Contacts are no
+    /// strangers. The same holds for addresses to which a client has sent presence, such as rooms.
+    pub(crate) fn refuse_stranger(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+        let Received { stanza, .. } = received;
+        let Some(from) = stanza.from() else { return Step::Continue };
         let takes_strangers =
             self.hosts.federation.as_ref().is_none_or(|federation| federation.takes_strangers);
         let is_local =
             || self.hosts.serves(from.domain()) || self.hosts.components.contains_key(from.domain());
         if takes_strangers || stanza.message_type() == MessageType::Error || is_local() {
-            return false;
+            return Step::Continue;
         }
         let account = from.to_bare();
         let is_shown = |resource: &super::Resource| {
             resource.directed.iter().flat_map(|directed| directed.iter()).any(|to| to.to_bare() == account)
         };
-        !self.roster.get(&account).is_some_and(Item::is_visible) && !self.resources.iter().any(is_shown)
+        if self.roster.get(&account).is_some_and(Item::is_visible) || self.resources.iter().any(is_shown) {
+            return Step::Continue;
+        }
+        Step::Done(refused(Condition::ServiceUnavailable))
     }
 }

@@ -1,4 +1,5 @@
-//! Stanzas from other entities. RFC 6121 8.5 decides what happens with them.
+//! Stanzas from other entities. Each passes through [`STEPS`] until one takes it. RFC 6121 8.5 decides what happens
+//! with the rest.
 
 use super::User;
 use super::contacts::{SubscriptionType, hidden_from};
@@ -12,6 +13,64 @@ use std::sync::Arc;
 use stentor_engine::{Effects, Now, Outcome};
 use stentor_xmpp::{Condition, IqType, Kind, MessageType, PresenceType, Stanza, ns};
 
+/// A stanza from another entity.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Received<'a> {
+    pub now: Now,
+    pub stanza: &'a Stanza,
+    /// True if the sender keeps the stanza in an outbox, and gets the outcome.
+    pub is_kept: bool,
+}
+
+/// The result of one step.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// The next step sees the stanza.
+    Continue,
+    /// The stanza is decided. No later step and no client sees it.
+    Done(Outcome),
+}
+
+impl Step {
+    /// The step has accepted the stanza.
+    pub(crate) const TAKEN: Self = Self::Done(Outcome::Accepted);
+
+    /// [`Self::TAKEN`] if the condition holds. Otherwise the stanza goes on.
+    pub(crate) fn taken_if(is_taken: bool) -> Self {
+        if is_taken { Self::TAKEN } else { Self::Continue }
+    }
+}
+
+type Take = fn(&mut User, Received<'_>, &mut Effects) -> Step;
+
+const ANY: Option<Kind> = None;
+const MESSAGE: Option<Kind> = Some(Kind::Message);
+const PRESENCE: Option<Kind> = Some(Kind::Presence);
+const IQ: Option<Kind> = Some(Kind::Iq);
+
+/// Everything that sees a received stanza before its delivery, in order, each with the kind of stanza that it wants.
+const STEPS: &[(Option<Kind>, Take)] = &[
+    (MESSAGE, User::hold_behind_missed),
+    (ANY, User::watch_remote_rooms),
+    (MESSAGE, User::take_domain_return),
+    // Before the guards: a user who blocks the component still gets its answers in the server's name.
+    (IQ, User::take_delegated_answer),
+    (ANY, User::apply_guards),
+    // Before the check for an account: a component may also speak for the server.
+    (MESSAGE, User::send_on_behalf),
+    (MESSAGE, User::refuse_without_account),
+    (MESSAGE, User::refuse_stranger),
+    (MESSAGE, User::pass_contacts_event),
+    (MESSAGE, User::take_membership),
+    (MESSAGE, User::take_node_message),
+    (MESSAGE, User::keep_late_error),
+    (MESSAGE, User::keep_notification),
+    (PRESENCE, User::take_presence_overflow),
+    (IQ, User::count_node_answer),
+    (IQ, User::refuse_misdirected),
+    (IQ, User::take_list_ping),
+];
+
 impl User {
     /// Decides one stanza. If `is_kept`, the sender keeps it in an outbox, and gets the outcome. Otherwise, a refusal
     /// is sent as an error stanza.
@@ -22,34 +81,53 @@ impl User {
         is_kept: bool,
         effects: &mut Effects,
     ) -> Outcome {
-        if self.hosts.is_clustered && self.waits_for_missed(now, &stanza, effects) {
-            return Outcome::Accepted;
-        }
-        if self.heard_of_room(now, &stanza, effects) {
-            return Outcome::Accepted;
-        }
-        if self.hears_of_return(&stanza, effects) {
-            return Outcome::Accepted;
-        }
-        // This comes before the guards. A user who blocks the component still gets its answers in the server's name.
-        if self.component_answered(now, &stanza, effects) {
-            return Outcome::Accepted;
-        }
-        let outcome = match (stanza.kind(), self.guarded(Passing::Received, &stanza)) {
-            // XEP-0191 3.3: presence from a blocked sender gets no answer.
-            (Kind::Presence, Some(_)) => Outcome::Accepted,
-            (Kind::Message, Some(_)) if self.is_of_blocked_occupant(&stanza, is_kept) => Outcome::Accepted,
-            (_, Some(error)) => Outcome::Refused(error),
-            (Kind::Message, None) => self.received_message(now, &stanza, is_kept, effects),
-            (Kind::Presence, None) => self.received_presence(now, &stanza, effects),
-            (Kind::Iq, None) => self.received_iq(now, &stanza, effects),
-        };
+        let outcome = self.outcome_of(Received { now, stanza: &stanza, is_kept }, effects);
         if let (Outcome::Refused(error), false) = (&outcome, is_kept)
             && let Some(reply) = stanza.error_reply(error.clone())
         {
             self.route(reply, effects);
         }
         outcome
+    }
+
+    fn outcome_of(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
+        let Received { now, stanza, is_kept } = received;
+        for (_, take) in STEPS.iter().filter(|(kind, _)| kind.is_none_or(|kind| kind == stanza.kind())) {
+            if let Step::Done(outcome) = take(self, received, effects) {
+                return outcome;
+            }
+        }
+        match stanza.kind() {
+            Kind::Message => self.received_message(now, stanza, is_kept, effects),
+            Kind::Presence => self.received_presence(now, stanza, effects),
+            Kind::Iq => self.received_iq(now, stanza, effects),
+        }
+    }
+
+    /// Refuses a stanza that the guard of a feature refuses.
+    fn apply_guards(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+        let Received { stanza, is_kept, .. } = received;
+        let Some(error) = self.guarded(Passing::Received, stanza) else { return Step::Continue };
+        match stanza.kind() {
+            // XEP-0191 3.3: presence from a blocked sender gets no answer.
+            Kind::Presence => Step::TAKEN,
+            Kind::Message if self.is_of_blocked_occupant(stanza, is_kept) => Step::TAKEN,
+            Kind::Message | Kind::Iq => Step::Done(Outcome::Refused(error)),
+        }
+    }
+
+    /// RFC 6121 8.5.1: the sender gets an error, so that no message disappears silently. Table 1 ignores headlines.
+    fn refuse_without_account(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+        match received.stanza.message_type() {
+            _ if self.account.is_some() => Step::Continue,
+            MessageType::Error | MessageType::Headline => Step::TAKEN,
+            _ => Step::Done(refused(Condition::ServiceUnavailable)),
+        }
+    }
+
+    /// The index of the resource in the stanza's address, if it exists.
+    pub(crate) fn named_resource(&self, stanza: &Stanza) -> Option<usize> {
+        self.addressed(stanza).1
     }
 
     fn addressed(&self, stanza: &Stanza) -> (Addressed, Option<usize>) {
@@ -117,38 +195,6 @@ impl User {
         is_kept: bool,
         effects: &mut Effects,
     ) -> Outcome {
-        if let Some(said) = self.said_on_behalf(stanza) {
-            return match said.and_then(|said| self.say_on_behalf(now, said, effects)) {
-                Ok(()) => Outcome::Accepted,
-                Err(error) => Outcome::Refused(error),
-            };
-        }
-        if self.account.is_none() {
-            // RFC 6121 8.5.1: the sender gets an error, so that no message disappears silently. Table 1 ignores
-            // headlines.
-            return match stanza.message_type() {
-                MessageType::Error | MessageType::Headline => Outcome::Accepted,
-                _ => refused(Condition::ServiceUnavailable),
-            };
-        }
-        if self.is_of_unwanted_stranger(stanza) {
-            return refused(Condition::ServiceUnavailable);
-        }
-        if stanza.is_error() {
-            self.mail.refused_later(stanza);
-        }
-        if self.is_contacts_event(stanza, effects)
-            || self.is_of_membership(stanza, effects)
-            || self.is_of_node(now, stanza, effects)
-        {
-            return Outcome::Accepted;
-        }
-        if stanza.is_error() && self.keeps_error(now, stanza, effects) {
-            return Outcome::Accepted;
-        }
-        if let Some(outcome) = self.keeps_notification(now, stanza, is_kept, effects) {
-            return outcome;
-        }
         let (delivery, index) = self.decided(stanza);
         match delivery {
             Delivery::Refuse => return refused(Condition::ServiceUnavailable),
@@ -200,7 +246,7 @@ impl User {
                     && self.addressed(stanza).0 == Addressed::NoMatch => {}
             Some(subscription) => self.received_subscription(now, subscription, stanza, effects),
             None if kind == PresenceType::Probe => self.probed(now, stanza, effects),
-            None if self.owes(stanza, effects) || self.is_said_again(now, stanza) => {}
+            None if self.repeats_known_end(now, stanza) => {}
             None => {
                 let (stanza, hidden) = hidden_from(stanza);
                 self.show_contact(&stanza, effects);
@@ -213,13 +259,7 @@ impl User {
 
     fn received_iq(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Outcome {
         let is_request = matches!(stanza.iq_type(), IqType::Get | IqType::Set);
-        if !is_request {
-            self.node_answered(now, stanza);
-        } else if self.is_misdirected(stanza) {
-            return refused(Condition::Forbidden);
-        }
         match self.addressed(stanza) {
-            (Addressed::Match, _) if self.is_asked_to_take(stanza, effects) => Outcome::Accepted,
             // 8.5.3.1 would refuse requests from strangers. But file transfer and ad-hoc commands need their
             // delivery, and only somebody who was shown the resource knows it. Roster requests are not delivered,
             // since only the server changes rosters.
@@ -245,7 +285,7 @@ impl User {
 
     /// Delivers a stanza to the resource in its address, if that still exists.
     pub(crate) fn deliver_to_named(&mut self, stanza: Stanza, effects: &mut Effects) {
-        if let (Addressed::Match, Some(index)) = self.addressed(&stanza) {
+        if let Some(index) = self.named_resource(&stanza) {
             self.reply(index, &stanza, effects);
         }
     }

@@ -7,6 +7,7 @@ use crate::seldom::Empty;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
 use crate::{Delegation, Hosts};
 use stentor_engine::{Effects, Key, Now};
@@ -170,12 +171,12 @@ impl User {
         Ok(Reply::Itself)
     }
 
-    /// Handles a component's answer to such a question. Returns false if the stanza is something else. An answer to
-    /// no open question is ignored.
-    pub(crate) fn component_answered(&mut self, now: Now, answer: &Stanza, effects: &mut Effects) -> bool {
+    /// Takes a component's answer to such a question. An answer to no open question is ignored.
+    pub(crate) fn take_delegated_answer(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza: answer, .. } = received;
         let is_answer = !matches!(answer.iq_type(), IqType::Get | IqType::Set);
         if !is_answer || self.hosts.delegating(answer).is_none_or(|account| account != self.key) {
-            return false;
+            return Step::Continue;
         }
         let is_it = |Open { question, .. }: &Open| {
             answer.id() == question.id() && answer.from() == question.to() && answer.to() == question.from()
@@ -184,7 +185,7 @@ impl User {
             let open = self.components.delegated.open.swap_remove(at);
             self.conclude(now, open.why, Some(answer), effects);
         }
-        true
+        Step::TAKEN
     }
 
     /// Ends the questions to which no answer has come in time.

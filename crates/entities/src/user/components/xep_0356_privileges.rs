@@ -5,9 +5,10 @@ use crate::mail::Letter;
 use crate::seldom::Empty;
 use crate::user::feature::{Asked, Feature, Passing};
 use crate::user::iq::{Answer, Origin, Reply, Request};
+use crate::user::received::{Received, Step};
 use crate::user::{User, messages};
 use crate::{Hosts, Responsible, Rights, Watched, internal};
-use stentor_engine::{Effects, Event, Now};
+use stentor_engine::{Effects, Event, Now, Outcome};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
     BareJid, Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns,
@@ -161,18 +162,22 @@ impl User {
         }
     }
 
-    /// 4.3: the message that a component sends in this user's name, or in that of the server, or the reason why it may
-    /// not. `None` if this is no such message.
-    pub(crate) fn said_on_behalf(&self, outer: &Stanza) -> Option<Result<Stanza, StanzaError>> {
-        let message = forwarded(outer)?;
+    /// 4.3: sends the message that a component wants to send in this user's name, or in that of the server.
+    pub(crate) fn send_on_behalf(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza: outer, .. } = received;
+        let Some(message) = forwarded(outer) else { return Step::Continue };
         // 4.1: the sender must be the server, or the bare address of one of its users.
         let exists = self.account.is_some() || self.jid.local().is_none();
         let is_allowed = exists && self.hosts.spoken_for(outer).is_some_and(|user| user == self.jid);
-        Some(if is_allowed { stanza(&message).map_err(Into::into) } else { Err(Condition::Forbidden.into()) })
+        let said = if is_allowed { stanza(&message) } else { Err(Condition::Forbidden) };
+        match said.map_err(StanzaError::from).and_then(|said| self.say_on_behalf(now, said, effects)) {
+            Ok(()) => Step::TAKEN,
+            Err(error) => Step::Done(Outcome::Refused(error)),
+        }
     }
 
     /// Sends a message as if a client of the user had sent it. It is archived, and the user's clients get copies.
-    pub(crate) fn say_on_behalf(
+    fn say_on_behalf(
         &mut self,
         now: Now,
         mut said: Stanza,
@@ -214,12 +219,21 @@ impl User {
         Ok(())
     }
 
-    /// 5.3: true if a component sends a request in a user's name to another address than the user's bare one. Clients
-    /// must not get such requests.
-    pub(crate) fn is_misdirected(&self, request: &Stanza) -> bool {
+    /// 5.3: refuses a request that a component sends in a user's name to another address than the user's bare one.
+    /// Clients must not get such requests.
+    pub(crate) fn refuse_misdirected(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+        let request = received.stanza;
         let component = request.from().and_then(|from| self.hosts.rights(from, self.jid.domain()));
         let is_of_user = self.account.is_some() && request.to().is_some_and(Jid::is_bare);
-        component.is_some() && !is_of_user && request.has_child("privileged_iq", ns::PRIVILEGE)
+        let is_misdirected = matches!(request.iq_type(), IqType::Get | IqType::Set)
+            && component.is_some()
+            && !is_of_user
+            && request.has_child("privileged_iq", ns::PRIVILEGE);
+        if is_misdirected {
+            Step::Done(Outcome::Refused(Condition::Forbidden.into()))
+        } else {
+            Step::Continue
+        }
     }
 
     /// 5.3: a component sends a request in the user's name.

@@ -7,6 +7,7 @@
 
 use super::rfc_6121_presence::bare_presence;
 use crate::user::User;
+use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Now};
@@ -87,20 +88,21 @@ impl Gone {
 }
 
 impl User {
-    /// Handles the error for presence or a probe that found no room at a contact. Presence is then exchanged with
-    /// this contact again. Clients do not get the error. Returns false for other stanzas.
-    pub(crate) fn owes(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+    /// Takes the error for presence or a probe that found no room at a contact. Presence is then exchanged with this
+    /// contact again. Clients do not get the error.
+    pub(crate) fn take_presence_overflow(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { stanza, .. } = received;
         let is_of_room = stanza.presence_type() == PresenceType::Error
             && stanza.child("error", ns::CLIENT).is_some_and(|error| {
                 error.children().any(|child| child.name() == Condition::ResourceConstraint.name())
             });
         let contact = stanza.from().filter(|_| is_of_room).map(Jid::to_bare);
         let Some(contact) = contact.filter(|contact| self.roster.get(contact).is_some()) else {
-            return false;
+            return Step::Continue;
         };
         self.owe(contact);
         self.resend_later(effects);
-        true
+        Step::TAKEN
     }
 
     fn owe(&mut self, contact: BareJid) {
@@ -109,13 +111,14 @@ impl User {
         }
     }
 
-    /// Handles the message that another server can be reached again. Presence is exchanged with the contacts there,
-    /// because both sides may have missed some. Returns false for other stanzas.
-    pub(crate) fn hears_of_return(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+    /// Takes the message that another server can be reached again. Presence is exchanged with the contacts there,
+    /// because both sides may have missed some.
+    pub(crate) fn take_domain_return(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { stanza, .. } = received;
         let is_of_domain =
             stanza.kind() == Kind::Message && stanza.from().is_some_and(|it| it.local().is_none());
         if !is_of_domain || !stanza.has_child("returned", ns::STENTOR_REMOTE) {
-            return false;
+            return Step::Continue;
         }
         let domain = stanza.from().map(Jid::domain).unwrap_or_default();
         if self.resources.iter().any(|resource| resource.presence.is_some()) {
@@ -125,7 +128,7 @@ impl User {
             self.pep.doubt_contacts(domain);
             self.resend_later(effects);
         }
-        true
+        Step::TAKEN
     }
 
     fn resend_later(&mut self, effects: &mut Effects) {
@@ -209,7 +212,7 @@ impl User {
 
     /// True if this presence only repeats that a resource has ended, and clients know that. A single server never
     /// repeats it.
-    pub(crate) fn is_said_again(&mut self, now: Now, presence: &Stanza) -> bool {
+    pub(crate) fn repeats_known_end(&mut self, now: Now, presence: &Stanza) -> bool {
         self.hosts.is_clustered && self.gone.knows(now, presence)
     }
 

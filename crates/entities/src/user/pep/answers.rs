@@ -6,6 +6,7 @@
 //! before that time was answered, and the next one is new.
 
 use crate::user::User;
+use crate::user::received::{Received, Step};
 use crate::user::sessions::Resource;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};
@@ -72,7 +73,14 @@ impl User {
     }
 
     /// Counts the answer to such a request.
-    pub(crate) fn node_answered(&mut self, now: Now, stanza: &Stanza) {
+    pub(crate) fn count_node_answer(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+        if matches!(received.stanza.iq_type(), IqType::Result | IqType::Error) {
+            self.node_answered(received.now, received.stanza);
+        }
+        Step::Continue
+    }
+
+    fn node_answered(&mut self, now: Now, stanza: &Stanza) {
         let Some(answers) = &mut self.pep.followed.answers else { return };
         let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
         let is_it = |client: &Client| *client.resource == *name && client.open > 0;

@@ -9,29 +9,24 @@ use crate::mail::entry::{Entry, For, Way};
 use crate::mail::time_of;
 use crate::user::User;
 use crate::user::messages::Delivery;
-use crate::user::received::refused;
-use stentor_engine::{Effects, LogId, Now, Outcome};
-use stentor_xmpp::{Condition, Jid, MessageType, Stanza, ns};
+use crate::user::received::{Received, Step, refused};
+use stentor_engine::{Effects, LogId, Now};
+use stentor_xmpp::{Condition, Jid, MessageType, ns};
 
 /// Milliseconds for which a notification waits for its device, if others need the room: 30 days.
 const KEPT: u64 = 30 * 24 * 3_600 * 1_000;
 
 impl User {
-    /// Keeps a notification for the device in its address. `None` if the stanza is something else, or is delivered like
-    /// any other message.
-    pub(crate) fn keeps_notification(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        is_kept: bool,
-        effects: &mut Effects,
-    ) -> Option<Outcome> {
+    /// Keeps a notification for the device in its address. One to the bare JID goes on like any other message, if there is
+    /// room for it.
+    pub(crate) fn keep_notification(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza, is_kept } = received;
         let is_service = |from: &Jid| from.local().is_none() && self.hosts.has_nodes(from.domain());
         let is_one = is_kept
             && stanza.message_type() == MessageType::Normal
             && stanza.from().is_some_and(is_service)
             && stanza.has_child("event", ns::PUBSUB_EVENT);
-        let to = stanza.to().filter(|_| is_one)?;
+        let Some(to) = stanza.to().filter(|_| is_one) else { return Step::Continue };
         let is_here = match to.resource() {
             Some(name) => self.resources.iter().any(|resource| resource.name() == name),
             None => self.resources.iter().any(|resource| resource.takes_messages()),
@@ -40,11 +35,13 @@ impl User {
         let has_place = is_here || to.is_bare() || self.has_room_for_devices(now);
         if !has_place || !self.has_room_for(delivery, stanza.size()) {
             // The type of this error is `wait`, so the subscription does not end.
-            return Some(refused(Condition::ResourceConstraint));
+            return Step::Done(refused(Condition::ResourceConstraint));
         }
-        to.resource()?;
+        if to.is_bare() {
+            return Step::Continue;
+        }
         self.take_in(Entry::new(now, Way::In(For::Device), stanza.clone()), effects);
-        Some(Outcome::Accepted)
+        Step::TAKEN
     }
 
     /// True if one more notification may wait for a device.

@@ -7,9 +7,10 @@ use super::answers::Answers;
 use super::relation::Readers;
 use crate::user::User;
 use crate::user::collection::STATE;
+use crate::user::received::{Received, Step};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, Event, Key, Now};
+use stentor_engine::{Effects, Event, Key};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// The name of their record, in the collection `state`.
@@ -38,17 +39,18 @@ impl Followed {
 }
 
 impl User {
-    /// Handles a message of a node to the account itself. The node asks about the account's roster, or says whether it
-    /// wants to know when clients come online. Returns whether it was such a message.
-    pub(crate) fn is_of_node(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+    /// Takes a message of a node to the account itself. The node asks about the account's roster, or says whether it
+    /// wants to know when clients come online.
+    pub(crate) fn take_node_message(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza, .. } = received;
         // Clients get the messages of a node from the address of its service. A node uses its own address only inside
         // the server.
         let is_node = |from: &&Jid| from.local().is_some() && self.hosts.has_nodes(from.domain());
-        let Some(node) = stanza.from().filter(is_node) else { return false };
+        let Some(node) = stanza.from().filter(is_node) else { return Step::Continue };
         if self.is_asked_for_readers(now, node, stanza, effects) {
-            return true;
+            return Step::TAKEN;
         }
-        let Some(follows) = stanza.child("follows", ns::STENTOR_NODES) else { return false };
+        let Some(follows) = stanza.child("follows", ns::STENTOR_NODES) else { return Step::Continue };
         let nodes = &mut self.pep.followed.nodes;
         let is_changed = match follows.attribute("is") {
             Some("1") => nodes.len() < NODES_MAX && nodes.insert(node.as_str().into()),
@@ -57,7 +59,7 @@ impl User {
         if is_changed {
             self.put_followed(effects);
         }
-        true
+        Step::TAKEN
     }
 
     /// Stores all of this.

@@ -13,6 +13,7 @@
 use super::xep_0115_interests::wants;
 use crate::pubsub::model::{Node, event};
 use crate::user::User;
+use crate::user::received::{Received, Step};
 use crate::user::sessions::Source;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
@@ -143,34 +144,35 @@ impl User {
             .any(|index| self.interests(index, effects).is_some_and(|all| wants(&all, node)))
     }
 
-    /// Passes a notification from a contact's node to the clients that want it. Returns false for other stanzas.
-    pub(crate) fn is_contacts_event(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+    /// Passes a notification from a contact's node to the clients that want it.
+    pub(crate) fn pass_contacts_event(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { stanza, .. } = received;
         let is_of_bare = |jid: Option<&Jid>| jid.is_some_and(Jid::is_bare);
         if stanza.message_type() != MessageType::Headline
             || !is_of_bare(stanza.to())
             || !is_of_bare(stanza.from())
         {
-            return false;
+            return Step::Continue;
         }
         // A notification from somebody else is for a client that has subscribed to the node itself. There can be very
         // many of them, so they are not read here.
         let is_contact =
             |from: &Jid| self.roster.get(&from.to_bare()).is_some_and(|item| item.subscription.state.is_to());
         if !stanza.has_child("event", ns::PUBSUB_EVENT) || !stanza.from().is_some_and(is_contact) {
-            return false;
+            return Step::Continue;
         }
         let event = stanza.child("event", ns::PUBSUB_EVENT);
-        let Some(node) = event.as_ref().and_then(event::node_of) else { return false };
+        let Some(node) = event.as_ref().and_then(event::node_of) else { return Step::Continue };
         let Some(list) = stanza.child("subscribed", ns::STENTOR_NODES) else {
             self.hand_to_clients(node, stanza, Takers { subscribed: &[], is_last: false }, effects);
-            return true;
+            return Step::TAKEN;
         };
         let subscribed: Vec<Jid> = list.children().filter_map(|jid| Jid::parse(&jid.text()).ok()).collect();
         let takers = Takers { subscribed: &subscribed, is_last: list.attribute("last") == Some("1") };
         let mut stanza = stanza.clone();
         stanza.remove(|child| child.is("subscribed", ns::STENTOR_NODES));
         self.hand_to_clients(node, &stanza, takers, effects);
-        true
+        Step::TAKEN
     }
 
     /// Sends a notification to each available client that is interested in this node, and to those that have

@@ -213,7 +213,7 @@ impl User {
         self.pep.contact_clients.forget(&client);
         let mut gone = bare_presence(PresenceType::Unavailable, client);
         gone.set_to(Some(self.jid.to_jid()));
-        if !self.is_said_again(now, &gone) {
+        if !self.repeats_known_end(now, &gone) {
             self.show_contact(&gone, effects);
             self.notified(&gone, &[], effects);
         }

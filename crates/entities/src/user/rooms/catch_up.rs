@@ -4,6 +4,7 @@
 
 use crate::seldom::Empty;
 use crate::user::User;
+use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Heard, Key, Now};
@@ -100,33 +101,36 @@ impl User {
         Timer::RoomCatchUp.set(ANSWERS_WITHIN, effects);
     }
 
-    /// Handles a message of a room for a client that may have missed others. Returns true if the message waits, or is
-    /// the room's answer.
-    pub(crate) fn waits_for_missed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+    /// Holds back a message of a room for a client that may have missed others, and takes the room's answer.
+    pub(crate) fn hold_behind_missed(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza, .. } = received;
+        if !self.hosts.is_clustered {
+            return Step::Continue;
+        }
         let (Kind::Message, Some(from), Some(to)) = (stanza.kind(), stanza.from(), stanza.to()) else {
-            return false;
+            return Step::Continue;
         };
         // A room never forwards anything from its bare address.
         let is_of_room = from.is_bare() && self.hosts.has_rooms(from.domain());
         let is_answer = is_of_room && stanza.id().is_some_and(|id| id.starts_with(ID));
         let is_its = |gap: &Gap| gap.room.as_str() == from.bare() && gap.client.as_str() == to.as_str();
-        let Some(place) = self.rooms.gaps.0.iter().position(is_its) else { return is_answer };
-        let Some(gap) = self.rooms.gaps.0.get_mut(place) else { return is_answer };
+        let Some(place) = self.rooms.gaps.0.iter().position(is_its) else { return Step::taken_if(is_answer) };
+        let Some(gap) = self.rooms.gaps.0.get_mut(place) else { return Step::taken_if(is_answer) };
         if is_answer && stanza.id() != Some(&gap.id) {
-            return true;
+            return Step::TAKEN;
         }
         if !is_answer && stanza.message_type() != MessageType::Groupchat {
-            return false;
+            return Step::Continue;
         }
         if !is_answer && gap.waiting.len() < WAITING_MAX {
             gap.waiting.push(stanza.clone());
-            return true;
+            return Step::TAKEN;
         }
         let gap = self.rooms.gaps.0.swap_remove(place);
         if !is_answer || stanza.is_error() {
             self.let_through(now, gap, effects);
         }
-        is_answer
+        Step::taken_if(is_answer)
     }
 
     /// Ends the wait for rooms that have not answered in time.

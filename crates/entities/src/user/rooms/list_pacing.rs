@@ -3,6 +3,7 @@
 //! itself need not answer, and never has more unacknowledged stanzas than its limit allows.
 
 use crate::user::User;
+use crate::user::received::{Received, Step};
 use stentor_engine::Effects;
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
@@ -14,13 +15,15 @@ const ASKED_MAX: usize = 256;
 pub(super) struct Pings(Vec<Stanza>);
 
 impl User {
-    /// Handles a request if it is such a ping. Returns whether it was one.
-    pub(crate) fn is_asked_to_take(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+    /// Takes a request if it is such a ping to a client that exists.
+    pub(crate) fn take_list_ping(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { stanza, .. } = received;
         let is_of_room =
             |from: &Jid| from.is_bare() && from.local().is_some() && self.hosts.has_rooms(from.domain());
         let is_question = stanza.iq_type() == IqType::Get
             && stanza.has_child("ping", ns::PING)
-            && stanza.from().is_some_and(is_of_room);
+            && stanza.from().is_some_and(is_of_room)
+            && self.named_resource(stanza).is_some();
         if is_question {
             // If the same room sends several pings to the same client, only the last one counts.
             self.rooms.pings.0.retain(|other| (other.from(), other.to()) != (stanza.from(), stanza.to()));
@@ -30,7 +33,7 @@ impl User {
                 self.route(oldest.result_reply(None), effects);
             }
         }
-        is_question
+        Step::taken_if(is_question)
     }
 
     /// Called after each event. Answers the pings for clients that have room again, and removes those for clients

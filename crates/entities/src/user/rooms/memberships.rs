@@ -4,6 +4,7 @@
 
 use crate::user::User;
 use crate::user::collection::STATE;
+use crate::user::received::{Received, Step};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key, Now};
@@ -30,13 +31,13 @@ impl Memberships {
 }
 
 impl User {
-    /// Handles and stores a room's report that the account belongs to it, or does not any more. Returns false for
-    /// other messages.
-    pub(crate) fn is_of_membership(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some(belongs) = stanza.child("belongs", ns::STENTOR_ROOMS) else { return false };
+    /// Takes and stores a room's report that the account belongs to it, or does not any more.
+    pub(crate) fn take_membership(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { stanza, .. } = received;
+        let Some(belongs) = stanza.child("belongs", ns::STENTOR_ROOMS) else { return Step::Continue };
         // A room never forwards messages from its bare address, so this comes from the room itself.
         let is_room = |from: &&stentor_xmpp::Jid| from.is_bare() && self.hosts.has_rooms(from.domain());
-        let Some(room) = stanza.from().filter(is_room) else { return false };
+        let Some(room) = stanza.from().filter(is_room) else { return Step::Continue };
         let rooms = &mut self.rooms.memberships.rooms;
         let is_changed = match belongs.attribute("is") {
             Some("1") => rooms.len() < ROOMS_MAX && rooms.insert(room.as_str().into()),
@@ -46,7 +47,7 @@ impl User {
             self.rooms.memberships.v = 1;
             effects.put(STATE, ROOMS, serde_json::to_vec(&self.rooms.memberships).unwrap_or_default());
         }
-        true
+        Step::TAKEN
     }
 
     /// Notifies the rooms that the account was removed.

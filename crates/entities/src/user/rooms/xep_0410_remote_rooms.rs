@@ -9,6 +9,7 @@ use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::feature::Feature;
+use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Event, Key, Now};
@@ -163,17 +164,20 @@ impl User {
         }
     }
 
-    /// Handles a stanza that may come from such a room. Returns true if it was only for the server.
-    pub(crate) fn heard_of_room(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some(from) = stanza.from().filter(|_| !self.rooms.seats.is_empty()) else { return false };
+    /// Notes a stanza that may come from such a room, and takes those that are only for the server.
+    pub(crate) fn watch_remote_rooms(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza, .. } = received;
+        let Some(from) = stanza.from().filter(|_| !self.rooms.seats.is_empty()) else {
+            return Step::Continue;
+        };
         if stanza.kind() == Kind::Message && stanza.has_child("broken", ns::STENTOR_REMOTE) {
             let of_domain =
                 self.rooms.seats.seats.iter_mut().filter(|seat| seat.address.domain() == from.domain());
             of_domain.for_each(|seat| seat.ask = now.monotonic + BROKEN);
             self.schedule_rooms(now, effects);
-            return true;
+            return Step::TAKEN;
         }
-        let Some(client) = stanza.to().and_then(Jid::to_full) else { return false };
+        let Some(client) = stanza.to().and_then(Jid::to_full) else { return Step::Continue };
         let room = from.to_bare();
         if stanza.kind() == Kind::Presence {
             self.rooms.seats.note(&client, from, stanza.presence_type());
@@ -184,19 +188,19 @@ impl User {
             }
         }
         let is_own = |seat: &Seat| seat.client == client && seat.address.as_str() == from.as_str();
-        let Some(place) = self.rooms.seats.seats.iter().position(is_own) else { return false };
+        let Some(place) = self.rooms.seats.seats.iter().position(is_own) else { return Step::Continue };
         let is_ours = stanza.id().is_some_and(|id| id.starts_with(ID));
         match stanza.kind() {
             Kind::Iq if is_ours => {
                 self.room_answers(now, place, stanza, effects);
-                true
+                Step::TAKEN
             }
-            Kind::Presence => self.room_shows(now, place, stanza, is_ours, effects),
+            Kind::Presence => Step::taken_if(self.room_shows(now, place, stanza, is_ours, effects)),
             Kind::Message => {
                 self.room_reflects(stanza, effects);
-                false
+                Step::Continue
             }
-            Kind::Iq => false,
+            Kind::Iq => Step::Continue,
         }
     }
 
