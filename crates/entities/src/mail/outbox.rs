@@ -162,7 +162,7 @@ impl Mail {
     }
 
     /// True if the message with this mark was accepted in the last day, and no error has come for it since.
-    pub(crate) fn has_accepted(&mut self, now: Now, mark: Mark, stanza: &Stanza) -> bool {
+    pub(crate) fn recognise_resent(&mut self, now: Now, mark: Mark, stanza: &Stanza) -> bool {
         if !self.accepted.has(now, mark) {
             return false;
         }
@@ -198,7 +198,7 @@ impl Mail {
 
     /// True if an error answers a message that another server has accepted, or is about to accept. Each accepted
     /// message is matched only once.
-    pub(crate) fn is_answered_by(&mut self, error: &Stanza) -> bool {
+    pub(crate) fn match_error(&mut self, error: &Stanza) -> bool {
         let is_under_way =
             || error.from().zip(error.id()).is_some_and(|(from, id)| self.under_way(from, id).is_some());
         is_under_way() || exchange(error.from(), error.id()).is_some_and(|sent| self.accepted.take(sent))

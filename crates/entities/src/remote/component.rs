@@ -53,7 +53,7 @@ impl RemoteDomain {
             FromSession::Bind { .. } => self.bind(now, session, effects),
             FromSession::Gone => self.withdrawn(|it| it == session, effects),
             FromSession::Detached { .. } => {
-                self.is_lost(now, session);
+                self.note_lost(now, session);
                 self.withdrawn(|it| it == session, effects);
             }
             _ => {}
@@ -62,7 +62,7 @@ impl RemoteDomain {
 
     /// The component has connected by this session.
     fn bind(&mut self, now: Now, session: SessionKey, effects: &mut Effects) {
-        if !self.is_rival(now, session, effects) {
+        if !self.hold_rival(now, session, effects) {
             self.attach(now, session, effects);
         }
     }
@@ -100,7 +100,7 @@ impl RemoteDomain {
             if !is_gone(*session) {
                 continue;
             }
-            if !under_way.is_empty() && link.has_failed_again() {
+            if !under_way.is_empty() && link.note_failure() {
                 culprits.extend(link.blame(false));
             }
             link.was_cut = link.give_up();

@@ -28,7 +28,7 @@ impl RemoteDomain {
 
     /// A user has seen his message in the room. So the other server has handled it, though it has not acknowledged
     /// it. Only the user's entity sends this from a bare address. Clients send from full addresses.
-    pub(super) fn has_arrived(&mut self, stanza: &Stanza, effects: &mut Effects) {
+    pub(super) fn note_arrived(&mut self, stanza: &Stanza, effects: &mut Effects) {
         let id = stanza.child("arrived", ns::STENTOR_REMOTE).and_then(|it| it.attribute("id")?.parse().ok());
         let sender = stanza.from().filter(|from| from.is_bare()).and_then(|from| self.hosts.entity_of(from));
         let Some((sender, id)) = sender.zip(id) else { return };

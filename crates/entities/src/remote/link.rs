@@ -315,7 +315,7 @@ impl Link {
 
     /// A connection has ended before the peer had handled everything. Returns whether a connection or an attempt had
     /// already failed since the peer last acknowledged something.
-    pub(super) fn has_failed_again(&mut self) -> bool {
+    pub(super) fn note_failure(&mut self) -> bool {
         std::mem::replace(&mut self.was_ended, true) || self.has_failed()
     }
 

@@ -100,7 +100,7 @@ impl Entity for RemoteDomain {
                 self.answered(now, &stanza, effects);
             }
             Event::Relay(stanza) if stanza.has_child("arrived", ns::STENTOR_REMOTE) => {
-                self.has_arrived(&stanza, effects);
+                self.note_arrived(&stanza, effects);
             }
             Event::Relay(stanza) if self.inherits(&stanza) => {}
             Event::Relay(stanza) => self.relayed(now, stanza, effects),

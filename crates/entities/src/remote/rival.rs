@@ -32,7 +32,7 @@ impl RemoteDomain {
     }
 
     /// True if a connection has to wait, because the component has another one that may still work.
-    pub(super) fn is_rival(&mut self, now: Now, session: SessionKey, effects: &mut Effects) -> bool {
+    pub(super) fn hold_rival(&mut self, now: Now, session: SessionKey, effects: &mut Effects) -> bool {
         if self.connected().is_none_or(|older| older == session) {
             return false;
         }

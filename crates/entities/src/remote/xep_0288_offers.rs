@@ -31,7 +31,7 @@ impl RemoteDomain {
     }
 
     /// The other server was lost without closing its stream. So it may have restarted, and users ask for presence.
-    pub(super) fn is_lost(&mut self, now: Now, session: SessionKey) {
+    pub(super) fn note_lost(&mut self, now: Now, session: SessionKey) {
         let until = now.unix.saturating_add(self.lives());
         let offered = self.offers.iter().filter(|(_, it)| **it == session).map(|(from, _)| from);
         for from in offered {

@@ -12,7 +12,7 @@ const MISSED_WITHIN: u64 = 15_000;
 impl Room {
     /// Handles the question of an account that was lost with its member, and is served by another one now. Returns false
     /// for other messages. The answer comes before the messages, so that the account knows which ones are repeated.
-    pub(super) fn is_asked_for_missed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+    pub(super) fn answer_catch_up(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
         let Some(heard) = stanza.child("heard", ns::STENTOR_ROOMS) else { return false };
         let Some(client) = stanza.from().and_then(|from| from.to_full()) else { return true };
         let mut answer = Stanza::message(MessageType::Normal);

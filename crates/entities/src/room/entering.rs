@@ -63,7 +63,7 @@ impl Room {
             (_, Some(_)) if self.asked.defer(stanza) => {}
             (None, Some(join)) => self.enters(now, from, &address, stanza, &join, effects),
             (Some(current), join) => {
-                self.is_here(from, join.is_some());
+                self.note_presence(from, join.is_some());
                 if current != address && !self.renames(from, &current, &address, stanza, effects) {
                     return;
                 }
@@ -74,7 +74,7 @@ impl Room {
                     // 17.3: the client has lost its state, so it gets everything that it would get on entering.
                     let list = List::new(from, &address, Then::Welcome(stanza.clone()));
                     if let Some(list) = self.show_list(list, effects) {
-                        self.has_list(now, list, effects);
+                        self.finish_list(now, list, effects);
                     }
                 }
             }
@@ -120,7 +120,7 @@ impl Room {
         }
         let list = List::new(from, &address, Then::Enter(stanza.clone()));
         if let Some(list) = self.show_list(list, effects) {
-            self.has_list(now, list, effects);
+            self.finish_list(now, list, effects);
         }
     }
 
@@ -139,10 +139,10 @@ impl Room {
     }
 
     /// A client has received the whole list of occupants.
-    pub(super) fn has_list(&mut self, now: Now, list: List, effects: &mut Effects) {
+    pub(super) fn finish_list(&mut self, now: Now, list: List, effects: &mut Effects) {
         let List { client, address, then, .. } = list;
         match then {
-            Then::Enter(request) => self.is_in(now, &client, &address, &request, effects),
+            Then::Enter(request) => self.add_occupant(now, &client, &address, &request, effects),
             Then::Welcome(request) => {
                 let Some(occupant) = self.occupants.of(&client) else { return };
                 let own_codes: &[u16] = if self.config.is_non_anonymous { &[100] } else { &[] };
@@ -155,7 +155,14 @@ impl Room {
     }
 
     /// Makes the client an occupant.
-    fn is_in(&mut self, now: Now, from: &FullJid, address: &FullJid, stanza: &Stanza, effects: &mut Effects) {
+    fn add_occupant(
+        &mut self,
+        now: Now,
+        from: &FullJid,
+        address: &FullJid,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
         let person = from.to_bare();
         let is_new = !self.stage.exists();
         if is_new {

@@ -158,7 +158,7 @@ impl Room {
             effects.delete(ENTERING, client.as_str());
             if self.may_go_on(now, &list, effects) {
                 while self.show_portion(&mut list, effects) {}
-                self.has_list(now, list, effects);
+                self.finish_list(now, list, effects);
             }
         }
     }
@@ -209,7 +209,7 @@ impl Room {
             effects.delete(ENTERING, client.as_str());
         } else if let Some(list) = self.show_list(list, effects) {
             effects.delete(ENTERING, client.as_str());
-            self.has_list(now, list, effects);
+            self.finish_list(now, list, effects);
         }
     }
 

@@ -28,7 +28,7 @@ impl Room {
             self.forget_person(now, &stanza, effects);
             return Outcome::Accepted;
         }
-        if self.is_asked_for_missed(now, &stanza, effects) {
+        if self.answer_catch_up(now, &stanza, effects) {
             return Outcome::Accepted;
         }
         let decided = match (stanza.message_type(), stanza.to().and_then(Jid::resource)) {

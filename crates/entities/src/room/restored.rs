@@ -165,7 +165,7 @@ impl Room {
 
     /// A client has sent presence, so it need not be asked. But if it has not entered again, the last message that it got
     /// is still to be found out.
-    pub(super) fn is_here(&mut self, from: &FullJid, has_entered: bool) {
+    pub(super) fn note_presence(&mut self, from: &FullJid, has_entered: bool) {
         if has_entered || !self.asked.is_behind(from) {
             self.asked.remove(from);
         }

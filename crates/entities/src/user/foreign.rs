@@ -106,7 +106,7 @@ impl User {
         }
         self.mail.refused_later(error);
         let is_kept =
-            self.keeps_sent() && self.has_room_for_error(error.size()) && self.mail.is_answered_by(error);
+            self.keeps_sent() && self.has_room_for_error(error.size()) && self.mail.match_error(error);
         if is_kept {
             self.mail.record_refusal(now, error, effects);
             self.take_in(Entry::answering(now, error.clone(), None), effects);

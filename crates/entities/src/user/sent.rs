@@ -45,8 +45,8 @@ impl User {
         effects: &mut Effects,
     ) {
         let Some(attachment) = self.resources.get(index).map(|r| r.attachment) else { return };
-        if self.has_hole(index, first, effects) {
-            return;
+        if self.has_gap(index, first) {
+            return self.end_at_gap(index, effects);
         }
         self.speaks(index, effects);
         let mut is_told = false;
@@ -72,16 +72,16 @@ impl User {
         }
     }
 
-    /// True if earlier stanzas are missing, because the user's gate refused them. Then the stream ends, and later
-    /// stanzas are not accepted. The client sends all of them again after it has resumed the stream.
-    fn has_hole(&self, index: usize, number: u64, effects: &mut Effects) -> bool {
-        let has_hole = self.resources.get(index).is_none_or(|resource| number > resource.handled + 1);
-        if let (true, Some(session)) =
-            (has_hole, self.resources.get(index).and_then(|resource| resource.session))
-        {
+    /// True if stanzas before this number are missing, because the user's gate refused them.
+    fn has_gap(&self, index: usize, number: u64) -> bool {
+        self.resources.get(index).is_none_or(|resource| number > resource.handled + 1)
+    }
+
+    /// Ends a stream with a gap. Its client sends all stanzas from the gap on again, after it has resumed the stream.
+    fn end_at_gap(&self, index: usize, effects: &mut Effects) {
+        if let Some(session) = self.resources.get(index).and_then(|resource| resource.session) {
             effects.session(session, ToSession::End(StreamCondition::ResourceConstraint.into()));
         }
-        has_hole
     }
 
     /// Confirms handled stanzas to the session from time to time, so that it can send more. With `is_told`, it does
@@ -106,8 +106,8 @@ impl User {
         answer: Option<&Stanza>,
         effects: &mut Effects,
     ) {
-        if self.has_hole(index, number, effects) {
-            return;
+        if self.has_gap(index, number) {
+            return self.end_at_gap(index, effects);
         }
         self.speaks(index, effects);
         let Some(resource) = self.resources.get_mut(index) else { return };
@@ -163,7 +163,7 @@ impl User {
         super::messages::strip_forged(&mut stanza, &self.hosts);
         let is_kept = self.stores(&stanza) || self.is_said_in_room(&stanza);
         let mark = if is_kept { Mark::of(&stanza) } else { None };
-        if mark.is_some_and(|mark| self.mail.has_accepted(now, mark, &stanza)) {
+        if mark.is_some_and(|mark| self.mail.recognise_resent(now, mark, &stanza)) {
             return;
         }
         let decision = self.decide(Passing::Sent, &stanza);

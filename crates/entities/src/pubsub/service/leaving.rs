@@ -48,7 +48,7 @@ pub(crate) fn removal(who: &BareJid) -> Stanza {
 impl NodeService {
     /// Handles a message in which an account says that it was removed. Returns whether it was such a message. Clients
     /// cannot forge it, because their stanzas come from full addresses.
-    pub(super) fn is_removal(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+    pub(super) fn take_removal(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
         let is_account = |from: &&Jid| from.is_bare() && self.hosts.get(from.domain()).is_some();
         let from =
             stanza.from().filter(is_account).filter(|_| stanza.has_child("removed", ns::STENTOR_NODES));
@@ -77,7 +77,7 @@ impl NodeService {
 
     /// Handles the store's answer with the nodes of a person, and passes the message on to them. Returns whether the
     /// answer belonged to such a query.
-    pub(super) fn has_found_nodes(&mut self, token: u64, rows: &[Rows], effects: &mut Effects) -> bool {
+    pub(super) fn take_found_nodes(&mut self, token: u64, rows: &[Rows], effects: &mut Effects) -> bool {
         let Some((who, what)) = self.leaving.waiting.remove(&token) else { return false };
         let Some(Rows::Records(records)) = rows.first() else { return true };
         let start = key(&who, "");

@@ -102,9 +102,9 @@ impl Entity for NodeService {
     fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
         match event {
             Event::Forward(forward) if !self.is_unreadable => self.forwarded(now, forward, effects),
-            Event::Relay(stanza) if !self.is_unreadable && self.is_removal(&stanza, effects) => {}
+            Event::Relay(stanza) if !self.is_unreadable && self.take_removal(&stanza, effects) => {}
             Event::Relay(stanza) => self.relayed(now, &stanza, effects),
-            Event::Rows(token, rows) if self.has_found_nodes(token, &rows, effects) => {}
+            Event::Rows(token, rows) if self.take_found_nodes(token, &rows, effects) => {}
             Event::Rows(token, rows) => self.found(token, rows, effects),
             Event::Timer(expiry::TIMER) if !self.is_unreadable => self.sweep(now, effects),
             Event::Command(ask, Command::Deliver(stanza)) => {

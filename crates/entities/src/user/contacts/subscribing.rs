@@ -82,7 +82,7 @@ impl User {
         // 3.1.3: it is treated as if it were sent to the bare JID.
         stanza.set_to(Some(self.jid.to_jid()));
         let mut item = self.roster.get(&contact).cloned().unwrap_or_else(|| Item::new(contact.clone()));
-        let is_expected = kind == SubscriptionType::Subscribe && self.is_expected(now, &stanza, effects);
+        let is_expected = kind == SubscriptionType::Subscribe && self.use_token(now, &stanza, effects);
         // The token works like a pre-approval by the user (3.4).
         item.subscription.approved |= is_expected;
         let change = item.subscription.inbound(kind);

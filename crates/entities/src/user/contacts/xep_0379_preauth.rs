@@ -66,7 +66,7 @@ impl User {
 
     /// True if a subscription request has one of the account's tokens. This uses up the token. A request with an
     /// unknown token is treated as if it had none (4.1).
-    pub(super) fn is_expected(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> bool {
+    pub(super) fn use_token(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> bool {
         if self.expected.tokens.is_empty() {
             return false;
         }

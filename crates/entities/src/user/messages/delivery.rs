@@ -114,7 +114,7 @@ impl User {
         let Some(resource) = self.resources.get_mut(index) else { return };
         resource.reached = id.max(resource.reached);
         if resource.deliver_entry(bytes, Source::Log(id), oldest, effects) {
-            self.has_taken(id);
+            self.note_taken(id);
         } else if let Some(waiting) = self.inbox.waiting.get_mut(&id) {
             waiting.holders += 1;
         }
@@ -136,7 +136,7 @@ impl User {
     }
 
     /// A client has this entry. If it is an error, the message that it answers may be sent again.
-    pub(crate) fn has_taken(&mut self, id: LogId) {
+    pub(crate) fn note_taken(&mut self, id: LogId) {
         if let Some(mark) = self.inbox.take(id) {
             self.mail.forget_mark(mark);
         }
@@ -145,7 +145,7 @@ impl User {
     /// A client has acknowledged this entry. It is settled once no other client needs it.
     pub(crate) fn taken(&mut self, id: LogId) {
         self.given_back(id);
-        self.has_taken(id);
+        self.note_taken(id);
         self.settle_one(id);
     }
 
@@ -292,7 +292,7 @@ impl User {
             if let Some(resource) = self.resources.get_mut(index) {
                 resource.reached = row.id.max(resource.reached);
             }
-            return self.has_taken(row.id);
+            return self.note_taken(row.id);
         }
         let mut stanza = self.stamped_entry(row.id, &entry);
         xep_0203_delay::stamp(&mut stanza, self.jid.domain(), entry.at);

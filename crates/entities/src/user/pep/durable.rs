@@ -32,7 +32,7 @@ impl User {
             None => self.resources.iter().any(|resource| resource.takes_messages()),
         };
         let delivery = if is_here { Delivery::Named } else { Delivery::Offline };
-        let has_place = is_here || to.is_bare() || self.has_room_for_devices(now);
+        let has_place = is_here || to.is_bare() || self.make_room_for_devices(now);
         if !has_place || !self.has_room_for(delivery, stanza.size()) {
             // The type of this error is `wait`, so the subscription does not end.
             return Step::Done(refused(Condition::ResourceConstraint));
@@ -45,14 +45,14 @@ impl User {
     }
 
     /// True if one more notification may wait for a device.
-    fn has_room_for_devices(&mut self, now: Now) -> bool {
+    fn make_room_for_devices(&mut self, now: Now) -> bool {
         let most = self.hosts.limits.offline_messages_max / 2;
         if self.inbox.of_devices().count() < most {
             return true;
         }
         let is_old = |id: &LogId| time_of(*id) + KEPT < now.unix;
         let old: Vec<LogId> = self.inbox.of_devices().filter(is_old).collect();
-        old.into_iter().for_each(|id| self.has_taken(id));
+        old.into_iter().for_each(|id| self.note_taken(id));
         self.settle_taken();
         self.inbox.of_devices().count() < most
     }

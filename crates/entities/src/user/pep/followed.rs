@@ -47,7 +47,7 @@ impl User {
         // the server.
         let is_node = |from: &&Jid| from.local().is_some() && self.hosts.has_nodes(from.domain());
         let Some(node) = stanza.from().filter(is_node) else { return Step::Continue };
-        if self.is_asked_for_readers(now, node, stanza, effects) {
+        if self.answer_relations(now, node, stanza, effects) {
             return Step::TAKEN;
         }
         let Some(follows) = stanza.child("follows", ns::STENTOR_NODES) else { return Step::Continue };

@@ -139,7 +139,7 @@ impl User {
     }
 
     /// True if one of the user's own clients is interested in the node.
-    pub(crate) fn is_wanted(&mut self, node: &str, effects: &mut Effects) -> bool {
+    pub(crate) fn any_client_wants(&mut self, node: &str, effects: &mut Effects) -> bool {
         (0..self.resources.len())
             .any(|index| self.interests(index, effects).is_some_and(|all| wants(&all, node)))
     }
@@ -179,7 +179,7 @@ impl User {
     /// subscribed. If the account has subscribed with its bare JID, and no client is interested, all of them get it.
     fn hand_to_clients(&mut self, node: &str, stanza: &Stanza, takers: Takers<'_>, effects: &mut Effects) {
         let Takers { subscribed, is_last } = takers;
-        let is_for_account = subscribed.iter().any(Jid::is_bare) && !self.is_wanted(node, effects);
+        let is_for_account = subscribed.iter().any(Jid::is_bare) && !self.any_client_wants(node, effects);
         for index in 0..self.resources.len() {
             let is_interested =
                 self.interests(index, effects).is_some_and(|interests| wants(&interests, node));

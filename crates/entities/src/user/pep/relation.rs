@@ -55,7 +55,7 @@ impl User {
 
     /// Handles a message in which a node asks about all its subscribers, or says that it needs no more reports. Returns
     /// whether it was such a message.
-    pub(super) fn is_asked_for_readers(
+    pub(super) fn answer_relations(
         &mut self,
         now: Now,
         node: &Jid,

@@ -54,7 +54,7 @@ pub(crate) fn as_items() -> Answer {
 /// Notifies the user's old clients if the list has changed, because the node did. Then it answers with `reply`. An old
 /// client that is not told of a removed room brings it back with the next list that it saves.
 pub(crate) fn tell_old_clients(user: &mut User, node: &str, reply: Reply, effects: &mut Effects) -> Answer {
-    if node != BOOKMARKS || !user.is_wanted(OLD, effects) {
+    if node != BOOKMARKS || !user.any_client_wants(OLD, effects) {
         return Ok(reply);
     }
     let next = with_list(|user, request, list, effects| {

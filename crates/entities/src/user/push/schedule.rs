@@ -228,7 +228,7 @@ impl User {
     }
 
     /// The client with this resource is awake.
-    pub(crate) fn is_awake(&mut self, name: &str, effects: &mut Effects) {
+    pub(crate) fn note_awake(&mut self, name: &str, effects: &mut Effects) {
         if self.push.clients.is_empty() {
             return;
         }

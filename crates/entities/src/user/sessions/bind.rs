@@ -32,7 +32,7 @@ impl User {
         };
         if let Some(index) = self.resources.iter().position(|r| r.jid == jid) {
             if self.resources.get(index).is_some_and(|r| r.session.is_some())
-                && !self.is_there(session, effects)
+                && !self.check_session(session, effects)
             {
                 return;
             }
@@ -52,14 +52,14 @@ impl User {
         // Most users have one or two resources. By default, the list would reserve room for four, of 200 bytes each.
         self.resources.reserve_exact(1);
         self.resources.push(resource);
-        self.is_awake(jid.resource(), effects);
+        self.note_awake(jid.resource(), effects);
         effects.session(session, ToSession::Bound { attachment, jid });
     }
 
     /// True if the session that asks for a used resource still exists. A delayed request may arrive after its client
     /// has given up. It must not take the resource from the client's current connection. So the session is asked to
     /// send the request again, which only an existing session does.
-    fn is_there(&mut self, session: SessionKey, effects: &mut Effects) -> bool {
+    fn check_session(&mut self, session: SessionKey, effects: &mut Effects) -> bool {
         let asked_again = self.strangers.iter().position(|stranger| *stranger == session);
         match asked_again {
             Some(at) => {

@@ -130,7 +130,7 @@ impl User {
             taken,
         };
         self.note_superseded(now, index, attachment, effects);
-        self.is_awake(resumed.jid.resource(), effects);
+        self.note_awake(resumed.jid.resource(), effects);
         effects.session(session, ToSession::Resumed(resumed));
         self.read_on(index, effects);
     }
@@ -221,7 +221,7 @@ impl User {
             Ok(settled) => {
                 let name = resource.jid.clone();
                 self.settle_sources(settled);
-                self.is_awake(name.resource(), effects);
+                self.note_awake(name.resource(), effects);
                 self.read_on(index, effects);
             }
             Err(error) => {

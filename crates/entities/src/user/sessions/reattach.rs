@@ -272,7 +272,7 @@ impl User {
         effects.session(session, ToSession::Attached { attachment, inbound: resource.handled });
         self.resources.push(resource);
         self.find_seats(now, true, effects);
-        attach.taken.into_iter().for_each(|entry| self.has_taken(entry));
+        attach.taken.into_iter().for_each(|entry| self.note_taken(entry));
         Some((attachment, Replay { first: attach.confirmed + 1, copies: attach.unconfirmed }))
     }
 
