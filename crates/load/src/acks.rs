@@ -18,7 +18,7 @@ impl Counters {
 
     /// Returns whether the client must send an `<r/>`: once `stanzas` stanzas were sent since the last one. The
     /// caller then sends it.
-    pub(crate) fn is_ack_due(&mut self, stanzas: u32) -> bool {
+    pub(crate) fn take_ack_due(&mut self, stanzas: u32) -> bool {
         let is_due = self.unasked >= stanzas;
         if is_due {
             self.unasked = 0;
@@ -61,7 +61,7 @@ mod tests {
             let mut counters = Counters::default();
             let found = [(); 4].map(|()| {
                 counters.note_sent();
-                counters.is_ack_due(every)
+                counters.take_ack_due(every)
             });
             assert_eq!(found, expected, "every {every}");
         }

@@ -196,7 +196,7 @@ impl Link {
     }
 
     fn ask_after(&mut self, stanzas: u32) {
-        if self.counters.as_mut().is_some_and(|counters| counters.is_ack_due(stanzas)) {
+        if self.counters.as_mut().is_some_and(|counters| counters.take_ack_due(stanzas)) {
             self.ask();
         }
     }
@@ -259,7 +259,7 @@ impl Link {
             match found.item {
                 Item::Header => {}
                 Item::End => return Ok(Next::End),
-                Item::Element if self.is_answered(text)? => {}
+                Item::Element if self.answer_common(text)? => {}
                 Item::Element => return Ok(Next::Element),
             }
         }
@@ -277,7 +277,7 @@ impl Link {
 
     /// Answers elements that every client answers in the same way. Returns whether the caller need not see the
     /// element.
-    fn is_answered(&mut self, text: &str) -> Result<bool, LinkError> {
+    fn answer_common(&mut self, text: &str) -> Result<bool, LinkError> {
         match element::name(text) {
             "r" => {
                 let received = self.counters.map_or(0, |counters| counters.received());

@@ -123,7 +123,7 @@ impl Stage {
     /// True if the network delivers the message to a process.
     pub(crate) fn arrives(&mut self, to: Place, what: &ToProcess) -> bool {
         match what {
-            ToProcess::Bytes(connection, bytes) => self.is_read(*connection, to, bytes),
+            ToProcess::Bytes(connection, bytes) => self.check_read(*connection, to, bytes),
             ToProcess::Peer(connection, _) => {
                 self.abroad.as_ref().is_some_and(|abroad| abroad.open.contains(connection))
             }
@@ -133,7 +133,7 @@ impl Stage {
     }
 
     /// True if written bytes arrive. Otherwise they wait until the ends can reach each other, or are lost.
-    fn is_read(&mut self, connection: u64, to: Place, bytes: &Bytes) -> bool {
+    fn check_read(&mut self, connection: u64, to: Place, bytes: &Bytes) -> bool {
         let Some(found) = self.network.connections.get_mut(&connection) else { return false };
         let [a, b] = found.ends;
         if !self.network.apart.contains(&(a.at.min(b.at), a.at.max(b.at))) && found.held.is_empty() {

@@ -76,7 +76,7 @@ impl Client<'_> {
             }
             self.send_due(now);
             self.note_acknowledgement(now);
-            if self.is_done() || now > last_progress + self.run.patience {
+            if self.check_done() || now > last_progress + self.run.patience {
                 return Ok(());
             }
             if self.link.is_ack_awaited() && now > last_read + self.field.plan.silence {
@@ -115,7 +115,7 @@ impl Client<'_> {
     }
 
     /// Returns whether this client has nothing to send and waits for nothing, and all other clients as well.
-    fn is_done(&mut self) -> bool {
+    fn check_done(&mut self) -> bool {
         let is_all_sent = locked(self.sends).sent >= self.quota;
         if is_all_sent {
             self.link.ask_for_the_rest();

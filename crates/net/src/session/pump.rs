@@ -212,7 +212,7 @@ impl Session {
         }
         self.written = 0;
         self.excused = 0;
-        self.client_state.is_written();
+        self.client_state.note_written();
         self.output.clear();
         self.output.shrink_to(0);
         match self.transport.poll_flush(context) {

@@ -30,7 +30,7 @@ impl ClientState {
     }
 
     /// The output was written.
-    pub(super) fn is_written(&mut self) {
+    pub(super) fn note_written(&mut self) {
         self.waiting = (0, 0);
     }
 
@@ -126,7 +126,7 @@ mod tests {
         assert!(!state.can_wait(30), "there is something else");
         (1..IDLE_OUTPUT_MAX).for_each(|_| state.wrote(presence, 24));
         assert!(!state.can_wait(24 * IDLE_OUTPUT_MAX), "there are many");
-        state.is_written();
+        state.note_written();
         state.wrote(presence, 24);
         state.set_active(true);
         assert!(!state.can_wait(24));

@@ -10,6 +10,7 @@ mod repository;
 mod secrets;
 mod sources;
 mod specifications;
+mod structure;
 
 /// Fails with a list of everything that breaks `rule`.
 fn assert_none(rule: &str, broken: &[String]) {
