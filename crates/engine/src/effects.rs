@@ -23,6 +23,26 @@ pub enum Sent {
     Peer(PeerOrder),
     /// A user has reported an address to the operator. The server logs and counts it.
     Reported(AbuseReport),
+    /// The entity has met a stored value that it cannot read. The server logs and counts it.
+    Unreadable(Unreadable),
+}
+
+/// A stored value that cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unreadable {
+    /// The record or the log entry, in words for the server's log.
+    pub place: String,
+    /// The reason.
+    pub flaw: Flaw,
+}
+
+/// Why a stored value cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    /// A later version of the program wrote it. Whatever needs the value is refused.
+    Newer,
+    /// No version wrote it so. The entity works without the value, which stays in the store.
+    Damaged,
 }
 
 /// A user's report about an address (XEP-0377). It contains nothing that anybody wrote.
@@ -136,6 +156,11 @@ impl Effects {
     /// Reports an address to the operator.
     pub fn report(&mut self, report: AbuseReport) {
         self.sent.push(Sent::Reported(report));
+    }
+
+    /// Reports a stored value that cannot be read.
+    pub fn unreadable(&mut self, unreadable: Unreadable) {
+        self.sent.push(Sent::Unreadable(unreadable));
     }
 
     /// Sets a timer. It returns as [`Event::Timer`] with `token`, after at least `after` milliseconds. Timers cannot

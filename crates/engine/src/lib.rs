@@ -26,7 +26,7 @@ mod storage;
 mod table;
 
 pub use attachment::{Asking, Attachment};
-pub use effects::{AbuseReason, AbuseReport, Effects, Password, Sent};
+pub use effects::{AbuseReason, AbuseReport, Effects, Flaw, Password, Sent, Unreadable};
 pub use entity::{Entity, Now, Retirement};
 pub use event::{
     Ask, Command, Confirm, Event, Forward, ForwardName, FromSession, Outcome, Reply, Resumed, SessionInfo,

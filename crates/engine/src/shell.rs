@@ -279,7 +279,12 @@ impl Lost {
             Sent::Reply(ask, _) => out.push(Output::Sent(Sent::Reply(ask, Reply::Failed))),
             // Nobody else would close the connection.
             Sent::Peer(PeerOrder::Close(_)) => out.push(Output::Sent(sent)),
-            Sent::Event(..) | Sent::Query(..) | Sent::Derive(..) | Sent::Peer(_) | Sent::Reported(_) => {}
+            Sent::Event(..)
+            | Sent::Query(..)
+            | Sent::Derive(..)
+            | Sent::Peer(_)
+            | Sent::Reported(_)
+            | Sent::Unreadable(_) => {}
         }
     }
 

@@ -1,7 +1,7 @@
 //! The kinds of entity, and how each is created. The runtime and the simulator hold entities as [`Resident`]s,
 //! without knowing their kinds.
 
-use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User};
+use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
 use std::sync::Arc;
 use stentor_engine::{
@@ -38,11 +38,15 @@ impl Entity for Resident {
         make(key, epoch, hosts)
     }
 
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
+    fn loaded(&mut self, now: Now, mut rows: Vec<Rows>, effects: &mut Effects) {
+        stored::screen(&mut rows, effects);
         self.0.loaded(now, rows, effects);
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, now: Now, mut event: Event, effects: &mut Effects) {
+        if let Event::Rows(_, rows) = &mut event {
+            stored::screen(rows, effects);
+        }
         self.0.handle(now, event, effects);
     }
 

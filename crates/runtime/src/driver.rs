@@ -17,8 +17,8 @@ use stentor_cluster::arbiter::{
 };
 use stentor_engine::limits::ENTITY_EVENTS_MAX;
 use stentor_engine::{
-    AbuseReport, Ask, Epoch, Event, Gate, Key, Mail, MemberId, Password, PeerOrder, Query, Reply, SessionKey,
-    Slot, ToSession, WriteSet,
+    AbuseReport, Ask, Epoch, Event, Flaw, Gate, Key, Mail, MemberId, Password, PeerOrder, Query, Reply,
+    SessionKey, Slot, ToSession, Unreadable, WriteSet,
 };
 use stentor_xmpp::Jid;
 
@@ -197,6 +197,14 @@ impl Driver for Local {
             Noted::Reported(AbuseReport { reporter, reported, reason, messages }) => {
                 self.tally(Figure::of_report(reason), 1);
                 tracing::info!(%reporter, %reported, ?reason, messages, "a user blocked and reported an address");
+            }
+            Noted::Unreadable(owner, Unreadable { place, flaw: Flaw::Newer }) => {
+                self.tally(Figure::NewerValues, 1);
+                tracing::error!(owner = %owner.jid(), place, "refused to read data of a newer version of stentor");
+            }
+            Noted::Unreadable(owner, Unreadable { place, flaw: Flaw::Damaged }) => {
+                self.tally(Figure::DamagedValues, 1);
+                tracing::error!(owner = %owner.jid(), place, "stored data is damaged; it is kept, and not used");
             }
             Noted::Held
             | Noted::Stale(None)

@@ -33,6 +33,8 @@ figures! {
     ReportedSpam "Addresses that users reported for spam.",
     ReportedAbuse "Addresses that users reported for abuse.",
     ReportedOther "Addresses that users reported for other reasons.",
+    NewerValues "Answers of the store that were not used, since they had a value of a newer version.",
+    DamagedValues "Damaged values that entities have met.",
     Committed "Write sets that the store has taken.",
     Conflicting "Write sets that the store refused for what others had written.",
     Fenced "Write sets that the store refused since this member does not own the slot, or is none any more.",

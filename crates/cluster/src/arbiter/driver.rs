@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{
     AbuseReport, Ask, Epoch, Event, Key, Mail, MemberId, Password, PeerOrder, Query, Refused, Reply, Sent,
-    SessionKey, Slot, Table, ToSession, WriteSet,
+    SessionKey, Slot, Table, ToSession, Unreadable, WriteSet,
 };
 use stentor_xmpp::Jid;
 
@@ -255,6 +255,8 @@ pub enum Noted {
     Released,
     /// A user has reported an address to the operator.
     Reported(AbuseReport),
+    /// This entity has met a stored value that it cannot read.
+    Unreadable(Key, Unreadable),
     /// The next owner of a user was told about a stream that can be resumed.
     StreamMoved,
     /// The next owner of a user was told about a connection that was lost while the slot moved.

@@ -3,6 +3,7 @@
 //!
 //! The key is a record, so names stay valid after a move to another server. It is created with the first entry.
 
+use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use core::hash::Hasher;
@@ -35,7 +36,7 @@ struct Stored {
 impl Ids {
     /// Restores the key from its record.
     pub(crate) fn recover(value: &[u8]) -> Self {
-        let stored = serde_json::from_slice::<Stored>(value).ok().filter(|stored| stored.v == 1);
+        let stored = stored::read::<Stored>(value);
         let number = |digits: &String| u128::from_str_radix(digits, 16).ok();
         Self(stored.and_then(|Stored { key: [one, other], .. }| Some([number(&one)?, number(&other)?])))
     }

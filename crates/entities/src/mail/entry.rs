@@ -73,6 +73,15 @@ pub(crate) fn contact(address: &Jid) -> Box<str> {
     bare.as_str().get(..end).unwrap_or_default().into()
 }
 
+/// The value of an attribute in the start tag of a stored entry.
+fn attribute<'a>(head: &'a str, name: &str) -> Option<&'a str> {
+    let is_it = |(at, _): &(usize, &str)| {
+        head.get(..*at).and_then(|it| it.strip_suffix(name)).is_some_and(|it| it.ends_with(' '))
+    };
+    let (at, start) = head.match_indices("='").find(is_it)?;
+    head.get(at + start.len()..)?.split_once('\'').map(|(value, _)| value)
+}
+
 impl Entry {
     /// An entry with the current time.
     pub(crate) fn new(now: Now, way: Way, stanza: Stanza) -> Self {
@@ -133,18 +142,21 @@ impl Entry {
         out.into()
     }
 
+    /// The version of a stored entry, whatever else it has.
+    pub(crate) fn version(bytes: &[u8]) -> Option<u64> {
+        let (head, _) = str::from_utf8(bytes).ok()?.split_once('>')?;
+        attribute(head, "v")?.parse().ok()
+    }
+
     /// Reads what `to_bytes` wrote.
     ///
     /// # Errors
     /// The bytes are no entry, or have an unknown version.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Unreadable> {
-        let text = std::str::from_utf8(bytes).map_err(|_| Unreadable)?;
+        let text = str::from_utf8(bytes).map_err(|_| Unreadable)?;
         let (head, rest) = text.split_once('>').ok_or(Unreadable)?;
         let inner = rest.strip_suffix("</log:entry>").ok_or(Unreadable)?;
-        let field = |name: &str| {
-            let (_, after) = head.split_once(&format!(" {name}='"))?;
-            after.split_once('\'').map(|(value, _)| value)
-        };
+        let field = |name| attribute(head, name);
         if field("v") != Some("1") {
             return Err(Unreadable);
         }

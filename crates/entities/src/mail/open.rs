@@ -5,6 +5,7 @@
 //! further write. The runs shrink with the writes that settle entries.
 
 use super::Mail;
+use crate::stored;
 use core::ops::RangeInclusive;
 use stentor_engine::{Effects, LOG, LogId, OPEN, OpenRuns, QUIET, Record};
 
@@ -50,7 +51,7 @@ impl Mail {
             match &*record.key {
                 QUIET => self.open.is_quiet = true,
                 OPEN => {
-                    if let Ok(OpenRuns { v: 1, runs }) = serde_json::from_slice(&record.value) {
+                    if let Some(OpenRuns { runs, .. }) = stored::read(&record.value) {
                         self.open.runs = runs;
                     }
                 }

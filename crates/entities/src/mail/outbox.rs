@@ -3,13 +3,13 @@
 use super::entry::{Entry, Way};
 use super::resent::{exchange, refusal};
 use super::{Mail, Mark};
-use crate::UserLimits;
+use crate::{Hosts, UserLimits};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{
     Confirm, Effects, Event, Forward, ForwardName, Key, LogId, Now, Outcome, Planted, StreamId,
 };
-use stentor_xmpp::{Jid, Stanza, StanzaError};
+use stentor_xmpp::{Condition, Jid, Stanza, StanzaError};
 
 /// The token of the timer by which forwards are repeated. The entity hands it to [`Mail::repeat_due`].
 pub(crate) const REPEAT: u64 = 0;
@@ -156,12 +156,22 @@ impl Mail {
         found.find(|(_, entry)| entry.refused.is_none() && is_it(&entry.letter.stanza)).map(|(id, _)| *id)
     }
 
-    /// Restores a log entry with `way='out'`.
-    pub(crate) fn recover_sent(&mut self, id: LogId, target: Key, at: u64, letter: Letter) {
-        self.outbox.insert(id, Unsettled::new(target, at, letter));
+    /// Restores a log entry with `way='out'`. If the recipient's domain has left the settings, the message counts as
+    /// refused, so that its sender gets one error.
+    pub(crate) fn recover_sent(&mut self, id: LogId, at: u64, letter: Letter, hosts: &Hosts) {
+        let Some(to) = letter.stanza.to() else { return };
+        let entry = match hosts.entity_of(to) {
+            Some(target) => Unsettled::new(hosts.named_in(&letter.stanza, target), at, letter),
+            None => {
+                self.outbox.refused += 1;
+                let refused = Some(Box::new(Condition::RemoteServerNotFound.into()));
+                Unsettled { refused, ..Unsettled::new(Key::Domain(to.to_bare().to_domain()), at, letter) }
+            }
+        };
+        self.outbox.insert(id, entry);
     }
 
-    /// True if the message with this mark was accepted in the last day, and no error has come for it since.
+    /// Returns true if the message with this mark was accepted in the last day, and no error has come for it since.
     pub(crate) fn recognise_resent(&mut self, now: Now, mark: Mark, stanza: &Stanza) -> bool {
         if !self.accepted.has(now, mark) {
             return false;

@@ -6,6 +6,7 @@
 
 use super::Mail;
 use crate::seldom::Empty;
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::fmt;
@@ -203,7 +204,7 @@ impl Accepted {
     pub(crate) fn recover(&mut self, records: &[Record]) {
         for record in records {
             let Some(name) = parse(&record.key) else { continue };
-            let stored = serde_json::from_slice::<Stored>(&record.value).ok().filter(|stored| stored.v == 1);
+            let stored = stored::read::<Stored>(&record.value);
             let marks = stored.map(|stored| stored.marks).unwrap_or_default();
             let digits = marks.as_bytes().chunks(16).filter_map(|digits| std::str::from_utf8(digits).ok());
             self.open = digits.filter_map(|digits| u64::from_str_radix(digits, 16).ok()).collect();

@@ -2,6 +2,7 @@
 //! answer.
 
 use super::Mail;
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use stentor_engine::{Collection, Confirm, Effects, Event, ForwardName, Key, LogId, Outcome, Planted};
@@ -60,9 +61,9 @@ impl Mail {
         self
     }
 
-    /// Restores a record of [`SEEN`]. One that cannot be read is ignored.
+    /// Restores a record of [`SEEN`].
     pub(crate) fn recover_seen(&mut self, sender: Key, value: &[u8]) {
-        let last = serde_json::from_slice::<Last>(value).ok().filter(|last| last.v == 1);
+        let last = stored::read::<Last>(value);
         if let Some(last) = last {
             self.seen.last.insert(sender, last);
         }

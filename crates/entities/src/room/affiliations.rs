@@ -3,6 +3,7 @@
 use super::Room;
 use super::collection::AFFILIATIONS;
 use super::privileges::Affiliation;
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -47,7 +48,7 @@ impl Affiliations {
     /// Restores the affiliations from their records.
     pub(super) fn recover(records: &[Record]) -> Self {
         let read = |record: &Record| {
-            let affiliated: Affiliated = serde_json::from_slice(&record.value).ok()?;
+            let affiliated: Affiliated = stored::read(&record.value)?;
             Some((BareJid::parse(&record.key).ok()?, affiliated))
         };
         let mut affiliations = Self::default();

@@ -15,6 +15,7 @@ use super::{Room, messages, timer};
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
+use crate::stored;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Effects, LOG, LogRow, Now, Query, Record, Reply, Rows, Write};
@@ -166,6 +167,9 @@ impl Room {
         self.unsettle_crowd();
         self.ask(restored, effects);
         self.enter_again(now, &entering, effects);
+        if self.mail.first_refused().is_some() {
+            self.clear_mail(now, effects);
+        }
     }
 
     fn load_room(&mut self, records: &[Record], effects: &mut Effects) {
@@ -205,10 +209,8 @@ impl Room {
         match way {
             Way::Said(_) => self.untold.push(row.id),
             Way::Out(_) => {
-                if let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) {
-                    let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
-                    self.mail.recover_sent(row.id, target, at, letter);
-                }
+                let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
+                self.mail.recover_sent(row.id, at, letter, &self.hosts);
             }
             Way::In(_) | Way::Own(..) => {}
         }
@@ -331,7 +333,7 @@ const ROOM_RECORD: &str = "founded";
 
 fn read<T: DeserializeOwned>(records: &[Record], name: &str) -> Option<T> {
     let record = records.iter().find(|record| &*record.key == name)?;
-    serde_json::from_slice(&record.value).ok()
+    stored::read(&record.value)
 }
 
 fn put(name: &str, value: &impl Serialize, effects: &mut Effects) {

@@ -3,6 +3,7 @@
 
 use super::Room;
 use super::collection::ERRANDS;
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, LogId, Now, Record};
@@ -26,9 +27,7 @@ pub(super) struct Errands(BTreeMap<LogId, Errand>);
 impl Errands {
     /// Restores the original messages from their records.
     pub(super) fn recover(&mut self, records: &[Record]) {
-        let read = |record: &Record| {
-            Some((LogId(record.key.parse().ok()?), serde_json::from_slice(&record.value).ok()?))
-        };
+        let read = |record: &Record| Some((LogId(record.key.parse().ok()?), stored::read(&record.value)?));
         self.0 = records.iter().filter_map(read).collect();
     }
 

@@ -4,6 +4,7 @@
 use super::collection::OCCUPANTS;
 use super::privileges::Role;
 use super::xep_0421_occupant_ids::OccupantId;
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -110,8 +111,7 @@ impl Occupants {
         record: &Record,
         id: OccupantId,
     ) -> Option<(FullJid, u64)> {
-        let stored: Stored =
-            serde_json::from_slice(&record.value).ok().filter(|stored: &Stored| stored.v == 1)?;
+        let stored: Stored = stored::read(&record.value)?;
         let (jid, address) = (FullJid::parse(&record.key).ok()?, room.with_resource(&stored.nick).ok()?);
         let client = Client { jid: jid.clone(), presence: stored.presence.into() };
         self.add(&address, (stored.role, !stored.is_hidden), client, id);

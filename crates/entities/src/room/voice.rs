@@ -8,6 +8,7 @@ use super::occupants::Occupant;
 use super::presence::Notice;
 use super::privileges::Role;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Now, Record};
@@ -40,7 +41,7 @@ impl Voices {
     /// Restores the decisions from their records.
     pub(super) fn recover(records: &[Record]) -> Self {
         let read = |record: &Record| {
-            let decided: Decided = serde_json::from_slice(&record.value).ok()?;
+            let decided: Decided = stored::read(&record.value)?;
             Some((BareJid::parse(&record.key).ok()?, decided.has_voice))
         };
         Self { decided: records.iter().filter_map(read).collect(), asked: BTreeMap::new() }

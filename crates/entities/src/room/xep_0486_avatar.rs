@@ -6,6 +6,7 @@
 use super::collection::{ROOM, VCARD};
 use super::requests::Answer;
 use super::{Config, Room};
+use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::{Digest, Sha1};
@@ -35,7 +36,7 @@ pub(super) struct Avatar {
 impl Avatar {
     /// Restores the hashes from their record.
     pub(super) fn recover(value: &[u8]) -> Self {
-        Self { hashes: serde_json::from_slice(value).unwrap_or_default(), ..Self::default() }
+        Self { hashes: stored::read(value).unwrap_or_default(), ..Self::default() }
     }
 }
 

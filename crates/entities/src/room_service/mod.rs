@@ -8,6 +8,7 @@ pub(crate) use listing::Listing;
 
 use crate::Hosts;
 use crate::mail::{Mail, SEEN};
+use crate::stored;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
@@ -64,7 +65,7 @@ impl Entity for RoomService {
         };
         for record in &listed {
             let room = BareJid::parse(&record.key).ok();
-            if let Some(entry) = room.zip(serde_json::from_slice(&record.value).ok()) {
+            if let Some(entry) = room.zip(stored::read(&record.value)) {
                 self.rooms.extend([entry]);
             }
         }

@@ -10,6 +10,7 @@ use super::{FEATURES, User};
 use crate::Hosts;
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, Mark, SEEN, SENT};
+use crate::stored;
 use serde_json::Value;
 use stentor_engine::{
     Effects, Epoch, Event, FromSession, LOG, LogRow, Now, Query, Record, Reply, Rows, StreamId, ToSession,
@@ -103,8 +104,7 @@ pub(crate) fn epoch_of(attachment: u64) -> u64 {
 }
 
 fn field(value: &[u8], name: &str) -> Option<u64> {
-    let value: Value = serde_json::from_slice(value).ok()?;
-    (value.get("v")? == 1).then(|| value.get(name)?.as_u64()).flatten()
+    stored::read::<Value>(value)?.get(name)?.as_u64()
 }
 
 impl User {
@@ -112,6 +112,9 @@ impl User {
     pub(crate) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
         self.asked_for_old = now.monotonic;
         self.attachments = attachments_from(self.epoch, now);
+        if rows.iter().any(|rows| matches!(rows, Rows::Failed(_))) {
+            return self.is_unreadable = true;
+        }
         let mut rows = rows.into_iter();
         let mut next = || rows.next();
         match (next(), next(), next(), next(), next(), next(), next(), next(), next()) {
@@ -190,15 +193,14 @@ impl User {
             if let Some((stream, count)) = entry.way.counted() {
                 self.note_stream(stream, count, entry.at);
             }
-            let to = entry.stanza.to().and_then(|to| self.hosts.entity_of(to));
-            match (&entry.way, to.map(|to| self.hosts.named_in(&entry.stanza, to))) {
-                (Way::In(_) | Way::Own(..), _) => self.inbox.recover(row.id, &entry, row.value.len()),
-                (Way::Out(counted), Some(to)) => {
-                    let (at, counted, is_archived) = (entry.at, *counted, entry.is_archived);
-                    let letter = Letter { stanza: entry.stanza, counted, mark, is_archived };
-                    self.mail.recover_sent(row.id, to, at, letter);
+            match entry.way {
+                Way::In(_) | Way::Own(..) => self.inbox.recover(row.id, &entry, row.value.len()),
+                Way::Out(counted) => {
+                    let Entry { at, is_archived, stanza, .. } = entry;
+                    let letter = Letter { stanza, counted, mark, is_archived };
+                    self.mail.recover_sent(row.id, at, letter, &self.hosts);
                 }
-                (Way::Out(_), None) | (Way::Said(_), _) => {}
+                Way::Said(_) => {}
             }
         }
     }

@@ -44,6 +44,7 @@ mod returned;
 mod rooms;
 mod roster;
 mod scene;
+mod stored;
 mod stream_management;
 mod subscriptions;
 mod superseded;

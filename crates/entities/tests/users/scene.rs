@@ -16,8 +16,8 @@ use crate::client::{Client, matches};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use stentor_engine::{
-    AbuseReport, Ask, Asking, Attachment, Batch, Command, Epoch, Event, FromSession, Key, MemberId, Now,
-    Output, PeerLink, PeerOrder, Reply, Sent, SessionKey, Shell, StreamId, ToSession,
+    AbuseReport, Ask, Asking, Attachment, Batch, Command, Epoch, Event, Flaw, FromSession, Key, MemberId,
+    Now, Output, PeerLink, PeerOrder, Reply, Sent, SessionKey, Shell, StreamId, ToSession,
 };
 use stentor_entities::{Archive, Hosts, Resident, UserLimits};
 use stentor_store::Memory;
@@ -41,6 +41,8 @@ pub(crate) struct Scene {
     peer: Option<(Key, PeerLink, u64)>,
     /// The reports of users to the operator.
     pub(crate) reports: Vec<AbuseReport>,
+    /// Why entities could not read stored values.
+    pub(crate) unreadable: Vec<Flaw>,
     /// Messages to sessions of components and other servers.
     to_components: Vec<ToSession>,
     /// True if messages between entities are lost.
@@ -86,6 +88,7 @@ impl Scene {
             orders: Vec::new(),
             peer: None,
             reports: Vec::new(),
+            unreadable: Vec::new(),
             to_components: Vec::new(),
             loses_forwards: false,
             refuses: None,
@@ -367,6 +370,7 @@ impl Scene {
             }
             Sent::Reply(_, reply) => self.replies.push(reply),
             Sent::Peer(order) => self.orders.push(order),
+            Sent::Unreadable(value) => self.unreadable.push(value.flaw),
             Sent::Reported(report) => self.reports.push(report),
             Sent::Query(token, queries) => {
                 let rows = queries.iter().map(|query| self.memory.query(key, query)).collect();

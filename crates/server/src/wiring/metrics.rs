@@ -49,6 +49,12 @@ const ROWS: &[Row] = &[
         &[("spam", Figure::ReportedSpam), ("abuse", Figure::ReportedAbuse), ("other", Figure::ReportedOther)],
     ),
     (
+        "stentor_store_unreadable_total",
+        "Stored values that could not be read",
+        Some("reason"),
+        &[("newer", Figure::NewerValues), ("damaged", Figure::DamagedValues)],
+    ),
+    (
         "stentor_store_write_sets_total",
         "Groups of writes to the store, by their result",
         Some("outcome"),

@@ -209,6 +209,7 @@ impl Driver for Turn<'_> {
             Noted::Withheld => coverage.stalled += 1,
             Noted::StreamMoved => coverage.streams_moved += 1,
             Noted::StreamCut => coverage.streams_cut += 1,
+            Noted::Unreadable(owner, value) => panic!("{owner:?} cannot read what it stored: {value:?}"),
             Noted::FromMembers(_) | Noted::Released | Noted::Reported(_) => {}
         }
     }

@@ -1,6 +1,7 @@
 //! Items as records of the store. The key of a record is made of the names of the node and the item.
 
 use super::NAME_MAX;
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Query, Record, Rows};
 use stentor_xml::{Element, ElementBuilder, Node};
@@ -41,7 +42,7 @@ impl Item {
 
     /// Reads what [`Item::to_json`] wrote; `None` if it cannot be read.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
-        serde_json::from_slice(json).ok().filter(|item: &Self| item.v == 1)
+        stored::read(json)
     }
 
     /// As stored.

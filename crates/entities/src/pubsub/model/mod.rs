@@ -16,6 +16,7 @@ pub(crate) use config::{Access, Config, Publishers};
 pub(crate) use options::Home;
 pub(crate) use refusal::Refusal;
 
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -106,7 +107,7 @@ impl Node {
 
     /// Reads what [`Node::to_json`] wrote; `None` if it cannot be read.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
-        serde_json::from_slice(json).ok().filter(|node: &Self| node.v == 1)
+        stored::read(json)
     }
 
     /// As stored.

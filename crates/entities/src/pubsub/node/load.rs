@@ -10,6 +10,7 @@ use crate::pubsub::model::item::{self, ITEMS, Item};
 use crate::pubsub::model::options::ITEMS_MAX;
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
 use crate::stanza::xep_0004_forms::Submitted;
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, LogId, Now, Query, Record, Rows};
 use stentor_xmpp::{BareJid, Jid};
@@ -70,7 +71,7 @@ impl ServiceNode {
         let (Rows::Records(seen), Rows::Tail(tail), Rows::Log(log)) = (seen, tail, log) else { return None };
         self.mail.recover_tail(tail);
         let record = |name| node.iter().find(|record| &*record.key == name);
-        self.founded = record("founded").and_then(|record| serde_json::from_slice(&record.value).ok());
+        self.founded = record("founded").and_then(|record| stored::read(&record.value));
         if let Some(node) = record("node").and_then(|record| Node::parse(&record.value)) {
             self.node = node;
         }
@@ -87,11 +88,10 @@ impl ServiceNode {
         }
         for row in log {
             let Ok(Entry { at, way: Way::Out(_), stanza, .. }) = Entry::parse(&row.value) else { continue };
-            if let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) {
-                let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
-                self.mail.recover_sent(row.id, target, at, letter);
-            }
+            let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
+            self.mail.recover_sent(row.id, at, letter, &self.hosts);
         }
+        self.remove_refused(now, effects);
         self.mail.repeat(now, None, effects);
         self.expire(now, effects);
         Some(())

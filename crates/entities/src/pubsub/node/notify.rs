@@ -102,13 +102,8 @@ impl ServiceNode {
         self.mail.post(now, target, stanza, effects);
     }
 
-    /// Handles the answer to a message that must not be lost.
-    pub(super) fn confirmed(&mut self, now: Now, confirm: Confirm, effects: &mut Effects) {
-        if let Some(stanza) = self.mail.confirmed(now, confirm, effects)
-            && let Some(to) = stanza.to()
-        {
-            self.subscribers.note(to, true);
-        }
+    /// Removes refused messages from the log.
+    pub(super) fn remove_refused(&mut self, now: Now, effects: &mut Effects) {
         while let Some((id, stanza, error)) = self.mail.first_refused() {
             let (to, error) = (stanza.to().cloned(), error.clone());
             self.mail.withdraw(id);
@@ -117,6 +112,16 @@ impl ServiceNode {
                 self.bounced(now, &to, &error, effects);
             }
         }
+    }
+
+    /// Handles the answer to a message that must not be lost.
+    pub(super) fn confirmed(&mut self, now: Now, confirm: Confirm, effects: &mut Effects) {
+        if let Some(stanza) = self.mail.confirmed(now, confirm, effects)
+            && let Some(to) = stanza.to()
+        {
+            self.subscribers.note(to, true);
+        }
+        self.remove_refused(now, effects);
         match self.mail.settled() {
             0 => {}
             SETTLED_MAX.. => self.settle(now, effects),

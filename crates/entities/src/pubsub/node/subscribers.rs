@@ -4,6 +4,7 @@ use super::SUBSCRIBERS;
 use crate::Hosts;
 use crate::pubsub::model::Refusal;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Key, Record};
@@ -92,7 +93,7 @@ impl Subscribers {
     pub(super) fn recover(records: &[Record], hosts: &Hosts) -> Self {
         let read = |record: &Record| {
             let jid = hosts.subscribers.address(&Jid::parse(&record.key).ok()?);
-            Some((jid, serde_json::from_slice::<Subscription>(&record.value).ok()?))
+            Some((jid, stored::read::<Subscription>(&record.value)?))
         };
         let mut all = Self(records.iter().filter_map(read).collect());
         all.find(hosts);

@@ -3,6 +3,7 @@
 
 use super::NodeService;
 use crate::pubsub::model::address;
+use crate::stored;
 use core::ops::Bound;
 use serde_json::{Value, json};
 use stentor_engine::{Append, Collection, Effects, Event, Key, LogId, Now, Record, Rows};
@@ -33,7 +34,7 @@ impl Sweeping {
     /// Takes up the record.
     pub(super) fn recover(rows: &Rows) -> Self {
         let Rows::Records(records) = rows else { return Self::default() };
-        let read = |record: &Record| serde_json::from_slice::<Value>(&record.value).ok()?.get("at")?.as_u64();
+        let read = |record: &Record| stored::read::<Value>(&record.value)?.get("at")?.as_u64();
         Self { done: records.first().and_then(read).unwrap_or(0), ..Self::default() }
     }
 

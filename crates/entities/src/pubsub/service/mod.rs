@@ -12,6 +12,7 @@ mod requests;
 use super::model::address;
 use crate::Hosts;
 use crate::mail::{Mail, SEEN};
+use crate::stored;
 use expiry::{SWEPT, Sweeping};
 use leaving::Leaving;
 pub(crate) use pending::{AUTHORIZATION, is_command, stage};
@@ -87,7 +88,7 @@ impl Entity for NodeService {
         self.mail.recover_tail(tail);
         self.sweeping = Sweeping::recover(&swept);
         for record in listed {
-            if let Ok(listing) = serde_json::from_slice(&record.value) {
+            if let Some(listing) = stored::read(&record.value) {
                 self.list(record.key, Some(listing));
             }
         }

@@ -4,6 +4,7 @@
 use super::reports::Record;
 use super::{NodeService, PEOPLE, pending};
 use crate::stanza::xep_0059_paging::{self as paging, Page};
+use crate::stored;
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Query, Rows};
 use stentor_xml::{Element, ElementBuilder};
@@ -72,9 +73,9 @@ impl NodeService {
         let reply = match rows.into_iter().next() {
             Some(Rows::Records(records)) => {
                 let who = stanza.from().map(|from| key(&from.to_bare(), "")).unwrap_or_default();
-                let own = records.iter().map_while(|record| {
-                    Some((record.key.strip_prefix(&*who)?, serde_json::from_slice(&record.value).ok()))
-                });
+                let own = records
+                    .iter()
+                    .map_while(|record| Some((record.key.strip_prefix(&*who)?, stored::read(&record.value))));
                 let own: Vec<(&str, Option<Record>)> = own.collect();
                 let payload = stanza.payload();
                 let answer = match payload.as_ref().and_then(|payload| payload.children().next()) {

@@ -2,6 +2,7 @@
 //! with any mechanism. All data stays, and messages wait. A record stores this state, so it survives restarts and is
 //! part of backups.
 
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply, Request};
@@ -26,7 +27,7 @@ pub(crate) struct Disabled {
 impl Disabled {
     /// Reads the record. The account is disabled even if the record cannot be read.
     pub(crate) fn recover(value: &[u8]) -> Self {
-        serde_json::from_slice(value).unwrap_or(Self { v: 1, since: 0, reason: None })
+        stored::read(value).unwrap_or(Self { v: 1, since: 0, reason: None })
     }
 }
 

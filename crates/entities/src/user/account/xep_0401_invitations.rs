@@ -4,6 +4,7 @@
 //! have an account. Before a session creates the account, it claims the invitation. The invitation is used up only
 //! when the account exists.
 
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::INVITATIONS;
 use crate::user::feature::{Asked, Feature};
@@ -74,7 +75,7 @@ fn answer_user(user: &mut User, request: &Request<'_>, effects: &mut Effects) ->
 fn carry_out(request: &Request<'_>, records: &[Record], effects: &mut Effects) -> Answer {
     let (payload, now) = (&request.payload, request.now.unix);
     let read = |record: &Record| {
-        let invitation: Invitation = serde_json::from_slice(&record.value).ok()?;
+        let invitation: Invitation = stored::read(&record.value)?;
         Some((record.key.clone(), invitation))
     };
     let all: Vec<(Box<str>, Invitation)> = records.iter().filter_map(read).collect();

@@ -7,6 +7,7 @@
 //! So if the member dies before every contact has the notice, the next owner repeats it.
 
 use super::rfc_6121_presence::bare_presence;
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::ONLINE;
 use crate::user::sessions::Resource;
@@ -95,7 +96,7 @@ impl User {
     /// Restores the records when the user is loaded. One that cannot be read counts as a visible resource.
     pub(crate) fn load_online(&mut self, records: &[Record]) {
         for record in records {
-            let shown = serde_json::from_slice::<Shown>(&record.value).ok().filter(|shown| shown.v == 1);
+            let shown = stored::read::<Shown>(&record.value);
             let shown = shown.unwrap_or_else(|| Shown::new(true, Vec::new()));
             self.online.records.insert(record.key.as_ref().into(), Ownerless::Found(shown));
         }

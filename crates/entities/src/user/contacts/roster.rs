@@ -2,6 +2,7 @@
 
 use super::rfc_6121_subscription::Subscription;
 use crate::seldom::{Empty, Seldom};
+use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, ns};
@@ -98,7 +99,7 @@ impl Item {
 
     /// Reads what `to_json` wrote. `None` if it cannot be read.
     pub(crate) fn parse(jid: &str, json: &[u8]) -> Option<Self> {
-        let stored: Stored = serde_json::from_slice(json).ok().filter(|stored: &Stored| stored.v == 1)?;
+        let stored: Stored = stored::read(json)?;
         let subscription =
             Subscription::from_stored(&stored.subscription, stored.ask, stored.approved, stored.pending_in)?;
         let jid = BareJid::parse(jid).ok()?;

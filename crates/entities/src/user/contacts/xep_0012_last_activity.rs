@@ -1,5 +1,6 @@
 //! XEP-0012 Last Activity, version 2.0: of an account whose user is offline, and the server's uptime.
 
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
@@ -28,7 +29,7 @@ const LAST: &str = "last";
 
 /// The time and the status text of the last logout.
 fn read(record: &[u8]) -> Option<(u64, Box<str>)> {
-    let record: Value = serde_json::from_slice(record).ok()?;
+    let record: Value = stored::read(record)?;
     let status = record.get("status").and_then(Value::as_str).unwrap_or_default();
     Some((record.get("at")?.as_u64()?, status.into()))
 }

@@ -6,6 +6,7 @@
 //! archive. Errors for the account's own messages still arrive.
 
 use super::rfc_6121_presence::bare_presence;
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Passing};
@@ -54,7 +55,7 @@ struct Stored {
 impl Blocked {
     /// Restores the list from its record.
     fn recover(value: &[u8]) -> Self {
-        let stored = serde_json::from_slice::<Stored>(value).ok().filter(|stored| stored.v == 1);
+        let stored = stored::read::<Stored>(value);
         Self(stored.map(|stored| stored.jids).unwrap_or_default())
     }
 

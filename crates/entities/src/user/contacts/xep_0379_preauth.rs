@@ -3,6 +3,7 @@
 
 use super::rfc_6121_subscription::SubscriptionType;
 use super::roster::Item;
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
@@ -35,7 +36,7 @@ pub(crate) struct Expected {
 impl Expected {
     /// Restores the tokens from their record.
     fn recover(value: &[u8]) -> Self {
-        serde_json::from_slice(value).ok().filter(|expected: &Self| expected.v == 1).unwrap_or_default()
+        stored::read(value).unwrap_or_default()
     }
 }
 

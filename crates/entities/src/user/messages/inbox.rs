@@ -4,6 +4,7 @@ use super::rfc_6121_delivery::Delivery;
 use super::xep_0359_stanza_ids::Whispered;
 use crate::mail::entry::{Entry, For, Way};
 use crate::mail::{Mark, Settled};
+use crate::stored;
 use crate::user::User;
 use bytes::Bytes;
 use core::ops::RangeBounds;
@@ -100,7 +101,7 @@ impl Inbox {
     /// them.
     pub(crate) fn recover_taken(&mut self, value: &[u8]) -> Vec<Mark> {
         let mut answered = Vec::new();
-        let record = serde_json::from_slice::<Taken>(value).ok().filter(|record| record.v == 1);
+        let record = stored::read::<Taken>(value);
         for (first, last) in record.into_iter().flat_map(|record| record.runs) {
             // The start alone, since a range panics if it ends before it begins.
             let ids: Vec<LogId> =

@@ -1,6 +1,7 @@
 //! XEP-0441 Message Archive Management Preferences, version 0.2.0: the addresses whose messages an account archives.
 //! They do not change delivery. A message that is not archived still waits for its recipient.
 
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::Feature;
@@ -49,9 +50,9 @@ impl Preferences {
     /// The preferences of an account that has set none.
     const UNSAID: Self = Self { v: 1, default: Default::Always, always: Vec::new(), never: Vec::new() };
 
-    /// Restores the record. One that cannot be read is ignored.
+    /// Restores the record.
     fn recover(value: &[u8]) -> Option<Box<Self>> {
-        serde_json::from_slice::<Self>(value).ok().filter(|stored| stored.v == 1).map(Box::new)
+        stored::read::<Self>(value).map(Box::new)
     }
 
     fn parse(payload: &Element) -> Option<Self> {

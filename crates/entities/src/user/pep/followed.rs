@@ -5,6 +5,7 @@
 
 use super::answers::Answers;
 use super::relation::Readers;
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::received::{Received, Step};
@@ -32,9 +33,9 @@ pub(super) struct Followed {
 }
 
 impl Followed {
-    /// Takes up the record; one that cannot be read says nothing.
+    /// Restores the record.
     pub(super) fn recover(value: &[u8]) -> Self {
-        serde_json::from_slice(value).unwrap_or_default()
+        stored::read(value).unwrap_or_default()
     }
 }
 

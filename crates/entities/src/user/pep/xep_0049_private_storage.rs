@@ -2,6 +2,7 @@
 //! name and namespace. Others get the same answer as for an account that does not exist.
 
 use super::xep_0402_bookmarks;
+use crate::stored;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
@@ -48,7 +49,7 @@ pub(crate) fn query_of(name: &str, namespace: &str) -> Query {
 /// The answer to [`query_of`].
 pub(crate) fn read(rows: Option<&Rows>) -> Option<Element> {
     let Rows::Record(Some(record)) = rows? else { return None };
-    let stored = serde_json::from_slice::<Stored>(&record.value).ok().filter(|stored| stored.v == 1)?;
+    let stored = stored::read::<Stored>(&record.value)?;
     Element::parse(&stored.xml, ns::PRIVATE).ok()
 }
 

@@ -5,6 +5,7 @@ use super::publish;
 use super::xep_0292_vcard4::{self, NODE};
 use super::xep_0398_avatars::{DATA, METADATA};
 use crate::pubsub::model::item;
+use crate::stored;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::{User, pep};
@@ -58,7 +59,7 @@ pub(super) fn is_replaced(rows: Option<&Rows>) -> bool {
 /// The answer to the first question.
 pub(crate) fn read(rows: Option<&Rows>) -> Option<Element> {
     let Some(Rows::Record(Some(record))) = rows else { return None };
-    let stored = serde_json::from_slice::<Stored>(&record.value).ok()?;
+    let stored = stored::read::<Stored>(&record.value)?;
     Element::parse(&stored.xml, VCARD).ok()
 }
 

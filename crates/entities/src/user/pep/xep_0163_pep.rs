@@ -11,6 +11,7 @@ use super::last::last_items;
 use super::relation::relation;
 use super::{USAGE, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
 use crate::pubsub::model::Refusal;
+use crate::stored;
 use crate::user::User;
 use crate::user::feature::{Asked, Decision, Feature};
 use crate::user::iq::{Answer, Reply, Request};
@@ -66,7 +67,7 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Account, ns::RELATION, relation),
     ],
     records: &[
-        (USAGE, |user, record| user.pep.usage = serde_json::from_slice(record).unwrap_or_default()),
+        (USAGE, |user, record| user.pep.usage = stored::read(record).unwrap_or_default()),
         (FOLLOWED, |user, record| user.pep.followed = Followed::recover(record)),
     ],
     on_timer: |user, now, timer, effects| {

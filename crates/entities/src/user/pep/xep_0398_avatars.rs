@@ -2,6 +2,7 @@
 //! nodes, as in XEP-0084. The vCard gets it when somebody asks for the vCard (XEP-0054). Presence has its hash
 //! (XEP-0153), by which rooms and old clients find it.
 
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Decision, Feature};
@@ -59,7 +60,7 @@ fn note_avatar(user: &mut User, metadata: Option<&Element>, effects: &mut Effect
 
 /// Reads what [`note_avatar`] stored.
 fn read_avatar(record: &[u8]) -> Option<Box<str>> {
-    let record: serde_json::Value = serde_json::from_slice(record).ok()?;
+    let record: serde_json::Value = stored::read(record)?;
     Some(record.get("hash")?.as_str()?.into())
 }
 

@@ -8,6 +8,7 @@ use super::Push;
 use super::schedule::Awaited;
 use crate::pubsub::model::item::text_of;
 use crate::seldom::Seldom;
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
@@ -120,7 +121,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
 impl Push {
     /// Restores the registrations from their record.
     pub(super) fn recover(value: &[u8]) -> Self {
-        let stored = serde_json::from_slice::<Stored>(value).ok().filter(|stored| stored.v == 1);
+        let stored = stored::read::<Stored>(value);
         Self { clients: stored.map(|stored| stored.clients).unwrap_or_default(), ..Self::default() }
     }
 

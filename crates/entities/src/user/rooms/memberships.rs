@@ -2,6 +2,7 @@
 //! account is removed. Otherwise, the members of an encrypted room would still encrypt for the account, and its next
 //! owner would be treated as the same person.
 
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::received::{Received, Step};
@@ -24,9 +25,9 @@ pub(super) struct Memberships {
 }
 
 impl Memberships {
-    /// Restores the record. One that cannot be read is ignored.
+    /// Restores the record.
     pub(super) fn recover(value: &[u8]) -> Self {
-        serde_json::from_slice(value).unwrap_or_default()
+        stored::read(value).unwrap_or_default()
     }
 }
 

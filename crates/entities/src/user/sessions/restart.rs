@@ -2,6 +2,7 @@
 //! next process does. The records are written when the server stops, and deleted when the user is loaded.
 
 use super::resource::{Management, Reading, Resource};
+use crate::stored;
 use crate::user::User;
 use crate::user::account::LEFT;
 use crate::user::timer::Timer;
@@ -59,7 +60,7 @@ impl User {
     pub(crate) fn load_resting(&mut self, now: Now, records: &[Record], effects: &mut Effects) {
         for record in records.iter().filter(|record| &*record.key != LEFT) {
             effects.delete(RESTING, record.key.clone());
-            let resting = serde_json::from_slice::<Resting>(&record.value).ok().filter(|r| r.v == 1);
+            let resting = stored::read::<Resting>(&record.value);
             if let (Some(stream), Some(resting)) = (StreamId::parse(&record.key), resting) {
                 self.wake_resting(now, stream, resting, effects);
             }

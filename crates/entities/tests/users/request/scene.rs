@@ -230,6 +230,7 @@ impl Scene {
                 let keys = (!password.0.starts_with('!')).then(|| "{}".into());
                 self.events.push_back((key.clone(), Event::Derived(token, keys)));
             }
+            Sent::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
             Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) => {}
         }
     }

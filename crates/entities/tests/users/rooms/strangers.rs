@@ -31,7 +31,7 @@ fn only_readers_see_subject_and_picture() {
     let asks_for_card = format!("<iq type='get' id='v' to='{R}'><vCard xmlns='vcard-temp'/></iq>");
     let password = [("passwordprotectedroom", "1"), ("roomsecret", "sesame"), ("publicroom", "0")];
     // The configuration, and what a stranger sees: the subject, the picture.
-    let table: [(&[(&str, &str)], bool, bool); 4] = [
+    let table: [(&[_], _, _); 4] = [
         (&[("publicroom", "0")], true, true),
         (&[("membersonly", "1"), ("publicroom", "1")], false, true),
         (&[("membersonly", "1"), ("publicroom", "0")], false, false),

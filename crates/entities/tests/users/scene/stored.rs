@@ -7,8 +7,22 @@ impl super::Scene {
     /// Stores a record that an earlier version wrote. `place` has the record's collection and key.
     pub(crate) fn stores(&mut self, owner: &str, place: (&'static str, &str), value: &'static str) {
         let (collection, key) = (Collection(place.0), place.1.into());
-        let writes = vec![Write::Put { collection, key, value: value.into(), expect: Expect::Any }];
-        let set = WriteSet { owner: super::key(owner), epoch: Epoch(1), ticket: 0, writes };
+        self.writes(owner, vec![Write::Put { collection, key, value: value.into(), expect: Expect::Any }]);
+    }
+
+    /// Replaces a part of the last entry of an account's log.
+    pub(crate) fn changes_last_entry(&mut self, owner: &str, from: &str, to: &str) {
+        let Rows::Log(rows) = self.memory.query(&key(owner), &Query::LogBefore { before: None, limit: 1 })
+        else {
+            panic!("the log cannot be read");
+        };
+        let row = rows.first().unwrap();
+        let value = String::from_utf8_lossy(&row.value).replace(from, to);
+        self.writes(owner, vec![Write::Amend { id: row.id, value: Some(value.into()) }]);
+    }
+
+    fn writes(&mut self, owner: &str, writes: Vec<Write>) {
+        let set = WriteSet { owner: key(owner), epoch: Epoch(1), ticket: 0, writes };
         self.batches += 1;
         let refused = self.memory.commit(&Batch { number: self.batches, sets: vec![set] });
         assert!(refused.is_empty(), "{refused:?}");
