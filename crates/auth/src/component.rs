@@ -4,7 +4,6 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use crate::dialback::hex;
 use crate::hash::{Hash, Key};
 
 /// The secret that a component shares with this server.
@@ -20,7 +19,8 @@ impl ComponentSecret {
     /// Checks the handshake for a stream (3). The time does not depend on the difference.
     pub fn is_handshake(&self, handshake: &str, stream_id: &str) -> bool {
         let text = Zeroizing::new([stream_id.as_bytes(), &self.0].concat());
-        Key::new(hex(Hash::Sha1.digest(&text).as_bytes()).into_bytes()).is(handshake.trim().as_bytes())
+        Key::new(data_encoding::HEXLOWER.encode(Hash::Sha1.digest(&text).as_bytes()).into_bytes())
+            .is(handshake.trim().as_bytes())
     }
 }
 

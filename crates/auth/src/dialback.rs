@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use data_encoding::HEXLOWER;
+
 use crate::hash::{Hash, Key};
 
 /// The secret for dialback keys. It is the same on all members of a cluster, so each of them can check the keys of
@@ -14,13 +16,13 @@ impl DialbackSecret {
     /// From a secret of any length.
     pub fn new(secret: &[u8]) -> Self {
         // XEP-0185 2: the key of the HMAC is the hash of the secret in hexadecimal.
-        Self(Key::new(hex(Hash::Sha256.digest(secret).as_bytes()).into_bytes()))
+        Self(Key::new(HEXLOWER.encode(Hash::Sha256.digest(secret).as_bytes()).into_bytes()))
     }
 
     /// The key for a stream. It depends on the receiving domain, the initiating domain, and the stream's id, which
     /// the receiving server has chosen.
     pub fn key(&self, receiving: &str, originating: &str, stream_id: &str) -> String {
-        hex(self.mac(receiving, originating, stream_id).as_bytes())
+        HEXLOWER.encode(self.mac(receiving, originating, stream_id).as_bytes())
     }
 
     /// Checks whether `key` is the one for this stream. The time does not depend on the difference.
@@ -39,14 +41,6 @@ impl fmt::Debug for DialbackSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("DialbackSecret(..)")
     }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

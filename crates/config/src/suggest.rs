@@ -14,7 +14,8 @@ pub(super) fn suggestion<'a>(name: &str, candidates: impl Iterator<Item = &'a st
 fn nearest<'a>(name: &str, candidates: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let tolerated = name.chars().count().div_ceil(3).clamp(1, 4);
     let near: Vec<_> = candidates
-        .map(|candidate| (distance(name, candidate), candidate))
+        .filter(|candidate| name.len() <= candidate.len() + 4 * tolerated)
+        .map(|candidate| (strsim::levenshtein(name, candidate), candidate))
         .filter(|(distance, _)| *distance <= tolerated)
         .collect();
     let least = near.iter().map(|(distance, _)| *distance).min();
@@ -22,22 +23,6 @@ fn nearest<'a>(name: &str, candidates: impl Iterator<Item = &'a str>) -> Vec<&'a
         .filter(|(distance, _)| Some(*distance) == least)
         .map(|(_, candidate)| candidate)
         .collect()
-}
-
-/// The Levenshtein distance. Only 64 characters are compared, since longer names are no typing errors.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().take(64).collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, letter) in a.chars().take(65).enumerate() {
-        let mut next = Vec::with_capacity(row.len());
-        next.push(i + 1);
-        for (above, other) in row.windows(2).zip(&b) {
-            let (&[diagonal, up], Some(&left)) = (above, next.last()) else { break };
-            next.push((diagonal + usize::from(letter != *other)).min(up + 1).min(left + 1));
-        }
-        row = next;
-    }
-    row.last().copied().unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]

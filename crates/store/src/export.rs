@@ -2,7 +2,7 @@
 //! password hashes, so the file must be private.
 
 use crate::backend::{Fault, Reader};
-use crate::export_format::{End, Line, VERSION, hex};
+use crate::export_format::{End, Line, VERSION};
 use crate::store::Store;
 use sha2::{Digest, Sha256};
 use std::io::{self, BufWriter, Write};
@@ -57,7 +57,7 @@ pub fn export(reader: &dyn Reader, to: &mut dyn Write) -> Result<Summary, Export
     if let Some(error) = failed {
         return Err(error.into());
     }
-    let sha256 = hex(&out.hash.clone().finalize());
+    let sha256 = data_encoding::HEXLOWER.encode(&out.hash.clone().finalize());
     write_line(&mut out, &Line::End(End { rows, sha256 }))?;
     out.to.flush()?;
     Ok(Summary { rows })

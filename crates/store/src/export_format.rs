@@ -150,8 +150,3 @@ impl TryFrom<Value> for Bytes {
         }
     }
 }
-
-/// The bytes in hexadecimal, like the output of `sha256sum`.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

@@ -3,7 +3,7 @@
 use crate::backend::{Backend, Fault};
 use crate::directory::{Directory, DirectoryError, sync_directory};
 use crate::export::Summary;
-use crate::export_format::{End, Line, VERSION, hex};
+use crate::export_format::{End, Line, VERSION};
 use crate::limits::{EXPORT_LINE_BYTES_MAX, RESTORE_BYTES_MAX, RESTORE_ROWS_MAX};
 use crate::row::OwnedRow;
 use crate::store::{Config, Engine, OpenError, open_backend};
@@ -137,7 +137,7 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Summary,
     loop {
         let Some((line, hash_before)) = lines.next()? else { return Err(ImportError::Truncated(lines.line)) };
         if let Line::End(end) = line {
-            if end != (End { rows, sha256: hex(&hash_before.finalize()) }) {
+            if end != (End { rows, sha256: data_encoding::HEXLOWER.encode(&hash_before.finalize()) }) {
                 return Err(ImportError::Damaged);
             }
             break;

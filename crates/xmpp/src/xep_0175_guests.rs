@@ -2,7 +2,6 @@
 //! account. The form of such an address shows that it belongs to a guest.
 
 use crate::BareJid;
-use std::fmt::Write as _;
 
 /// The beginning of a guest's localpart.
 const PREFIX: &str = "guest-";
@@ -13,10 +12,7 @@ const BYTES: usize = 16;
 
 /// The address for a guest at this domain. `None` if the domain is invalid.
 pub fn guest(domain: &str, random: [u8; BYTES]) -> Option<BareJid> {
-    let mut local = PREFIX.to_owned();
-    for byte in random {
-        write!(local, "{byte:02x}").ok()?;
-    }
+    let local = format!("{PREFIX}{:032x}", u128::from_be_bytes(random));
     BareJid::new(Some(&local), domain).ok()
 }
 

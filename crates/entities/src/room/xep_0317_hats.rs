@@ -82,7 +82,7 @@ impl Hats {
     pub(super) fn hash(&self) -> Option<String> {
         let list = self.hats.iter().map(|(uri, hat)| format!("{uri}<{}<{:?}<", hat.title, hat.hue));
         let list: String = list.collect();
-        let hex = || Sha1::digest(&list).iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = || data_encoding::HEXLOWER.encode(&Sha1::digest(&list));
         (!list.is_empty()).then(hex)
     }
 

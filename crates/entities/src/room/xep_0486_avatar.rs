@@ -81,7 +81,7 @@ impl Room {
             STANDARD.decode(base64).ok().filter(|data| !data.is_empty())
         });
         let had_picture = !self.avatar.hashes.is_empty();
-        let hash = |data: Vec<u8>| Sha1::digest(data).iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash = |data: Vec<u8>| data_encoding::HEXLOWER.encode(&Sha1::digest(data));
         self.avatar.hashes = data.map(hash).collect();
         if self.avatar.hashes.is_empty() {
             effects.delete(VCARD, AVATAR);

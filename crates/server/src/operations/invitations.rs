@@ -71,7 +71,7 @@ pub(crate) async fn make(
     };
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|error| refused(ControlErrorKind::Fault, error.to_string()))?;
-    let token: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+    let token = data_encoding::HEXLOWER.encode(&random);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let ends = (now + Duration::from_secs(u64::from(order.days) * 24 * 3_600)).as_millis().to_string();
     if registration != Registration::Off {

@@ -90,7 +90,7 @@ const IMPURE_NAMES: &[&str] = &[
 
 /// Packages that only a few crates may use. Each has the crates that may use it, and those that may use it for tests.
 const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
-    ("actix", &["net", "runtime", "server"], &[]),
+    ("actix", &["net", "runtime"], &[]),
     ("actix-rt", &["net", "runtime", "server"], &[]),
     ("actix-files", &["http"], &[]),
     ("actix-http", &["http"], &[]),

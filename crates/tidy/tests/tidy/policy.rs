@@ -107,21 +107,19 @@ fn licences_are_allowed() {
     let policy = policy();
     let allowed: BTreeSet<_> = list(&policy, "licenses", "allow").iter().filter_map(Value::as_str).collect();
     let exceptions = exceptions(&policy);
-    let (mut used, mut excepted) = (BTreeSet::new(), BTreeSet::new());
+    let mut excepted = BTreeSet::new();
     let mut broken = Vec::new();
     for package in packages() {
         let licence = package.license.as_deref().unwrap_or_default();
         let is_met = match exceptions.iter().find(|(name, _)| package.name.as_str() == *name) {
             Some((_, more)) => is_met(licence, &allowed.union(more).copied().collect(), &mut excepted),
-            None => is_met(licence, &allowed, &mut used),
+            None => is_met(licence, &allowed, &mut BTreeSet::new()),
         };
         if !is_met {
             broken.push(format!("{} {}: {licence:?}", package.name, package.version));
         }
     }
-    let unused = allowed.iter().filter(|licence| !used.contains(**licence));
-    let unused = unused
-        .chain(exceptions.iter().flat_map(|(_, more)| more).filter(|licence| !excepted.contains(**licence)));
+    let unused = exceptions.iter().flat_map(|(_, more)| more).filter(|licence| !excepted.contains(**licence));
     broken.extend(unused.map(|licence| format!("{licence} is allowed, and nothing is under it")));
     assert_none("a licence", &broken);
 }

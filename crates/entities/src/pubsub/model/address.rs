@@ -24,13 +24,13 @@ pub(crate) fn of(service: &BareJid, name: &str) -> Option<BareJid> {
 /// The name of the node with this address. `None` if [`of`] does not make such an address.
 pub(crate) fn name_of(address: &BareJid) -> Option<Box<str>> {
     let local = address.local().filter(|local| local.is_ascii())?;
-    unescaped(local, ESCAPE).map(Into::into)
+    unescaped(local).map(Into::into)
 }
 
-/// Replaces `escape` and two hexadecimal digits by the byte that they stand for. `None` if the digits are missing, or the
+/// Replaces [`ESCAPE`] and two hexadecimal digits by the byte that they stand for. `None` if the digits are missing, or the
 /// result is not UTF-8.
-pub(crate) fn unescaped(text: &str, escape: char) -> Option<String> {
-    let mut parts = text.split(escape);
+fn unescaped(text: &str) -> Option<String> {
+    let mut parts = text.split(ESCAPE);
     let mut bytes = parts.next()?.as_bytes().to_vec();
     for part in parts {
         let (digits, rest) = part.split_at_checked(2)?;

@@ -6,7 +6,6 @@
 //! them there. Not here: forwarding reports to other servers and third parties.
 
 use crate::mail::time_of;
-use crate::pubsub::model::address::unescaped;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::feature::Feature;
@@ -126,7 +125,7 @@ fn jid_of(uri: &str) -> Option<Jid> {
     if !query.is_empty() && !query.starts_with("message") {
         return None;
     }
-    Jid::parse(&unescaped(path, '%')?).ok()
+    Jid::parse(&percent_encoding::percent_decode_str(path).decode_utf8().ok()?).ok()
 }
 
 #[cfg(test)]

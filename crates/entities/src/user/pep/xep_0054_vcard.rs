@@ -205,7 +205,7 @@ impl Picture {
         // XEP-0153 4.5: white space is ignored.
         let base64: String = photo.child("BINVAL", VCARD)?.text().split_ascii_whitespace().collect();
         let data = STANDARD.decode(&base64).ok().filter(|data| !data.is_empty())?;
-        let hash = Sha1::digest(&data).iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash = data_encoding::HEXLOWER.encode(&Sha1::digest(&data));
         // XEP-0153 5: the type of the picture comes from its data, not from the card.
         let kind = match data.as_slice() {
             [0xff, 0xd8, ..] => "image/jpeg",

@@ -106,7 +106,8 @@ fn answer(user: &User, request: &Request<'_>) -> Answer {
 /// API. The username also has a hash of the account. So a TURN server can count by users, but the other side of a
 /// call, which may see the name, does not learn the account.
 fn credentials(secret: &[u8], expires: u64, account: &str) -> (String, String) {
-    let hidden: String = sign(secret, account).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let mut hidden = data_encoding::HEXLOWER.encode(&sign(secret, account));
+    hidden.truncate(16);
     let name = format!("{expires}:{hidden}");
     let password = STANDARD.encode(sign(secret, &name));
     (name, password)

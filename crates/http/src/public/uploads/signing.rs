@@ -5,6 +5,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use hmac::{Hmac, Mac};
 use jiff::Timestamp;
 use roxmltree::Document;
@@ -67,7 +68,7 @@ impl Bucket {
         let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", escaped(value)));
         let query = parameters.collect::<Vec<_>>().join("&");
         let host = self.endpoint.split_once("://").map_or(&*self.endpoint, |(_, host)| host);
-        let body = if has_body { UNSIGNED.to_owned() } else { hex(&Sha256::digest(b"")) };
+        let body = if has_body { UNSIGNED.to_owned() } else { HEXLOWER.encode(&Sha256::digest(b"")) };
         let time = time(now);
         let authorization = self.authorization(&[method, &path, &query], host, &body, &time);
         let question = if query.is_empty() { "" } else { "?" };
@@ -89,10 +90,11 @@ impl Bucket {
         let request = format!("{}\n{headers}\n{names}\n{body}", request.join("\n"));
         let day = time.split('T').next().unwrap_or_default();
         let scope = format!("{day}/{}/s3/aws4_request", self.region);
-        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex(&Sha256::digest(request)));
+        let text =
+            format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", HEXLOWER.encode(&Sha256::digest(request)));
         let secret = Zeroizing::new([b"AWS4", self.key.secret.as_bytes()].concat());
         let key = scope.split('/').fold(secret, |key, part| sign(&key, part));
-        let signature = hex(&sign(&key, &text));
+        let signature = HEXLOWER.encode(&sign(&key, &text));
         format!(
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
             self.key.id
@@ -145,10 +147,6 @@ fn sign(key: &[u8], text: &str) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(mac.finalize().into_bytes().to_vec())
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -170,7 +168,7 @@ mod tests {
     #[test]
     fn signature_is_that_of_the_specification() {
         let request = ["GET", "/", "max-keys=2&prefix=J"];
-        let body = hex(&Sha256::digest(b""));
+        let body = HEXLOWER.encode(&Sha256::digest(b""));
         let time = time(Duration::from_secs(1_369_353_600));
         assert_eq!(
             bucket().authorization(&request, "examplebucket.s3.amazonaws.com", &body, &time),
