@@ -1,4 +1,5 @@
 //! Addresses (RFC 7622). An address is prepared once, when it enters, and then only compared byte by byte.
+//! A part that RFC 7622 refuses is still accepted if the older RFC 6122 allows it, as other servers do.
 //!
 //! All copies of an address share one allocation, in any of the three types. Cloning only counts a reference. The
 //! bare address of a full one is a shorter view of the same text.
@@ -10,6 +11,7 @@ mod context;
 mod domain;
 mod precis;
 mod prepare;
+mod stringprep;
 
 use address::Address;
 use std::borrow::{Borrow, Cow};
@@ -20,6 +22,7 @@ use std::str::FromStr;
 
 pub use prepare::{
     PasswordError, compared_nickname, prepare_localpart, prepare_password, prepare_resourcepart,
+    spelling_elsewhere,
 };
 
 /// Any address: `domain` or `local@domain`, with or without `/resource`.

@@ -91,6 +91,11 @@ fn account(host: &str, request: &Stanza) -> Result<(BareJid, String), StanzaErro
     };
     let wrong = |_| refused("The username has characters that no address may have, or is too long.");
     let username = stentor_xmpp::prepare_localpart(&username).map_err(wrong)?;
+    if let Some(other) = stentor_xmpp::spelling_elsewhere(&username) {
+        return Err(refused(&format!(
+            "Other servers cannot reach this username. Please choose {other} instead."
+        )));
+    }
     let account = BareJid::parse(&format!("{username}@{host}")).map_err(wrong)?;
     if account.local() != Some(&*username) || account.domain() != host {
         return Err(refused("The username is the part of the address before the @."));
@@ -139,5 +144,23 @@ async fn make(
         }
         Some(Reply::Exists) => Err(Condition::Conflict),
         _ => Err(Condition::InternalServerError),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_other_servers_change_are_refused() {
+        let check = |name: &str| {
+            let fields = format!("<username>{name}</username><password>secret</password>");
+            let request =
+                format!("<iq type='set' id='1'><query xmlns='{}'>{fields}</query></iq>", ns::REGISTER);
+            account("a.example", &Stanza::parse(&request).unwrap()).map(drop).map_err(|error| error.text)
+        };
+        assert_eq!(check("zoë"), Ok(()));
+        assert!(check("café☕").is_err());
+        assert!(check("straße").unwrap_err().is_some_and(|text| text.contains("choose strasse")));
     }
 }

@@ -92,6 +92,10 @@ impl Operator {
     /// Creates an account.
     pub(crate) async fn add(&self, jid: BareJid, password: Password) -> Answer {
         self.expect_served(jid.domain())?;
+        // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
+        if let Some(Err(why)) = jid.local().map(stentor_xmpp::prepare_localpart) {
+            return Err(error(ControlErrorKind::Refused, format!("{jid}: {why}")));
+        }
         let keys = self.keys(password).await?;
         self.ask(&jid, Command::CreateAccount(keys)).await?;
         Ok(ControlResponse::Done)

@@ -1,6 +1,7 @@
 //! The shared text of an address, and the positions of its parts.
 
-use super::{JidError, ascii, domain, prepare_localpart, prepare_resourcepart};
+use super::prepare::any_localpart;
+use super::{JidError, ascii, domain, prepare_resourcepart};
 use crate::limits::BARE_BYTES_MAX;
 use std::sync::Arc;
 
@@ -45,7 +46,7 @@ impl Address {
         resource: Option<&str>,
     ) -> Result<Self, JidError> {
         let domain = domain::prepare(domain)?;
-        let local = local.map(prepare_localpart).transpose()?;
+        let local = local.map(any_localpart).transpose()?;
         let resource = resource.map(prepare_resourcepart).transpose()?;
         Ok(Self::join(local.as_deref(), &domain, resource.as_deref()))
     }

@@ -82,7 +82,7 @@ pub(super) fn is_u_label(label: &str) -> bool {
 }
 
 /// RFC 8264 7: the rules are applied until the text no longer changes. A text that keeps changing is refused.
-fn until_stable(text: &str, apply: impl Fn(&str) -> Option<String>) -> Option<String> {
+pub(super) fn until_stable(text: &str, apply: impl Fn(&str) -> Option<String>) -> Option<String> {
     let mut text = apply(text)?;
     for _ in 0..3 {
         let again = apply(&text)?;

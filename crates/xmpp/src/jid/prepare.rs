@@ -1,6 +1,6 @@
 //! Localparts, resourceparts and passwords: the profiles of RFC 8265 that RFC 7622 requires.
 
-use super::{JidError, ascii, precis};
+use super::{JidError, ascii, precis, stringprep};
 use crate::limits::{PART_BYTES_MAX, PART_INPUT_BYTES_MAX, PASSWORD_BYTES_MAX};
 use std::borrow::Cow;
 
@@ -9,15 +9,37 @@ use std::borrow::Cow;
 #[error("the password is empty, too long or has a character that is not allowed")]
 pub struct PasswordError;
 
+/// Prepares a text. `None` if the text is not allowed.
+type Profile = fn(&str) -> Option<String>;
+
 /// RFC 7622 3.3.1: characters that PRECIS allows, but a localpart must not have.
 const EXCLUDED: [char; 8] = ['"', '&', '\'', '/', ':', '<', '>', '@'];
 
-/// Prepares a localpart, or the user name of a SASL exchange, which becomes a localpart (RFC 7622 3.3,
-/// UsernameCaseMapped of RFC 8265 3.3).
+/// Prepares the name of an account of this server (RFC 7622 3.3, UsernameCaseMapped of RFC 8265 3.3).
 ///
 /// # Errors
 /// [`JidError::Local`].
 pub fn prepare_localpart(local: &str) -> Result<Cow<'_, str>, JidError> {
+    localpart(local, precis::username_case_mapped)
+}
+
+/// Prepares the localpart of any address: by RFC 7622, or else by RFC 6122.
+pub(super) fn any_localpart(local: &str) -> Result<Cow<'_, str>, JidError> {
+    localpart(local, |text| either(text, precis::username_case_mapped, stringprep::nodeprep))
+}
+
+/// The spelling into which servers that follow RFC 6122 turn a prepared localpart, if it is another one: `strasse` for
+/// `straße`. Their users cannot reach an account with such a name.
+pub fn spelling_elsewhere(local: &str) -> Option<String> {
+    stringprep::nodeprep(local).filter(|other| other != local)
+}
+
+/// The profile of PRECIS, or the older one where PRECIS refuses. The result stays the same when it is prepared again.
+fn either(text: &str, precis: Profile, older: Profile) -> Option<String> {
+    precis(text).or_else(|| precis::until_stable(text, |text| precis(text).or_else(|| older(text))))
+}
+
+fn localpart(local: &str, profile: Profile) -> Result<Cow<'_, str>, JidError> {
     if local.is_empty() || local.len() > PART_INPUT_BYTES_MAX {
         return Err(JidError::Local);
     }
@@ -28,7 +50,7 @@ pub fn prepare_localpart(local: &str) -> Result<Cow<'_, str>, JidError> {
             Cow::Borrowed(local)
         }
     } else {
-        Cow::Owned(precis::username_case_mapped(local).ok_or(JidError::Local)?)
+        Cow::Owned(profile(local).ok_or(JidError::Local)?)
     };
     // Checked after the mapping, because U+FF20 becomes `@`.
     if prepared.len() > PART_BYTES_MAX || prepared.contains(EXCLUDED) {
@@ -37,7 +59,7 @@ pub fn prepare_localpart(local: &str) -> Result<Cow<'_, str>, JidError> {
     Ok(prepared)
 }
 
-/// Prepares a resourcepart (RFC 7622 3.4, OpaqueString of RFC 8265 4.2).
+/// Prepares a resourcepart (RFC 7622 3.4, OpaqueString of RFC 8265 4.2), or else by RFC 6122.
 ///
 /// # Errors
 /// [`JidError::Resource`].
@@ -45,7 +67,8 @@ pub fn prepare_resourcepart(resource: &str) -> Result<Cow<'_, str>, JidError> {
     if resource.len() > PART_INPUT_BYTES_MAX {
         return Err(JidError::Resource);
     }
-    let prepared = opaque_string(resource).ok_or(JidError::Resource)?;
+    let profile = |text: &str| either(text, precis::opaque_string, stringprep::resourceprep);
+    let prepared = opaque_string(resource, profile).ok_or(JidError::Resource)?;
     if prepared.len() > PART_BYTES_MAX { Err(JidError::Resource) } else { Ok(prepared) }
 }
 
@@ -70,16 +93,16 @@ pub fn prepare_password(password: &str) -> Result<Cow<'_, str>, PasswordError> {
     if password.len() > PASSWORD_BYTES_MAX {
         return Err(PasswordError);
     }
-    let prepared = opaque_string(password).ok_or(PasswordError)?;
+    let prepared = opaque_string(password, precis::opaque_string).ok_or(PasswordError)?;
     if prepared.len() > PASSWORD_BYTES_MAX { Err(PasswordError) } else { Ok(prepared) }
 }
 
-fn opaque_string(text: &str) -> Option<Cow<'_, str>> {
+fn opaque_string(text: &str, profile: Profile) -> Option<Cow<'_, str>> {
     if text.is_empty() {
         return None;
     }
     if ascii::is_resourcepart(text) {
         return Some(Cow::Borrowed(text));
     }
-    precis::opaque_string(text).map(Cow::Owned)
+    profile(text).map(Cow::Owned)
 }

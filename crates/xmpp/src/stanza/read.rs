@@ -2,7 +2,7 @@
 
 use super::content::{Content, Span};
 use super::{IqType, Kind, MessageType, PresenceType, Stanza, StanzaType};
-use crate::{Condition, Jid, JidError, StreamCondition, StreamError, ns};
+use crate::{Condition, Jid, JidError, StanzaError, StreamCondition, StreamError, ns};
 use std::sync::Arc;
 use stentor_xml::{Error, Frame, Framer, Limits, RawAttribute, RawElement, XML_NS, escape_attribute};
 
@@ -51,14 +51,19 @@ impl Stanza {
         let header = Header::read(raw, kind);
         let fault = header.fault(raw);
         let Ok(from) = header.from.transpose() else { return Err(StreamCondition::InvalidFrom.into()) };
-        let to = header.to.and_then(Result::ok);
+        let is_resource_invalid = matches!(header.to, Some(Err(JidError::Resource)));
+        let to = if is_resource_invalid { bare_recipient(raw) } else { header.to.and_then(Result::ok) };
         // An unknown type is only needed to answer the stanza.
         let stanza_type = header.stanza_type.unwrap_or(kind.usual_type());
         let stanza = Self { content: header.content, to, from, stanza_type };
         match fault {
             None => Ok(stanza),
             Some(condition) => {
-                let reply = stanza.error_reply(condition.into());
+                let mut error = StanzaError::from(condition);
+                if is_resource_invalid && condition == Condition::JidMalformed {
+                    error = error.with_text("The nickname or resource is empty, too long, or has a character that is not allowed.");
+                }
+                let reply = stanza.error_reply(error);
                 Err(reply.map_or(StanzaFault::Drop, |reply| StanzaFault::Stanza(Box::new(reply))))
             }
         }
@@ -96,6 +101,13 @@ impl Stanza {
         let (to, from) = (header.to.transpose().ok()?, header.from.transpose().ok()?);
         Some(Self { content: header.content, to, from, stanza_type: header.stanza_type? })
     }
+}
+
+/// The recipient without its invalid resourcepart. The error comes from this address, so that a client can tell which
+/// room has refused a nickname. It must not repeat the invalid address (RFC 6120 8.3.1).
+#[cold]
+fn bare_recipient(raw: &RawElement<'_>) -> Option<Jid> {
+    Jid::parse(raw.attribute("to")?.split_once('/')?.0).ok()
 }
 
 /// True if the payload keeps its meaning after a start tag without a prefix in `jabber:client`.

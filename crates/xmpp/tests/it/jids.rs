@@ -7,8 +7,13 @@ mod fuzz;
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use std::borrow::Cow;
 use std::collections::HashSet;
-use stentor_xmpp::{BareJid, FullJid, Jid, JidError, compared_nickname, prepare_password};
+use stentor_xmpp::{
+    BareJid, FullJid, Jid, JidError, compared_nickname, prepare_localpart, prepare_password,
+    spelling_elsewhere,
+};
+use stringprep::tables;
 
 /// Replaces the escape sequences of the golden file.
 fn unescape(text: &str) -> String {
@@ -39,6 +44,50 @@ fn golden_rows() -> impl Iterator<Item = &'static str> {
     include_str!("jids.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
+/// True if RFC 7622 refuses a part of this text, and another implementation of RFC 6122 has nothing against the result.
+fn is_only_of_rfc_6122(given: &str, jid: &Jid) -> bool {
+    let agrees = |given: &str,
+                  ours: Option<&str>,
+                  profile: fn(&str) -> Result<Cow<'_, str>, stringprep::Error>| {
+        // It knows only Unicode 3.2, and has the rule for right-to-left text.
+        let is_beyond = given.contains(tables::unassigned_code_point) || given.contains(tables::bidi_r_or_al);
+        is_beyond || profile(given).ok().as_deref() == ours
+    };
+    match (given.split_once('@'), given.split_once('/')) {
+        (_, Some((_, resource))) => {
+            prepare_password(resource).is_err() && agrees(resource, jid.resource(), stringprep::resourceprep)
+        }
+        (Some((local, _)), None) => {
+            prepare_localpart(local).is_err() && agrees(local, jid.local(), stringprep::nodeprep)
+        }
+        (None, None) => false,
+    }
+}
+
+#[test]
+fn addresses_of_other_servers_are_accepted() {
+    for (given, expected) in [
+        ("room@b/Ann · work", Some("room@b/Ann · work")),
+        ("room@b/Ann \u{2764}\u{fe0f}", Some("room@b/Ann \u{2764}")),
+        ("room@b/\u{1f469}\u{200d}\u{1f4bb}", Some("room@b/\u{1f469}\u{1f4bb}")),
+        ("room@b/\u{633}\u{640}\u{644}", Some("room@b/\u{633}\u{640}\u{644}")),
+        ("room@b/A\u{30fb}B", Some("room@b/A\u{30fb}B")),
+        ("Caf\u{e9}\u{2615}@b", Some("caf\u{e9}\u{2615}@b")),
+        ("henry\u{2163}@b", Some("henryiv@b")),
+        ("stra\u{df}e@b", Some("stra\u{df}e@b")),
+        ("room@b/\u{fe0f}", None),
+        ("room@b/\u{202e}x", None),
+        ("room@b/\u{2066}x", None),
+        ("\u{2615}\u{ff20}x@b", None),
+        ("\u{2615}\u{a0}x@b", None),
+    ] {
+        assert_eq!(Jid::parse(given).ok().as_ref().map(Jid::as_str), expected, "{given:?}");
+    }
+    assert!(prepare_localpart("caf\u{e9}\u{2615}").is_err(), "accounts here follow RFC 7622");
+    assert_eq!(spelling_elsewhere("stra\u{df}e").as_deref(), Some("strasse"));
+    assert_eq!(spelling_elsewhere("zo\u{eb}"), None);
+}
+
 #[test]
 fn golden_file() {
     let (mut rows, mut wrong) = (0, Vec::new());
@@ -52,7 +101,9 @@ fn golden_file() {
             prepared => Ok(unescape(prepared)),
         };
         let found = Jid::parse(&given).map(|jid| jid.to_string());
-        if found != expected {
+        // The file has the results of RFC 7622. For the parts that it refuses, RFC 6122 decides.
+        let is_older = || Jid::parse(&given).is_ok_and(|jid| is_only_of_rfc_6122(&given, &jid));
+        if found != expected && !(expected.is_err() && is_older()) {
             wrong.push(format!("{line}, but {found:?}"));
         }
         rows += 1;

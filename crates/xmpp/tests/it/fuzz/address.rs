@@ -10,7 +10,7 @@ pub(crate) fn address(data: &[u8]) {
     assert_eq!(Jid::parse(jid.as_str()).as_ref(), Ok(&jid), "{text:?}");
     assert_eq!(prepare_domainpart(jid.domain()).as_deref(), Ok(jid.domain()), "{text:?}");
     if let Some(local) = jid.local() {
-        assert_eq!(prepare_localpart(local).as_deref(), Ok(local), "{text:?}");
+        assert!(prepare_localpart(local).ok().is_none_or(|again| again == local), "{text:?}");
         assert!(!local.contains(['"', '&', '\'', '/', ':', '<', '>', '@', ' ']), "{text:?}");
     }
     let bare = jid.to_bare();
