@@ -3,7 +3,7 @@
 use super::entry::{Entry, Way};
 use super::resent::{exchange, refusal};
 use super::{Mail, Mark};
-use crate::{Hosts, UserLimits};
+use crate::{Hosts, Responsible, UserLimits};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{
@@ -160,9 +160,10 @@ impl Mail {
     /// refused, so that its sender gets one error.
     pub(crate) fn recover_sent(&mut self, id: LogId, at: u64, letter: Letter, hosts: &Hosts) {
         let Some(to) = letter.stanza.to() else { return };
-        let entry = match hosts.entity_of(to) {
-            Some(target) => Unsettled::new(hosts.named_in(&letter.stanza, target), at, letter),
-            None => {
+        let entry = match hosts.responsible(to) {
+            Responsible::Entity(target) => Unsettled::new(hosts.named_in(&letter.stanza, target), at, letter),
+            Responsible::Server => Unsettled::new(Key::User(to.to_bare()), at, letter),
+            Responsible::Nobody => {
                 self.outbox.refused += 1;
                 let refused = Some(Box::new(Condition::RemoteServerNotFound.into()));
                 Unsettled { refused, ..Unsettled::new(Key::Domain(to.to_bare().to_domain()), at, letter) }

@@ -7,6 +7,8 @@ use super::lists::{List, Then};
 use super::presence::Notice;
 use super::privileges::{Affiliation, Role, Standing, may_affiliate, may_give_role};
 use super::requests::Answer;
+use super::voice::DECIDED_MAX;
+use crate::limit;
 use std::cmp::Ordering;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder, Node};
@@ -105,19 +107,23 @@ impl Room {
     ) -> Result<Answer, StanzaError> {
         let actor = self.standing(from);
         let items: Vec<Node<'_>> = payload.children().filter(|item| item.is("item", ns::MUC_ADMIN)).collect();
-        if items.is_empty() || items.len() > ITEMS_MAX {
+        if items.is_empty() {
             return Err(Condition::BadRequest.into());
         }
+        if items.len() > ITEMS_MAX {
+            return Err(limit::reached(Condition::BadRequest, "items in a request", ITEMS_MAX));
+        }
         let changes = items.iter().map(|item| self.change(actor, from, *item));
-        let changes = match changes.collect::<Result<Vec<Change>, Condition>>() {
+        let changes = match changes.collect::<Result<Vec<Change>, StanzaError>>() {
             Ok(changes) => changes,
-            Err(Condition::NotAllowed) => {
-                let is_wrong =
-                    |item: &Node<'_>| matches!(self.change(actor, from, *item), Err(Condition::NotAllowed));
+            Err(error) if error.condition == Condition::NotAllowed => {
+                let is_wrong = |item: &Node<'_>| {
+                    self.change(actor, from, *item).is_err_and(|it| it.condition == Condition::NotAllowed)
+                };
                 self.refuse_items(stanza, items.into_iter().filter(is_wrong), effects);
                 return Ok(Answer::Itself);
             }
-            Err(condition) => return Err(condition.into()),
+            Err(error) => return Err(error),
         };
         self.check_owners_stay(&changes)?;
 
@@ -169,7 +175,7 @@ impl Room {
     }
 
     /// The change that an item asks for, if `actor` may make it.
-    fn change(&self, actor: Standing, from: &Jid, item: Node<'_>) -> Result<Change, Condition> {
+    fn change(&self, actor: Standing, from: &Jid, item: Node<'_>) -> Result<Change, StanzaError> {
         let reason = item.child("reason", ns::MUC_ADMIN).map(Node::text).filter(|reason| !reason.is_empty());
         let nick = item.attribute("nick");
         match (item.attribute("role"), item.attribute("affiliation")) {
@@ -180,7 +186,8 @@ impl Room {
                 let affiliation = self.affiliations.of(&target.person);
                 may_give_role(actor, Standing { affiliation, role: target.role }, role)?;
                 if role != Role::None && !self.voices.has_room_for(&target.person) {
-                    return Err(Condition::ResourceConstraint);
+                    let what = "people whose voice a room remembers";
+                    return Err(limit::reached(Condition::ResourceConstraint, what, DECIDED_MAX));
                 }
                 Ok(Change::Role { nick: nick.to_owned(), role, reason })
             }
@@ -192,24 +199,22 @@ impl Room {
                     (None, Some(nick)) => {
                         self.occupants.get(nick).ok_or(Condition::ItemNotFound)?.person.clone()
                     }
-                    (None, None) => return Err(Condition::BadRequest),
+                    (None, None) => return Err(Condition::BadRequest.into()),
                 };
                 let before = self.affiliations.get(&person);
                 let is_admin = actor.affiliation >= Affiliation::Admin;
                 if is_admin && affiliation == Affiliation::Outcast && person == from.to_bare() {
                     // 9.1: nobody can ban himself.
-                    return Err(Condition::Conflict);
+                    return Err(Condition::Conflict.into());
                 }
                 may_affiliate(actor.affiliation, self.affiliations.of(&person), affiliation)?;
-                if before.is_none() && !self.affiliations.has_room() {
-                    return Err(Condition::ResourceConstraint);
-                }
+                self.affiliations.check_room_for(&person)?;
                 // 9.5: without `nick`, the reserved nickname stays. An empty one removes it. 9.1: outcasts have none.
                 let reserved = match nick.filter(|_| item.attribute("jid").is_some()) {
                     None => before.and_then(|before| before.nick.clone()),
                     Some("") => None,
                     Some(nick) if self.affiliations.is_reserved(nick, &person) => {
-                        return Err(Condition::Conflict);
+                        return Err(Condition::Conflict.into());
                     }
                     Some(nick) => Some(nick.to_owned()),
                 };
@@ -220,7 +225,7 @@ impl Room {
                 })
             }
             // 17.4: an item has either a role or an affiliation.
-            _ => Err(Condition::BadRequest),
+            _ => Err(Condition::BadRequest.into()),
         }
     }
 

@@ -3,13 +3,14 @@
 use super::Room;
 use super::collection::AFFILIATIONS;
 use super::privileges::Affiliation;
+use crate::limit;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Key, Now, Record};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, compared_nickname, ns};
+use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, compared_nickname, ns};
 
 /// People who are affiliated with one room.
 pub(super) const AFFILIATIONS_MAX: usize = 10_000;
@@ -114,9 +115,12 @@ impl Affiliations {
         self.who_has_reserved(nick).is_some_and(|other| other != person)
     }
 
-    /// True if there is room for one more affiliation.
-    pub(super) fn has_room(&self) -> bool {
-        self.people.len() < AFFILIATIONS_MAX
+    /// Checks that this person has an affiliation, or that there is room for one more.
+    pub(super) fn check_room_for(&self, person: &BareJid) -> Result<(), StanzaError> {
+        if self.get(person).is_some() || self.people.len() < AFFILIATIONS_MAX {
+            return Ok(());
+        }
+        Err(limit::reached(Condition::ResourceConstraint, "members and bans of a room", AFFILIATIONS_MAX))
     }
 
     /// Sets and stores somebody's affiliation.

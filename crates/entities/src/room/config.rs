@@ -5,7 +5,7 @@ use super::privileges::Role;
 use crate::stanza::xep_0004_forms::{Field, Submitted, boolean};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_xmpp::Condition;
+use stentor_xmpp::{Condition, StanzaError};
 use subtle::ConstantTimeEq;
 
 /// Occupants of a room that has no limit of its own.
@@ -16,8 +16,12 @@ pub(super) const HISTORY_MAX: usize = 200;
 const SHOWN_MAX: usize = 500;
 /// Days for which a room may keep messages: a century.
 const ARCHIVE_DAYS_MAX: usize = 36_500;
-/// Bytes of a text in the form.
+/// Characters of a text in the form.
 const TEXT_MAX: usize = 1_024;
+/// The prefix of fields that no specification defines (XEP-0068 3.4).
+pub const OWN_FIELDS: &str = "{urn:stentor:room-config:0}";
+/// The prefix that these fields had at first. Forms may still use it.
+const REGISTERED_FIELDS: &str = "muc#roomconfig_";
 
 /// The occupants who may send private messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,7 +144,7 @@ const FIELDS: &[(&str, &str, Value)] = &[
         Value::Flag(|config| &mut config.is_subject_open),
     ),
     (
-        "muc#roomconfig_findnickname",
+        "{urn:stentor:room-config:0}findnickname",
         "Who wants a nickname that is taken gets one like it",
         Value::Flag(|config| &mut config.finds_nicknames),
     ),
@@ -157,7 +161,7 @@ const FIELDS: &[(&str, &str, Value)] = &[
         Value::Roles(|config| &mut config.shown_roles),
     ),
     (
-        "muc#roomconfig_presencemax",
+        "{urn:stentor:room-config:0}presencemax",
         "Occupants whom others see in a large room, beside moderators; 0: all",
         Value::Number(|config| &mut config.shown_max, OCCUPANTS_MAX),
     ),
@@ -205,13 +209,13 @@ const FIELDS: &[(&str, &str, Value)] = &[
         Value::Flag(|config| &mut config.forwards_mentions),
     ),
     (
-        "muc#roomconfig_avatarpresence",
+        "{urn:stentor:room-config:0}avatarpresence",
         "The room's picture is also announced by presence",
         Value::Flag(|config| &mut config.announces_picture),
     ),
     (
-        "muc#roomconfig_archivedays",
-        "Days for which they are; 0: as long as the server keeps them",
+        "{urn:stentor:room-config:0}archivedays",
+        "Days for which messages are archived; 0: as long as the server keeps them",
         Value::Number(|config| &mut config.archive_days, ARCHIVE_DAYS_MAX),
     ),
 ];
@@ -235,7 +239,14 @@ impl Shown {
     /// The field as it is written to a form.
     pub(super) fn field(&self) -> Field<'_> {
         let Self { name, kind, label, options, values } = self;
-        Field { name, kind, label, options, values: values.iter().map(String::as_str).collect() }
+        Field {
+            name,
+            kind,
+            label,
+            options,
+            values: values.iter().map(String::as_str).collect(),
+            is_required: false,
+        }
     }
 }
 
@@ -273,14 +284,29 @@ impl Value {
         vec![one]
     }
 
+    /// The values that the field accepts, in words.
+    fn rule(&self) -> String {
+        match self {
+            Self::Text(_) | Self::Secret(_) => format!("at most {TEXT_MAX} characters"),
+            Self::Flag(_) => "0 or 1".to_owned(),
+            Self::Number(_, most) => format!("a number from 0 to {most}"),
+            Self::Limit(_) => "a number above 0, or none".to_owned(),
+            Self::Roles(_) | Self::Senders | Self::Whois => self.options().join(", "),
+        }
+    }
+
     /// Sets the value of the field. `None` if the values are invalid.
     fn set(&self, config: &mut Config, values: &[String]) -> Option<()> {
         let first = values.first().map_or("", String::as_str);
         match self {
-            Self::Text(of) | Self::Secret(of) if first.len() <= TEXT_MAX => *of(config) = first.to_owned(),
+            Self::Text(of) | Self::Secret(of) if first.chars().count() <= TEXT_MAX => {
+                *of(config) = first.to_owned()
+            }
             Self::Text(_) | Self::Secret(_) => return None,
             Self::Flag(of) => *of(config) = boolean(first)?,
-            Self::Number(of, most) => *of(config) = first.trim().parse::<usize>().ok()?.min(*most),
+            Self::Number(of, most) => {
+                *of(config) = first.trim().parse().ok().filter(|number| number <= most)?
+            }
             Self::Limit(of) if matches!(first, "none" | "") => *of(config) = None,
             Self::Limit(of) => *of(config) = Some(first.trim().parse().ok().filter(|limit| *limit > 0)?),
             Self::Roles(of) => {
@@ -328,15 +354,21 @@ impl Config {
     ///
     /// # Errors
     /// `not-acceptable`: a value is invalid, or the required password is empty (10.1.3).
-    pub(super) fn with(&self, form: &Submitted) -> Result<Self, Condition> {
+    pub(super) fn with(&self, form: &Submitted) -> Result<Self, StanzaError> {
+        let refused = |text: String| StanzaError::new(Condition::NotAcceptable).with_text(text);
         let mut config = self.clone();
-        for (var, _, value) in FIELDS {
-            if let Some(values) = form.values(var) {
-                value.set(&mut config, values).ok_or(Condition::NotAcceptable)?;
+        // A password protects the room, unless the same form turns that off. Other servers have no field for that.
+        config.is_password_protected |=
+            form.value("muc#roomconfig_roomsecret").is_some_and(|it| !it.is_empty());
+        for (var, label, value) in FIELDS {
+            let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));
+            if let Some(values) = earlier.and_then(|name| form.values(&name)).or_else(|| form.values(var)) {
+                let invalid = || refused(format!("The field \"{label}\" accepts {}.", value.rule()));
+                value.set(&mut config, values).ok_or_else(invalid)?;
             }
         }
         if config.is_password_protected && config.password.is_empty() {
-            return Err(Condition::NotAcceptable);
+            return Err(refused("The room needs a password, and it is empty.".to_owned()));
         }
         Ok(config)
     }

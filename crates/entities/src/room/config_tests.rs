@@ -38,13 +38,39 @@ fn every_field_is_stored() {
 fn what_does_not_fit_is_refused() {
     let check = |var: &str, values: &[&str]| {
         let outcome = Config::default().with(&submitted(&[(var, values)]));
-        assert_eq!(outcome, Err(Condition::NotAcceptable), "{var}: {values:?}");
+        let error = outcome.expect_err(var);
+        assert!(error.condition == Condition::NotAcceptable && error.text.is_some(), "{var}: {values:?}");
     };
     check("muc#roomconfig_passwordprotectedroom", &["1"]);
     check("muc#roomconfig_membersonly", &["maybe"]);
     check("muc#roomconfig_maxusers", &["0"]);
+    check("muc#maxhistoryfetch", &["201"]);
     check("muc#roomconfig_whois", &["nobody"]);
     check("muc#roomconfig_allowpm", &[]);
     check("muc#roomconfig_presencebroadcast", &["king"]);
     check("muc#roomconfig_roomname", &["x".repeat(TEXT_MAX + 1).as_str()]);
+}
+
+#[test]
+fn limits_count_characters_and_are_named() {
+    let described =
+        |count| Config::default().with(&submitted(&[("muc#roomconfig_roomdesc", &[&"ж".repeat(count)])]));
+    assert!(described(TEXT_MAX).is_ok());
+    let text = described(TEXT_MAX + 1).unwrap_err().text;
+    assert_eq!(text.as_deref(), Some("The field \"Description\" accepts at most 1024 characters."));
+}
+
+#[test]
+fn password_alone_protects_the_room() {
+    let secret = ("muc#roomconfig_roomsecret", &["x"][..]);
+    let password = |fields: &[_]| Config::default().with(&submitted(fields)).unwrap().password().is_some();
+    assert!(password(&[secret]));
+    assert!(!password(&[secret, ("muc#roomconfig_passwordprotectedroom", &["0"])]));
+}
+
+#[test]
+fn own_fields_accept_their_earlier_names() {
+    for name in ["{urn:stentor:room-config:0}presencemax", "muc#roomconfig_presencemax"] {
+        assert_eq!(Config::default().with(&submitted(&[(name, &["7"])])).unwrap().shown_max, 7);
+    }
 }

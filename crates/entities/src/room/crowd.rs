@@ -1,6 +1,6 @@
 //! Large rooms do not show all occupants to everybody. Otherwise, each arrival and departure would cost a stanza for
 //! each occupant, and a phone that enters would get thousands. Moderators are always shown. The configuration says
-//! how many of the others are shown (`muc#roomconfig_presencemax`). When one of them leaves, the next one is shown.
+//! how many of the others are shown (the field `presencemax`). When one of them leaves, the next one is shown.
 //! So all occupants see the same list at any time.
 
 use super::presence::Notice;

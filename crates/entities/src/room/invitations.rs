@@ -4,12 +4,13 @@ use super::Room;
 use super::affiliations::Affiliated;
 use super::privileges::Affiliation;
 use crate::stanza::xep_0004_forms::Submitted;
-use stentor_engine::{Effects, Now};
+use crate::{internal, limit};
+use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{ElementBuilder, Node};
-use stentor_xmpp::{BareJid, Condition, FullJid, Jid, MessageType, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, FullJid, Jid, MessageType, Stanza, StanzaError, is_guest, ns};
 
 /// Invitations in one message.
-const INVITED_MAX: usize = 50;
+const INVITED_MAX: usize = 500;
 
 impl Room {
     /// Handles a message that asks the room itself for something.
@@ -18,23 +19,24 @@ impl Room {
         now: Now,
         stanza: &Stanza,
         effects: &mut Effects,
-    ) -> Result<(), Condition> {
+    ) -> Result<(), StanzaError> {
         let from = stanza.from().and_then(Jid::to_full).ok_or(Condition::NotAcceptable)?;
         if let Some(form) = stanza.child("x", ns::DATA_FORMS).and_then(|form| Submitted::read(form.root())) {
-            return self.asks_for_voice(now, &from, &form, effects);
+            return Ok(self.asks_for_voice(now, &from, &form, effects)?);
         }
         let Some(x) = stanza.child("x", ns::MUC_USER) else {
             // 17.2: messages to all occupants must have the type groupchat.
-            return Err(Condition::BadRequest);
+            return Err(Condition::BadRequest.into());
         };
-        let mut invites: Vec<Node<'_>> =
-            x.children().filter(|child| child.is("invite", ns::MUC_USER)).collect();
-        invites.truncate(INVITED_MAX);
+        let invites: Vec<Node<'_>> = x.children().filter(|child| child.is("invite", ns::MUC_USER)).collect();
+        if invites.len() > INVITED_MAX {
+            return Err(limit::reached(Condition::PolicyViolation, "invitations in a message", INVITED_MAX));
+        }
         if let Some(decline) = x.child("decline", ns::MUC_USER) {
             return self.declines(now, &from, decline, stanza, effects);
         }
         if invites.is_empty() {
-            return Err(Condition::BadRequest);
+            return Err(Condition::BadRequest.into());
         }
         for invite in invites {
             self.invites(now, &from, invite, stanza, effects)?;
@@ -49,7 +51,7 @@ impl Room {
         invite: Node<'_>,
         stanza: &Stanza,
         effects: &mut Effects,
-    ) -> Result<(), Condition> {
+    ) -> Result<(), StanzaError> {
         let occupant = self.occupants.of(from).ok_or(Condition::NotAcceptable)?;
         let invited = invite.attribute("to").ok_or(Condition::BadRequest)?;
         let invited = Jid::parse(invited).map_err(|_| Condition::JidMalformed)?;
@@ -59,15 +61,23 @@ impl Room {
         // 9.5: admins may invite people to a members-only room. Members may if the configuration allows it.
         let least = if self.config.members_invite { Affiliation::Member } else { Affiliation::Admin };
         if theirs == Affiliation::Outcast || (self.config.is_members_only && affiliation < least) {
-            return Err(Condition::Forbidden);
+            return Err(Condition::Forbidden.into());
+        }
+        // XEP-0175 2: a guest cannot reach other servers, also not by way of a room.
+        if is_guest(&occupant.person) && matches!(self.hosts.entity_of(&invited), Some(Key::Domain(_))) {
+            return Err(Condition::Forbidden.into());
+        }
+        if makes_member {
+            self.affiliations.check_room_for(&person)?;
         }
         // Only people who see addresses in the room see the inviter's address.
         let inviter =
             if self.config.is_non_anonymous { occupant.person.to_jid() } else { occupant.address.to_jid() };
         let mut invitation = self.invitation(&inviter, Some(invite));
         invitation.set_to(Some(invited));
+        internal::name_author(&mut invitation, from, &self.hosts);
         if !self.pass_on(now, (from, &self.jid.to_jid(), stanza.id()), invitation, effects) {
-            return Err(Condition::ItemNotFound);
+            return Err(Condition::ItemNotFound.into());
         }
         if makes_member {
             let member = Affiliated { is_invited: true, ..Affiliated::new(Affiliation::Member) };
@@ -130,7 +140,7 @@ impl Room {
         decline: Node<'_>,
         stanza: &Stanza,
         effects: &mut Effects,
-    ) -> Result<(), Condition> {
+    ) -> Result<(), StanzaError> {
         let to = decline.attribute("to").ok_or(Condition::BadRequest)?;
         let to = Jid::parse(to).map_err(|_| Condition::JidMalformed)?;
         // Invitations contain the inviter's own address only if the room does not keep addresses secret. Otherwise, a
@@ -154,6 +164,6 @@ impl Room {
         told.set_to(Some(inviter));
         told.push(&x.close().build());
         let is_sent = self.pass_on(now, (from, &self.jid.to_jid(), stanza.id()), told, effects);
-        if is_sent { Ok(()) } else { Err(Condition::ItemNotFound) }
+        if is_sent { Ok(()) } else { Err(Condition::ItemNotFound.into()) }
     }
 }

@@ -8,6 +8,7 @@ use super::occupants::Occupant;
 use super::privileges::Role;
 use super::xep_0421_occupant_ids::stamp;
 use crate::Archive;
+use crate::internal;
 use crate::mail::entry::{Entry, Way};
 use crate::stanza::{xep_0203_delay, xep_0334_hints};
 use crate::user;
@@ -42,7 +43,11 @@ impl Room {
             // 7.5.
             (MessageType::Groupchat, Some(_)) => Err(Condition::BadRequest),
             (_, Some(_)) => self.whispered(now, stanza, effects),
-            (_, None) => self.mediated(now, &stanza, effects),
+            (_, None) => {
+                return self
+                    .mediated(now, &stanza, effects)
+                    .map_or_else(Outcome::Refused, |()| Outcome::Accepted);
+            }
         };
         match decided {
             Ok(()) => Outcome::Accepted,
@@ -160,6 +165,10 @@ impl Room {
                 stanza.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
             }
             stanza.set_to(Some(client));
+            // An anonymous room keeps the author secret. Otherwise, people could guess him by blocking addresses.
+            if let Some((from, _)) = original.as_ref().filter(|_| self.config.is_non_anonymous) {
+                internal::name_author(&mut stanza, from, &self.hosts);
+            }
             match &original {
                 Some((from, to)) if is_lasting => {
                     self.pass_on(now, (from, to, whispered.id()), stanza, effects);

@@ -54,6 +54,7 @@ use crate::mail::{Mail, REPEAT};
 use affiliations::Affiliations;
 use changes::Changes;
 use config::Config;
+pub use config::OWN_FIELDS;
 use crowd::Crowd;
 use directory::Listed;
 use foreign::Foreign;

@@ -67,9 +67,7 @@ impl Room {
         if self.occupants.is_anothers(nick, &person) || self.affiliations.is_reserved(nick, &person) {
             return Err(Condition::Conflict.into());
         }
-        if self.affiliations.get(&person).is_none() && !self.affiliations.has_room() {
-            return Err(Condition::ResourceConstraint.into());
-        }
+        self.affiliations.check_room_for(&person)?;
         let to = Affiliated {
             nick: Some(nick.to_owned()),
             ..Affiliated::new(affiliation.max(Affiliation::Member))
@@ -86,7 +84,13 @@ impl Room {
         }
         let text = "Choose a nickname that nobody else may have in this room.";
         let query = query.open("instructions", ns::REGISTER).text(text).close();
-        let nick = Field { name: NICK, kind: "text-single", label: "Nickname", ..Field::default() };
+        let nick = Field {
+            name: NICK,
+            kind: "text-single",
+            label: "Nickname",
+            is_required: true,
+            ..Field::default()
+        };
         query.child(forms::write("form", ns::MUC_REGISTER, [nick]).root()).build()
     }
 }

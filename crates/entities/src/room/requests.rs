@@ -183,6 +183,7 @@ impl Room {
         let subject = subject.and_then(|stanza| stanza.text_of("subject")).unwrap_or_default();
         let occupants = self.occupants.iter().filter(|occupant| occupant.role > Role::None).count();
         let mut fields = vec![
+            ("muc#roomconfig_roomname", config.name.clone()),
             ("muc#roominfo_description", config.description.clone()),
             ("muc#roominfo_subject", subject),
             ("muc#roominfo_occupants", occupants.to_string()),

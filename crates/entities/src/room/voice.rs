@@ -199,7 +199,8 @@ impl Room {
     /// The form with which a moderator decides about a request (8.6).
     fn voice_request(&self, visitor: &Occupant) -> Stanza {
         let jid = visitor.shown().map_or("", |client| client.jid.as_str());
-        let field = |name, kind, label, value| Field { name, kind, label, options: &[], values: vec![value] };
+        let field =
+            |name, kind, label, value| Field { name, kind, label, values: vec![value], ..Field::default() };
         let fields = [
             field("muc#role", "list-single", "Requested role", "participant"),
             field("muc#jid", "jid-single", "Address", jid),

@@ -7,6 +7,7 @@ use super::presence::Notice;
 use super::privileges::Affiliation;
 use super::requests::Answer;
 use super::{Config, Room};
+use crate::limit;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
@@ -26,7 +27,7 @@ const PEOPLE_MAX: usize = 1_000;
 /// The number of hats of one person. They are part of his presence, which every occupant gets. Some servers close a
 /// connection if a stanza is too large.
 const WORN_MAX: usize = 10;
-/// The size of each text of a hat in bytes.
+/// The size of each text of a hat in characters.
 const TEXT_MAX: usize = 256;
 
 const JID: &str = "hats#jid";
@@ -104,11 +105,11 @@ impl Hats {
     }
 
     /// Carries out a command that changes hats. Returns the people whose hats have changed.
-    fn change(&mut self, name: &str, form: &Submitted) -> Result<BTreeSet<String>, Condition> {
+    fn change(&mut self, name: &str, form: &Submitted) -> Result<BTreeSet<String>, StanzaError> {
         let text = |field| {
             let text = form.value(field).map(str::trim).filter(|text| !text.is_empty());
-            if text.is_some_and(|text| text.len() > TEXT_MAX) {
-                Err(Condition::NotAcceptable)
+            if text.is_some_and(|text| text.chars().count() > TEXT_MAX) {
+                Err(limit::reached(Condition::NotAcceptable, "characters in a text of a hat", TEXT_MAX))
             } else {
                 Ok(text)
             }
@@ -116,16 +117,18 @@ impl Hats {
         let uri = text(URI)?.ok_or(Condition::BadRequest)?;
         let person = || {
             let jid = form.value(JID).ok_or(Condition::BadRequest)?;
-            Ok(Jid::parse(jid.trim()).map_err(|_| Condition::JidMalformed)?.to_bare().as_str().to_owned())
+            Ok::<_, Condition>(
+                Jid::parse(jid.trim()).map_err(|_| Condition::JidMalformed)?.to_bare().as_str().to_owned(),
+            )
         };
         if name != "create" && !self.hats.contains_key(uri) {
-            return Err(Condition::ItemNotFound);
+            return Err(Condition::ItemNotFound.into());
         }
         match name {
             "create" => {
                 let (title, hue) = (text(TITLE)?.ok_or(Condition::BadRequest)?, text(HUE)?);
                 if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {
-                    return Err(Condition::ResourceConstraint);
+                    return Err(limit::reached(Condition::ResourceConstraint, "hats in a room", HATS_MAX));
                 }
                 let hat = Hat { title: title.to_owned(), hue: hue.map(ToOwned::to_owned) };
                 self.hats.insert(uri.to_owned(), hat);
@@ -138,11 +141,15 @@ impl Hats {
             "assign" => {
                 let person = person()?;
                 if !self.worn.contains_key(&person) && self.worn.len() >= PEOPLE_MAX {
-                    return Err(Condition::ResourceConstraint);
+                    return Err(limit::reached(
+                        Condition::ResourceConstraint,
+                        "people with hats",
+                        PEOPLE_MAX,
+                    ));
                 }
                 let worn = self.worn.entry(person.clone()).or_default();
                 if !worn.contains(uri) && worn.len() >= WORN_MAX {
-                    return Err(Condition::ResourceConstraint);
+                    return Err(limit::reached(Condition::ResourceConstraint, "hats of a person", WORN_MAX));
                 }
                 worn.insert(uri.to_owned());
                 Ok(BTreeSet::from([person]))
@@ -185,14 +192,14 @@ impl Hats {
         let uris: Vec<&str> = self.hats.keys().map(String::as_str).collect();
         let fields = wanted.iter().map(|name| match *name {
             URI if !wanted.contains(&TITLE) => {
-                Field { name, kind: "list-single", label: "Hat", options: &uris, values: vec![] }
+                Field { name, kind: "list-single", label: "Hat", options: &uris, ..Field::default() }
             }
             JID => Field { name, kind: "jid-single", label: "Address", ..Field::default() },
             TITLE => Field { name, kind: "text-single", label: "Title", ..Field::default() },
             HUE => Field { name, kind: "text-single", label: "Colour, as an angle", ..Field::default() },
             _ => Field { name, kind: "text-single", label: "URI", ..Field::default() },
         });
-        forms::write("form", FORM, fields)
+        forms::write("form", FORM, fields.map(|field| Field { is_required: field.name != HUE, ..field }))
     }
 }
 

@@ -4,6 +4,7 @@
 
 use super::Room;
 use super::privileges::Affiliation;
+use crate::internal;
 use crate::stanza::xep_0297_forwarding::Forwarded;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
@@ -12,8 +13,8 @@ use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};
 
 const NS: &str = "urn:xmpp:mmn:0";
 const REFERENCES: &str = "urn:xmpp:reference:0";
-/// The number of people who are notified of one message.
-const MENTIONED_MAX: usize = 20;
+/// References of one message that are read. People who are mentioned later find the message in the archive.
+const MENTIONED_MAX: usize = 500;
 
 impl Room {
     /// Notifies the people whom a message mentions. `said` is the message as occupants get it.
@@ -31,6 +32,9 @@ impl Room {
         let mentioned: BTreeSet<BareJid> = mentioned.collect();
         let Some(forwarded) = Forwarded::of(said, Some(now.unix)).element() else { return };
         let mentions = ElementBuilder::new("mentions", NS).child(forwarded.root()).build();
+        let speaker = said.from().and_then(Jid::resource).and_then(|nick| self.occupants.get(nick));
+        let author =
+            speaker.filter(|_| self.config.is_non_anonymous).and_then(|it| Some(it.shown()?.jid.clone()));
         for person in mentioned {
             let target = self.hosts.entity_of(&person.to_jid());
             // If too much waits already, for example because a server is down, he finds the message in the archive.
@@ -41,6 +45,9 @@ impl Room {
             told.set_from(Some(self.jid.to_jid()));
             told.set_to(Some(person.to_jid()));
             told.push(&mentions);
+            if let Some(author) = &author {
+                internal::name_author(&mut told, author, &self.hosts);
+            }
             self.mail.post(now, target, told, effects);
         }
     }

@@ -6,6 +6,7 @@
 use super::collection::{ROOM, VCARD};
 use super::requests::Answer;
 use super::{Config, Room};
+use crate::limit;
 use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -17,8 +18,8 @@ use stentor_xmpp::{Condition, ErrorType, FullJid, IqType, Jid, PresenceType, Sta
 
 /// The name of the record with the hashes, and also of the one with the vCard.
 pub(super) const AVATAR: &str = "avatar";
-/// Bytes of a vCard, with its picture.
-const BYTES_MAX: usize = 128 * 1024;
+/// Bytes of a vCard, with its picture. This is all that a stanza of a client can have by default.
+const BYTES_MAX: usize = 256 * 1024;
 /// Requests for the vCard that wait for the store.
 const WAITING_MAX: usize = 1_000;
 /// The first token for the store's answers to these requests.
@@ -71,7 +72,11 @@ impl Room {
         let mut xml = String::new();
         card.write_to("", &mut xml);
         if xml.len() > BYTES_MAX {
-            return Err(Condition::NotAcceptable.into());
+            return Err(limit::reached(
+                Condition::NotAcceptable,
+                "bytes of a room's picture with its vCard",
+                BYTES_MAX,
+            ));
         }
         let photos = card.children().filter(|child| child.is("PHOTO", ns::VCARD));
         let data = photos.filter_map(|photo| {

@@ -75,9 +75,11 @@ impl Wanted {
                 let error = refusal(Condition::BadRequest, "no-search-conditions");
                 return Err(error.with_type(ErrorType::Cancel));
             }
-            (text, _) => {
-                text.unwrap_or_default().split_whitespace().take(WORDS_MAX).map(str::to_lowercase).collect()
+            (Some(text), false) if text.split_whitespace().count() > WORDS_MAX => {
+                let error = refusal(Condition::BadRequest, "invalid-search-terms");
+                return Err(error.with_text(format!("The limit of words in a search is {WORDS_MAX}.")));
             }
+            (text, _) => text.unwrap_or_default().split_whitespace().map(str::to_lowercase).collect(),
         };
         Ok(Self {
             words,
@@ -139,6 +141,7 @@ fn template() -> Element {
             label: "Kinds of rooms",
             options: &[MUC],
             values: vec![MUC],
+            is_required: false,
         },
         Field {
             name: "key",
@@ -146,6 +149,7 @@ fn template() -> Element {
             label: "Sort by",
             options: &[BY_USERS, BY_ADDRESS],
             values: vec![BY_USERS],
+            is_required: false,
         },
     ];
     ElementBuilder::new("search", NS).child(forms::write("form", PARAMETERS, fields).root()).build()

@@ -6,8 +6,6 @@ use stentor_xmpp::ns;
 
 /// The field with the purpose of a form (XEP-0068).
 const FORM_TYPE: &str = "FORM_TYPE";
-/// Fields of one form that are read. Further ones are ignored.
-const FIELDS_MAX: usize = 256;
 
 /// A form as it was received: fields with their values, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,7 +21,7 @@ impl Submitted {
         if !x.is("x", ns::DATA_FORMS) {
             return None;
         }
-        let fields = x.children().filter(|field| field.is("field", ns::DATA_FORMS)).take(FIELDS_MAX);
+        let fields = x.children().filter(|field| field.is("field", ns::DATA_FORMS));
         let read = |field: Node<'_>| {
             let values = field.children().filter(|value| value.is("value", ns::DATA_FORMS));
             Some((field.attribute("var")?.to_owned(), values.map(Node::text).collect()))
@@ -92,6 +90,8 @@ pub struct Field<'a> {
     pub label: &'a str,
     /// The choices of a list.
     pub options: &'a [&'a str],
+    /// True if the form is refused without this field (3.2).
+    pub is_required: bool,
     /// The current values.
     pub values: Vec<&'a str>,
 }
@@ -109,6 +109,9 @@ pub fn write<'a>(kind: &str, form_type: &str, fields: impl IntoIterator<Item = F
     for field in fields {
         let mut written = form.open("field", ns::DATA_FORMS).attr("var", field.name);
         written = attribute(attribute(written, "type", field.kind), "label", field.label);
+        if field.is_required {
+            written = written.open("required", ns::DATA_FORMS).close();
+        }
         written = field.values.into_iter().fold(written, value);
         for option in field.options {
             written = value(written.open("option", ns::DATA_FORMS), option).close();

@@ -7,7 +7,7 @@ use crate::mail::entry::Entry;
 use crate::stanza::xep_0334_hints;
 use crate::{Hosts, Responsible, internal};
 use stentor_engine::{Effects, Key, Now, Outcome, Reply};
-use stentor_xmpp::{BareJid, Condition, IqType, Kind, MessageType, PresenceType, Stanza};
+use stentor_xmpp::{BareJid, Condition, IqType, Jid, Kind, PresenceType, Stanza};
 
 /// How to handle a stanza from another server.
 #[derive(Debug)]
@@ -114,25 +114,29 @@ impl User {
         Step::taken_if(is_kept)
     }
 
-    /// Refuses a message from a stranger on another server, if this server does not accept those. Contacts are no
-    /// strangers. The same holds for addresses to which a client has sent presence, such as rooms.
+    /// Refuses a message from an unwanted stranger.
     pub(crate) fn refuse_stranger(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
-        let Received { stanza, .. } = received;
-        let Some(from) = stanza.from() else { return Step::Continue };
+        let stanza = received.stanza;
+        if !stanza.is_error() && stanza.from().is_some_and(|from| self.is_unwanted_stranger(from)) {
+            return Step::Done(refused(Condition::ServiceUnavailable));
+        }
+        Step::Continue
+    }
+
+    /// True for a stranger on another server, if this server does not accept their messages. Contacts are no strangers.
+    /// The same holds for addresses to which a client has sent presence, such as rooms.
+    pub(crate) fn is_unwanted_stranger(&self, from: &Jid) -> bool {
         let takes_strangers =
             self.hosts.federation.as_ref().is_none_or(|federation| federation.takes_strangers);
         let is_local =
             || self.hosts.serves(from.domain()) || self.hosts.components.contains_key(from.domain());
-        if takes_strangers || stanza.message_type() == MessageType::Error || is_local() {
-            return Step::Continue;
+        if takes_strangers || is_local() {
+            return false;
         }
         let account = from.to_bare();
         let is_shown = |resource: &super::Resource| {
             resource.directed.iter().flat_map(|directed| directed.iter()).any(|to| to.to_bare() == account)
         };
-        if self.roster.get(&account).is_some_and(Item::is_visible) || self.resources.iter().any(is_shown) {
-            return Step::Continue;
-        }
-        Step::Done(refused(Condition::ServiceUnavailable))
+        !self.roster.get(&account).is_some_and(Item::is_visible) && !self.resources.iter().any(is_shown)
     }
 }

@@ -50,6 +50,8 @@ const IQ: Option<Kind> = Some(Kind::Iq);
 
 /// Everything that sees a received stanza before its delivery, in order, each with the kind of stanza that it wants.
 const STEPS: &[(Option<Kind>, Take)] = &[
+    // First, since it removes an element that no other step may store or deliver.
+    (MESSAGE, User::judge_author),
     (MESSAGE, User::hold_behind_missed),
     (ANY, User::watch_remote_rooms),
     (MESSAGE, User::take_domain_return),
@@ -58,6 +60,7 @@ const STEPS: &[(Option<Kind>, Take)] = &[
     (ANY, User::apply_guards),
     // Before the check for an account: a component may also speak for the server.
     (MESSAGE, User::send_on_behalf),
+    (MESSAGE, User::take_removed_account),
     (MESSAGE, User::refuse_without_account),
     (MESSAGE, User::refuse_stranger),
     (MESSAGE, User::pass_contacts_event),
@@ -90,7 +93,8 @@ impl User {
         outcome
     }
 
-    fn outcome_of(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
+    /// Passes a stanza through all steps, and delivers it if none takes it.
+    pub(crate) fn outcome_of(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
         let Received { now, stanza, is_kept } = received;
         for (_, take) in STEPS.iter().filter(|(kind, _)| kind.is_none_or(|kind| kind == stanza.kind())) {
             if let Step::Done(outcome) = take(self, received, effects) {

@@ -38,6 +38,7 @@ mod push;
 mod registration;
 mod remote;
 mod remote_rooms;
+mod removed_names;
 mod reports;
 mod request;
 mod returned;

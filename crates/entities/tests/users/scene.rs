@@ -110,7 +110,7 @@ impl Scene {
     pub(crate) fn come_online(&mut self, clients: &[&str]) {
         for client in clients {
             let bare = bare(client);
-            if self.memory.rows().all(|row| *row.owner.address != *bare.as_str()) {
+            if self.records(bare.as_str(), stentor_entities::user::collection::ACCOUNT) == 0 {
                 self.account(bare.as_str());
             }
             self.connects(client);

@@ -16,7 +16,7 @@ use crate::control::{
 type Answer = Result<ControlResponse, ControlError>;
 
 /// The prefixes of settings in a room's form.
-const PREFIXES: [&str; 2] = ["muc#roomconfig_", "muc#"];
+const PREFIXES: [&str; 3] = ["muc#roomconfig_", "muc#", stentor_entities::OWN_ROOM_FIELDS];
 
 /// Sends a request to a room, or to a service. `None` for a result without a payload.
 async fn ask(

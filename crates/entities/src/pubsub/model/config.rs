@@ -282,7 +282,7 @@ impl Config {
                 Kind::OneOf(options) => ("list-single", *options),
                 Kind::Texts => ("text-multi", &[][..]),
             };
-            Field { name: var, kind, label, options, values: self.values(name) }
+            Field { name: var, kind, label, options, values: self.values(name), is_required: false }
         });
         forms::write(kind, NODE_CONFIG, shown)
     }

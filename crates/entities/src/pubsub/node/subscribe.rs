@@ -163,7 +163,8 @@ impl ServiceNode {
 
     /// The form with which an owner approves or denies a request.
     fn approval(&self, jid: &Jid) -> Element {
-        let field = |name, kind, label, value| Field { name, kind, label, values: vec![value], options: &[] };
+        let field =
+            |name, kind, label, value| Field { name, kind, label, values: vec![value], ..Field::default() };
         forms::write(
             "form",
             AUTHORIZATION,

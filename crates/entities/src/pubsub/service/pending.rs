@@ -63,6 +63,7 @@ pub(super) fn form(own: &[(&str, Option<Record>)]) -> Result<Element, StanzaErro
         label: "Node",
         options: &nodes,
         values: Vec::new(),
+        is_required: true,
     };
     let form = crate::stanza::xep_0004_forms::write("form", AUTHORIZATION, [field]);
     Ok(stage("executing", Some(&form)))

@@ -3,6 +3,7 @@
 mod devices;
 mod disabled;
 mod lifecycle;
+mod removed_names;
 mod xep_0077_registration;
 mod xep_0175_guests;
 mod xep_0401_invitations;

@@ -4,6 +4,8 @@
 //! have an account. Before a session creates the account, it claims the invitation. The invitation is used up only
 //! when the account exists.
 
+use super::removed_names;
+use crate::limit;
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::INVITATIONS;
@@ -21,6 +23,7 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Operator, ns::STENTOR_INVITATIONS, answer),
         (Asked::Server, ns::STENTOR_INVITATIONS, answer_user),
     ],
+    on_removed: User::report_removal,
     ..Feature::named("XEP-0401", "Ad-hoc Account Invitation Generation", "0.6.0")
 };
 
@@ -48,15 +51,16 @@ struct Invitation {
 
 /// Answers all requests. They are handled in turn, since they read the records first.
 fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
-    Ok(Reply::InTurn(|_, _, _| {
+    Ok(Reply::InTurn(|_, request, _| {
         let all = Query::Records { collection: INVITATIONS, after: None, limit: INVITATIONS_MAX as u32 };
-        let next = |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| match rows
-            .first()
-        {
-            Some(Rows::Records(records)) => carry_out(request, records, effects),
-            _ => Err(Condition::InternalServerError.into()),
+        let removed = request.payload.attribute("name").map(removed_names::query);
+        let next = |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+            let Some(Rows::Records(records)) = rows.first() else {
+                return Err(Condition::InternalServerError.into());
+            };
+            carry_out(request, records, matches!(rows.get(1), Some(Rows::Record(Some(_)))), effects)
         };
-        Ok(Reply::Ask(vec![all], Box::new(next)))
+        Ok(Reply::Ask([all].into_iter().chain(removed).collect(), Box::new(next)))
     }))
 }
 
@@ -72,7 +76,8 @@ fn answer_user(user: &mut User, request: &Request<'_>, effects: &mut Effects) ->
     answer(user, request, effects)
 }
 
-fn carry_out(request: &Request<'_>, records: &[Record], effects: &mut Effects) -> Answer {
+/// `was_removed`: the name in the request is that of a removed account.
+fn carry_out(request: &Request<'_>, records: &[Record], was_removed: bool, effects: &mut Effects) -> Answer {
     let (payload, now) = (&request.payload, request.now.unix);
     let read = |record: &Record| {
         let invitation: Invitation = stored::read(&record.value)?;
@@ -114,7 +119,11 @@ fn carry_out(request: &Request<'_>, records: &[Record], effects: &mut Effects) -
             let gone = all.iter().filter(|(_, invitation)| invitation.ends <= now);
             let gone = gone.map(|(token, _)| effects.delete(INVITATIONS, token.clone())).count();
             if all.len() - gone >= INVITATIONS_MAX {
-                return Err(Condition::ResourceConstraint.into());
+                return Err(limit::reached(
+                    Condition::ResourceConstraint,
+                    "unused invitations",
+                    INVITATIONS_MAX,
+                ));
             }
             let ends =
                 payload.attribute("ends").and_then(|ends| ends.parse().ok()).ok_or(Condition::BadRequest)?;
@@ -133,7 +142,7 @@ fn carry_out(request: &Request<'_>, records: &[Record], effects: &mut Effects) -
             Ok(shown(&invitation))
         }
         "claim" if token.is_none() => {
-            if is_reserved() {
+            if is_reserved() || was_removed {
                 Err(Condition::Conflict.into())
             } else {
                 Ok(Reply::Done)
@@ -142,7 +151,7 @@ fn carry_out(request: &Request<'_>, records: &[Record], effects: &mut Effects) -
         "claim" => {
             let (token, invitation) = found()?;
             let is_anothers = invitation.name.is_some() && invitation.name.as_deref() != name;
-            if is_anothers || is_reserved() {
+            if is_anothers || is_reserved() || (was_removed && invitation.name.is_none()) {
                 return Err(if is_anothers { Condition::NotAcceptable } else { Condition::Conflict }.into());
             }
             if invitation.claimed.is_some_and(|claimed| now < claimed.saturating_add(CLAIMED_FOR)) {
@@ -150,6 +159,13 @@ fn carry_out(request: &Request<'_>, records: &[Record], effects: &mut Effects) -
             }
             put(&token, &Invitation { claimed: Some(now), ..invitation.clone() }, effects);
             Ok(shown(&invitation))
+        }
+        "revoke" => {
+            let contact = payload.attribute("contact").ok_or(Condition::BadRequest)?;
+            let of_contact =
+                all.iter().filter(|(_, invitation)| invitation.contact.as_deref() == Some(contact));
+            of_contact.for_each(|(token, _)| effects.delete(INVITATIONS, token.clone()));
+            Ok(Reply::Done)
         }
         "release" => {
             let (token, invitation) = found()?;

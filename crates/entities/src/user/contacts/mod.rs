@@ -1,5 +1,6 @@
 //! Contacts: the roster, subscriptions, presence and blocking.
 
+mod authors;
 mod online;
 mod presence_resync;
 mod rfc_6121_presence;

@@ -5,7 +5,9 @@
 //! Messages that have arrived before the block, and that no client has, are not delivered any more. They stay in the
 //! archive. Errors for the account's own messages still arrive.
 
+use super::authors::named_author;
 use super::rfc_6121_presence::bare_presence;
+use crate::limit;
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -146,7 +148,7 @@ impl User {
     /// 3.3: blocks addresses. They first get unavailable presence, while that is still possible.
     fn block(&mut self, items: BTreeSet<Box<str>>, effects: &mut Effects) -> Answer {
         if self.blocked.0.union(&items).count() > BLOCKED_MAX {
-            return Err(Condition::ResourceConstraint.into());
+            return Err(limit::reached(Condition::ResourceConstraint, "blocked addresses", BLOCKED_MAX));
         }
         let news = Blocked(items.difference(&self.blocked.0).cloned().collect());
         for to in self.subscribers_of(&news) {
@@ -208,7 +210,10 @@ impl User {
     /// True if a stanza for this user is from a blocked sender. Errors do not count: they answer the user's own
     /// stanzas, and the server writes most of them.
     pub(crate) fn is_of_blocked(&self, stanza: &Stanza) -> bool {
-        !stanza.is_error() && stanza.from().is_some_and(|from| self.is_blocked(from))
+        let is_blocked = |sender: Option<&Jid>| sender.is_some_and(|sender| self.is_blocked(sender));
+        !self.blocked.0.is_empty()
+            && !stanza.is_error()
+            && (is_blocked(stanza.from()) || is_blocked(named_author(stanza).as_ref()))
     }
 
     /// 3.3: a stream that is resumed would bring stanzas of blocked senders that its client has not acknowledged. The

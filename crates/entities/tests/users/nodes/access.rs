@@ -149,8 +149,9 @@ fn owner_asks_for_pending_subscriptions() {
     subscribes(&mut scene, FRANCISCO);
     scene.clear();
     let got = command(&mut scene, HAMLET, "");
-    let asked =
-        format!("<field var='pubsub#node' type='list-single' label='Node'><option><value>{NODE}</value>");
+    let asked = format!(
+        "<field var='pubsub#node' type='list-single' label='Node'><required/><option><value>{NODE}</value>"
+    );
     assert!(got[0].contains("status='executing'") && got[0].contains(&asked), "{got:?}");
     let named = form("subscribe_authorization", &[("node", NODE)]);
     let got = command(&mut scene, HAMLET, &named);

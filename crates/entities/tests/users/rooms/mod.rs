@@ -2,10 +2,12 @@
 
 mod administration;
 mod archive;
+mod blocked;
 mod catching_up;
 mod finding;
 mod foreign;
 mod large;
+mod limits;
 mod occupants;
 mod owners;
 mod passing;

@@ -28,9 +28,11 @@ impl super::Scene {
         assert!(refused.is_empty(), "{refused:?}");
     }
 
-    /// Number of rows that this owner has in the store.
+    /// Number of records and log entries that this owner has in the store. The last id of a log does not count: it
+    /// outlives an account, so that the next one cannot repeat its ids.
     pub(crate) fn rows(&self, owner: &str) -> usize {
-        self.memory.rows().filter(|row| *row.owner.address == *owner).count()
+        let rows = self.memory.rows().filter(|row| *row.owner.address == *owner);
+        rows.filter(|row| !matches!(row.row, stentor_store::Row::Tail(_))).count()
     }
 
     /// Number of records that this owner has in this collection.
