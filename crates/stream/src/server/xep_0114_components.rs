@@ -279,7 +279,7 @@ mod tests {
         // A bridge for rooms and people needs two domains on one connection.
         check(right, &message("a@people.example"), &["irc.examplepeople.example", "1 sent"]);
         check(right, &message("romeo@example"), &["irc.examplepeople.example", "invalid-from"]);
-        let strange = message("a@irc.example/\u{2764}\u{FE0F}") + &message("a@irc.example/x");
+        let strange = message("a@irc.example/\u{202E}x") + &message("a@irc.example/x");
         check(right, &strange, &["irc.examplepeople.example", "1 sent"]);
         check(right, "<message id='1' to='juliet@example'/>", &["irc.examplepeople.example", "invalid-from"]);
         check(

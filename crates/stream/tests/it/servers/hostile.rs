@@ -31,7 +31,7 @@ fn only_stanzas_of_proved_domains_are_accepted() {
     let taken =
         "<message to='romeo@montague.example' from='juliet@capulet.example'><body>Hi</body></message>";
     check("RFC 6120 8.1.2.2", &good, &[proved, taken]);
-    let strange = message("hall@capulet.example/\u{2764}\u{FE0F}", "romeo@montague.example");
+    let strange = message("hall@capulet.example/\u{202E}x", "romeo@montague.example");
     check("a name that we do not take", &format!("{strange}{good}"), &[proved, "Answered", taken]);
     let refused = [
         ("another domain", "juliet@another.example", "romeo@montague.example", "Failed invalid-from"),
