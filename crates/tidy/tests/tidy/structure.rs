@@ -1,7 +1,8 @@
 //! Rules that keep the parts of a crate apart, and their names true.
 
 use crate::assert_none;
-use crate::repository::rust;
+use crate::repository::{rust, texts};
+use std::collections::BTreeSet;
 
 /// Folders that others may use only through their `mod.rs`, with all folders in them.
 const CLOSED: &[&str] = &[
@@ -43,4 +44,36 @@ fn questions_have_no_effects() {
         broken.extend(questions_with_effects(&code).into_iter().map(|name| format!("{}: {name}", text.path)));
     }
     assert_none("a function named is_… or has_… takes something mutable", &broken);
+}
+
+/// The texts in backticks of a page.
+fn quoted(page: &str) -> Vec<&'static str> {
+    let page = texts().iter().find(|text| text.path == page).expect("the page exists");
+    page.content.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2)).collect()
+}
+
+#[test]
+fn pages_for_developers_name_existing_files() {
+    let exists = |name: &str| {
+        let is_it =
+            |path: String| if name.ends_with('/') { path.contains(name) } else { path.ends_with(name) };
+        texts().iter().any(|text| is_it(format!("/{}", text.path)))
+    };
+    let names = ["ARCHITECTURE.md", "docs/develop.md"].into_iter().flat_map(quoted);
+    let paths = names.filter(|name| !name.contains(' ') && (name.ends_with(".rs") || name.ends_with('/')));
+    let broken: Vec<String> = paths.map(|name| format!("/{name}")).filter(|name| !exists(name)).collect();
+    assert_none("a page names a file or folder that does not exist", &broken);
+}
+
+#[test]
+fn the_map_has_every_folder() {
+    let named = quoted("ARCHITECTURE.md");
+    let below = |path: &'static str| {
+        ["crates/entities/src/", "crates/server/src/"].iter().find_map(|it| path.strip_prefix(it))
+    };
+    let folders: BTreeSet<String> =
+        rust().filter_map(|text| Some(format!("{}/", below(&text.path)?.rsplit_once('/')?.0))).collect();
+    let broken: Vec<String> =
+        folders.into_iter().filter(|folder| !named.contains(&folder.as_str())).collect();
+    assert_none("ARCHITECTURE.md lacks a folder", &broken);
 }
