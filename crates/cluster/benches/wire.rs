@@ -76,9 +76,9 @@ fn main() {
     let mut criterion = Criterion::default().configure_from_args();
     let mut group = criterion.benchmark_group("wire");
     for (name, carried) in [("forward", forward), ("outbound", outbound)] {
-        let encoded = encode(Version::V1, &carried).expect("it is carried");
+        let encoded = encode(Version::V2, &carried).expect("it is carried");
         group.bench_function(format!("encode {name}"), |b| {
-            b.iter_custom(|times| repeated(times, || (), |()| encode(Version::V1, black_box(&carried))));
+            b.iter_custom(|times| repeated(times, || (), |()| encode(Version::V2, black_box(&carried))));
         });
         let read = || BytesMut::from(&encoded.bytes()[..]);
         let decode = |mut input: BytesMut| {

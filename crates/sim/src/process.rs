@@ -48,7 +48,14 @@ const END_TIME: u64 = 1_000;
 fn info(at: usize) -> MemberInfo {
     let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), at as u16);
     let name = format!("m{at}").into();
-    MemberInfo { name, link: address, gossip: address, weight: 4, wire: (1, 1), settings: 7 }
+    MemberInfo {
+        name,
+        link: address,
+        gossip: address,
+        weight: 4,
+        wire: stentor_cluster::wire::Version::RANGE,
+        settings: 7,
+    }
 }
 
 impl Process {

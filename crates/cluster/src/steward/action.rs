@@ -81,7 +81,8 @@ pub enum Ending {
     },
     /// The two members have no version of the wire in common. Nothing was changed.
     #[error(
-        "{name:?} speaks versions {}-{} of the wire, the member {other:?} {}-{}: none in common",
+        "{name:?} speaks versions {}-{} of the cluster protocol, and the member {other:?} {}-{}: \
+         stop all members, upgrade them, and start them again",
         ours.0, ours.1, theirs.0, theirs.1
     )]
     WireDiffers {

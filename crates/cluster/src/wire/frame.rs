@@ -7,13 +7,13 @@ use bytes::{Buf, Bytes, BytesMut};
 /// work together, and use the highest version that both have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Version {
-    /// Version 1.
-    V1,
+    /// Version 2. Version 1 had several forms under one number, so this program does not speak it.
+    V2,
 }
 
 impl Version {
     /// The lowest and highest version of this program, as in [`stentor_engine::MemberInfo::wire`].
-    pub const RANGE: (u16, u16) = (1, 1);
+    pub const RANGE: (u16, u16) = (2, 2);
 
     /// The highest version that both this program and a member with this range have. `None` if they have none in
     /// common.
@@ -24,12 +24,12 @@ impl Version {
     }
 
     fn of(byte: u8) -> Option<Self> {
-        (byte == 1).then_some(Self::V1)
+        (byte == 2).then_some(Self::V2)
     }
 
     pub(super) fn byte(self) -> u8 {
         match self {
-            Self::V1 => 1,
+            Self::V2 => 2,
         }
     }
 }
@@ -130,7 +130,7 @@ impl Encoded {
         let kind = self.kind();
         let mut body = self.bytes;
         body.advance(HEADER_BYTES.min(body.len()));
-        Frame { version: Version::V1, kind, body }
+        Frame { version: Version::V2, kind, body }
     }
 
     fn kind(&self) -> u8 {

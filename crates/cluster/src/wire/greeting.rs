@@ -1,6 +1,6 @@
 //! The frames of the link itself: the greeting, its refusal, and the status.
 
-use super::{Encoded, Frame, Version, WireError, v1};
+use super::{Encoded, Frame, Version, WireError, v2};
 use crate::limits::HELLO_BYTES_MAX;
 use bytes::BytesMut;
 use stentor_engine::MemberId;
@@ -77,12 +77,12 @@ pub(crate) enum Control {
 
 impl Control {
     pub(crate) fn encode(&self) -> Result<Encoded, WireError> {
-        v1::encode_control(self)
+        v2::encode_control(self)
     }
 
     pub(crate) fn decode(frame: &Frame) -> Result<Self, WireError> {
         match frame.version {
-            Version::V1 => v1::decode_control(frame.kind, &frame.body),
+            Version::V2 => v2::decode_control(frame.kind, &frame.body),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The binary format between members: `u32 length | u8 version | u8 kind | body`. The length counts the bytes that
 //! follow it. It is big-endian.
 //!
-//! A body is a sequence of structs, which never change within a version ([`v1`]). Only the module [`codec`] writes
+//! A body is a sequence of structs, which never change within a version ([`v2`]). Only the module [`codec`] writes
 //! and reads them. Stanzas travel as their own bytes. The two highest bits of a kind are its [`Class`], so a receiver
 //! can also count frames of unknown kinds. A member trusts other members once they are authenticated, but not the
 //! correctness of their data. A malformed frame is an error and never a panic. It cannot make the receiver allocate
@@ -15,7 +15,7 @@ mod codec;
 mod frame;
 mod gather;
 mod greeting;
-mod v1;
+mod v2;
 
 pub use carried::{Carried, Outbounds, Relays, Source};
 pub use frame::{Class, Encoded, Frame, Version, WireError};
@@ -30,7 +30,7 @@ pub use greeting::{Hello, Received, Refusal, Status};
 /// large for a frame.
 pub fn encode(version: Version, carried: &Carried) -> Result<Encoded, WireError> {
     match version {
-        Version::V1 => v1::encode(carried),
+        Version::V2 => v2::encode(carried),
     }
 }
 
@@ -42,7 +42,7 @@ impl Frame {
     /// the sender.
     pub fn decode(&self) -> Result<Carried, WireError> {
         match self.version {
-            Version::V1 => v1::decode(self.kind, &self.body),
+            Version::V2 => v2::decode(self.kind, &self.body),
         }
     }
 }

@@ -32,7 +32,7 @@ fn forwarded_message_needs_few_allocations() {
     drop(Stanza::parse(STANZA));
     let (stanza, parsed, _) = counted(|| Stanza::parse(STANZA).unwrap());
     let carried = forward(stanza);
-    let (encoded, encoding, _) = counted(|| encode(Version::V1, &carried).unwrap());
+    let (encoded, encoding, _) = counted(|| encode(Version::V2, &carried).unwrap());
     let mut input = BytesMut::from(&encoded.bytes()[..]);
     let (decoded, decoding, _) =
         counted(|| Frame::read(&mut input).map(|frame| frame.map(|frame| frame.decode())));
@@ -49,7 +49,7 @@ fn escaped_text_gives_the_right_length() {
             Stanza::parse(&format!("<message><body>{}</body></message>", "x".repeat(padding))).unwrap();
         stanza.set_id(Some("<'&'>"));
         let carried = forward(stanza);
-        let frame = encode(Version::V1, &carried).unwrap().into_frame();
-        assert_eq!(encode(Version::V1, &frame.decode().unwrap()).unwrap().into_frame(), frame);
+        let frame = encode(Version::V2, &carried).unwrap().into_frame();
+        assert_eq!(encode(Version::V2, &frame.decode().unwrap()).unwrap().into_frame(), frame);
     }
 }

@@ -28,10 +28,10 @@ pub(crate) fn wire(bytes: &[u8]) -> Vec<u8> {
         carried.extend(check(&frame));
     }
     if let (Some(kind), Some(body)) = (bytes.get(HEADER - 1), bytes.get(HEADER..)) {
-        let frame = Frame { version: Version::V1, kind: *kind, body: Bytes::copy_from_slice(body) };
+        let frame = Frame { version: Version::V2, kind: *kind, body: Bytes::copy_from_slice(body) };
         carried.extend(check(&frame));
         let length = u32::try_from(body.len() + 2).unwrap().to_be_bytes();
-        greeting(&[&length[..], &[1, *kind], body].concat());
+        greeting(&[&length[..], &[2, *kind], body].concat());
     }
     carried
 }
@@ -50,11 +50,11 @@ fn check(frame: &Frame) -> Option<u8> {
         Err(other) => panic!("{other:?}"),
     };
     assert_ne!(frame.class(), Class::Control, "{carried:?}");
-    let again = encode(Version::V1, &carried).unwrap();
+    let again = encode(Version::V2, &carried).unwrap();
     let frame_again = again.clone().into_frame();
     assert_eq!(frame_again.kind, frame.kind, "{carried:?}");
     let carried_again = frame_again.decode().unwrap();
-    assert_eq!(encode(Version::V1, &carried_again).unwrap(), again, "{carried:?}, then {carried_again:?}");
+    assert_eq!(encode(Version::V2, &carried_again).unwrap(), again, "{carried:?}, then {carried_again:?}");
     Some(frame.kind)
 }
 

@@ -17,7 +17,7 @@ use stentor_xmpp::{
     BareJid, Condition, Counter, FullJid, Jid, Stanza, StanzaError, StreamCondition, StreamError,
 };
 
-const V1: &str = include_str!("golden_v1.txt");
+const V2: &str = include_str!("golden_v2.txt");
 
 const SESSION: SessionKey = SessionKey { member: MemberId(258), arbiter: 3, serial: 70_000 };
 
@@ -270,21 +270,21 @@ fn bytes(hex: &str) -> Vec<u8> {
 
 /// One frame of each kind.
 pub(crate) fn frames() -> Vec<Vec<u8>> {
-    V1.lines().map(|line| bytes(line.rsplit(": ").next().unwrap())).collect()
+    V2.lines().map(|line| bytes(line.rsplit(": ").next().unwrap())).collect()
 }
 
 #[test]
-fn bytes_of_version_1_never_change() {
+fn bytes_of_version_2_never_change() {
     let all: Vec<_> = [events(), sessions(), others()].into_iter().flatten().collect();
     let mut lines: Vec<String> = greetings().iter().map(|(name, bytes)| line(name, bytes)).collect();
     for (name, carried) in &all {
-        lines.push(line(name, encode(Version::V1, carried).unwrap().bytes()));
+        lines.push(line(name, encode(Version::V2, carried).unwrap().bytes()));
     }
-    assert_eq!(lines.join("\n"), V1.trim_end(), "\nas it is now:\n{}\n", lines.join("\n"));
+    assert_eq!(lines.join("\n"), V2.trim_end(), "\nas it is now:\n{}\n", lines.join("\n"));
     for (name, carried) in &all {
-        let hex = V1.lines().find_map(|line| line.strip_prefix(&format!("{name}: "))).unwrap();
+        let hex = V2.lines().find_map(|line| line.strip_prefix(&format!("{name}: "))).unwrap();
         let frame = Frame::read(&mut BytesMut::from(&bytes(hex)[..])).unwrap().unwrap();
-        let again = encode(Version::V1, &frame.decode().unwrap()).unwrap();
-        assert_eq!(again, encode(Version::V1, carried).unwrap(), "{name}");
+        let again = encode(Version::V2, &frame.decode().unwrap()).unwrap();
+        assert_eq!(again, encode(Version::V2, carried).unwrap(), "{name}");
     }
 }

@@ -24,7 +24,7 @@ proptest! {
 
     #[test]
     fn body_of_wrong_length_is_refused(carried in carried(), cut in any::<prop::sample::Index>()) {
-        let frame = encode(Version::V1, &carried).unwrap().into_frame();
+        let frame = encode(Version::V2, &carried).unwrap().into_frame();
         let short = frame.body.slice(..cut.index(frame.body.len()));
         let decoded = Frame { body: short, ..frame.clone() }.decode();
         prop_assert!(matches!(decoded, Err(WireError::Malformed(_))), "{decoded:?}");
@@ -36,26 +36,26 @@ proptest! {
 
 #[test]
 fn frame_with_invalid_length_is_refused() {
-    assert_eq!(read(&header(0, 1, 1)), Err(WireError::TooLong(4)));
-    assert_eq!(read(&header(1, 1, 1)), Err(WireError::TooLong(5)));
+    assert_eq!(read(&header(0, 2, 1)), Err(WireError::TooLong(4)));
+    assert_eq!(read(&header(1, 2, 1)), Err(WireError::TooLong(5)));
     let most = u32::try_from(FRAME_BYTES_MAX).unwrap() - 4;
-    assert_eq!(read(&header(most, 1, 1)), Ok(None));
-    assert_eq!(read(&header(most + 1, 1, 1)), Err(WireError::TooLong(FRAME_BYTES_MAX + 1)));
-    assert!(matches!(read(&header(u32::MAX, 1, 1)), Err(WireError::TooLong(_))));
+    assert_eq!(read(&header(most, 2, 1)), Ok(None));
+    assert_eq!(read(&header(most + 1, 2, 1)), Err(WireError::TooLong(FRAME_BYTES_MAX + 1)));
+    assert!(matches!(read(&header(u32::MAX, 2, 1)), Err(WireError::TooLong(_))));
     // The limit for a greeting is far lower, because it can come from anybody.
     let most = u32::try_from(HELLO_BYTES_MAX).unwrap() - 4;
-    assert_eq!(Hello::read(&mut BytesMut::from(&header(most, 1, 1)[..])), Ok(None));
-    assert!(Hello::read(&mut BytesMut::from(&header(most + 1, 1, 1)[..])).is_err());
+    assert_eq!(Hello::read(&mut BytesMut::from(&header(most, 2, 1)[..])), Ok(None));
+    assert!(Hello::read(&mut BytesMut::from(&header(most + 1, 2, 1)[..])).is_err());
 }
 
 #[test]
 fn unknown_version_or_kind_is_refused() {
-    for version in [0, 2, 255] {
+    for version in [0, 1, 3, 255] {
         assert_eq!(read(&header(2, version, 0x81)), Err(WireError::UnknownVersion(version)));
     }
     let mut unknown = 0;
     for kind in 0..=255 {
-        let frame = Frame { version: Version::V1, kind, body: Bytes::new() };
+        let frame = Frame { version: Version::V2, kind, body: Bytes::new() };
         match frame.decode() {
             Err(WireError::UnknownKind(told)) => {
                 assert_eq!(told, kind);
@@ -108,7 +108,7 @@ fn resumed_stream_without_management_is_refused() {
         };
         let source = (Slot::new(1).unwrap(), Epoch(1));
         let carried = Carried::Session { source, session, message: ToSession::Resumed(resumed) };
-        encode(Version::V1, &carried).unwrap().into_frame().decode()
+        encode(Version::V2, &carried).unwrap().into_frame().decode()
     };
     assert!(resumed(Some(Managed { stream: StreamId(1), is_resumable: true, max: 9, unmanaged: 0 })).is_ok());
     let refused = WireError::Malformed("a stream is resumed that is not managed");
@@ -120,7 +120,7 @@ fn list_beyond_its_limit_is_refused() {
     let check = |kind: u8, head: &[u8], count: u32, item: &[u8], items_max: usize| {
         let mut body = [head, &[252], &count.to_le_bytes()].concat();
         body.extend(item.repeat(count as usize));
-        let decoded = Frame { version: Version::V1, kind, body: body.into() }.decode();
+        let decoded = Frame { version: Version::V2, kind, body: body.into() }.decode();
         assert_eq!(decoded.is_ok(), count as usize <= items_max, "{count}: {:?}", decoded.err());
     };
     // A reply with sessions, the same bytes for many sessions, and presence for many users.
@@ -140,7 +140,7 @@ fn list_longer_than_its_body_is_refused() {
     let source = [1, 1, 1];
     let check = |kind, body: &[&[u8]]| {
         let body = Bytes::from(body.concat());
-        let decoded = Frame { version: Version::V1, kind, body }.decode();
+        let decoded = Frame { version: Version::V2, kind, body }.decode();
         assert!(matches!(decoded, Err(WireError::Malformed(_))), "{decoded:?}");
     };
     check(0x86, &[&source, &huge]);

@@ -15,7 +15,7 @@ proptest! {
 
     #[test]
     fn every_message_survives_encoding(carried in carried()) {
-        let encoded = encode(Version::V1, &carried).unwrap();
+        let encoded = encode(Version::V2, &carried).unwrap();
         let mut input = BytesMut::from(&encoded.bytes()[..]);
         let frame = Frame::read(&mut input).unwrap().unwrap();
         prop_assert!(input.is_empty());
@@ -23,12 +23,12 @@ proptest! {
         prop_assert_eq!(frame.bytes(), encoded.bytes().len());
         let decoded = frame.decode().unwrap();
         prop_assert_eq!(format!("{decoded:?}"), format!("{carried:?}"));
-        prop_assert_eq!(encode(Version::V1, &decoded).unwrap(), encoded);
+        prop_assert_eq!(encode(Version::V2, &decoded).unwrap(), encoded);
     }
 
     #[test]
     fn frames_can_arrive_in_pieces(carried in proptest::collection::vec(carried(), 1..4), piece in 1_usize..200) {
-        let frames: Vec<_> = carried.iter().map(|carried| encode(Version::V1, carried).unwrap()).collect();
+        let frames: Vec<_> = carried.iter().map(|carried| encode(Version::V2, carried).unwrap()).collect();
         let whole: Vec<u8> = frames.iter().flat_map(|frame| frame.bytes().to_vec()).collect();
         let (mut input, mut read) = (BytesMut::new(), Vec::new());
         for bytes in whole.chunks(piece) {
@@ -50,7 +50,7 @@ fn internal_events_cannot_be_encoded() {
             epoch: stentor_engine::Epoch(1),
             event,
         };
-        assert_eq!(encode(Version::V1, &carried), Err(WireError::NotCarried));
+        assert_eq!(encode(Version::V2, &carried), Err(WireError::NotCarried));
     }
 }
 
@@ -76,10 +76,11 @@ fn greeting_is_read_byte_by_byte() {
 #[test]
 fn common_protocol_version_is_found() {
     let check = |range, expected| assert_eq!(Version::common(range), expected, "{range:?}");
-    check((1, 1), Some(Version::V1));
-    check((1, 9), Some(Version::V1));
-    check((0, 1), Some(Version::V1));
-    check((2, 3), None);
+    check((2, 2), Some(Version::V2));
+    check((1, 9), Some(Version::V2));
+    check((0, 2), Some(Version::V2));
+    check((1, 1), None);
+    check((3, 4), None);
     check((0, 0), None);
     check((3, 1), None);
 }

@@ -89,14 +89,14 @@ impl Links {
         items: Vec<ToMember>,
     ) -> Result<Vec<ToMember>, Vec<ToMember>> {
         let Some(end) = self.ends.get_mut(&to) else { return Err(items) };
-        let load = Load::new(Version::V1, items, |error| panic!("all that is sent has a frame: {error}"));
+        let load = Load::new(Version::V2, items, |error| panic!("all that is sent has a frame: {error}"));
         Ok(load.put(Some(&mut end.link)))
     }
 
     /// Sends a message about the cluster. Earlier messages must be flushed before.
     pub(super) fn tell(&mut self, to: MemberId, message: PeerMessage) {
         if let Some(end) = self.ends.get_mut(&to) {
-            let frame = encode(Version::V1, &Carried::Peer(message)).expect("it has a frame");
+            let frame = encode(Version::V2, &Carried::Peer(message)).expect("it has a frame");
             // This frame stays behind the events, so it is always accepted.
             let _ = end.link.send(frame);
         }

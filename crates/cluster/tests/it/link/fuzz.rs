@@ -65,7 +65,7 @@ fn run(form: Form, input: &[u8], piece: usize) -> Seen {
         for carried in
             [Carried::Question { id, body: Bytes::new() }, Carried::Answer { id, body: Bytes::new() }]
         {
-            link.send(encode(Version::V1, &carried).unwrap()).unwrap();
+            link.send(encode(Version::V2, &carried).unwrap()).unwrap();
         }
     }
     let mut greeting = BytesMut::new();

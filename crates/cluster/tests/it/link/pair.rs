@@ -62,7 +62,7 @@ impl Pair {
             Class::Event => Carried::Question { id, body: Bytes::from(vec![b'.'; bytes]) },
             _ => Carried::Peer(PeerMessage::HandedOver { version: id }),
         };
-        end.link.send(encode(Version::V1, &carried).unwrap())?;
+        end.link.send(encode(Version::V2, &carried).unwrap())?;
         end.sent[sequence].push(id);
         Ok(())
     }

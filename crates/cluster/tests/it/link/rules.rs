@@ -84,7 +84,7 @@ fn peer_that_exceeds_its_credit_is_disconnected() {
     link.accepted(0, &hello, BytesMut::new()).unwrap();
     while link.poll_transmit(0, 4_096, &mut Vec::new()) {}
     let event = Carried::Question { id: 1, body: Bytes::new() };
-    let event = encode(Version::V1, &event).unwrap();
+    let event = encode(Version::V2, &event).unwrap();
     for _ in 0..=CREDIT_EVENTS {
         link.received(0, BytesMut::from(&event.bytes()[..]));
     }
@@ -159,7 +159,7 @@ fn invalid_greeting_is_refused() {
     check(&Hello { cluster: 8, ..hello.clone() }, Err(Refusal::OtherCluster));
     check(&Hello { to: MemberId(3), ..hello.clone() }, Err(Refusal::OtherMember(MemberId(2))));
     check(&Hello { from: MemberId(3), ..hello.clone() }, Err(Refusal::UnknownMember));
-    check(&Hello { wire: (2, 3), ..hello.clone() }, Err(Refusal::NoVersion(Version::RANGE)));
+    check(&Hello { wire: (1, 1), ..hello.clone() }, Err(Refusal::NoVersion(Version::RANGE)));
     let received = Received { events: 1, answers: 0 };
     check(&Hello { received, ..hello }, Err(Refusal::OtherHistory));
 }

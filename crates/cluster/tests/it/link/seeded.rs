@@ -27,7 +27,7 @@ fn frame(random: &mut Random, bytes: &mut Vec<u8>) {
     let length = body.len() as u32 + 2;
     let length = if random.chance(2) { random.between(0, 40) as u32 } else { length };
     bytes.extend(length.to_be_bytes());
-    bytes.push(if random.chance(2) { 2 } else { 1 });
+    bytes.push(if random.chance(2) { 1 } else { 2 });
     bytes.push(kind);
     bytes.extend(body);
 }
@@ -45,7 +45,7 @@ fn seeded_inputs() {
             bytes[0] |= 2;
             let (from, to) = if bytes[0] & 1 == 0 { (2, 1) } else { (1, 2) };
             let cluster = if random.chance(90) { 7 } else { 8 };
-            bytes.extend([0, 0, 0, 11, 1, 1, 1, 1, cluster, from, to, 1, b'p', 0, 0]);
+            bytes.extend([0, 0, 0, 11, 2, 1, 2, 2, cluster, from, to, 1, b'p', 0, 0]);
         }
         for _ in 0..random.between(0, 8) {
             frame(&mut random, &mut bytes);

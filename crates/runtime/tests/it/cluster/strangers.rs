@@ -24,7 +24,7 @@ fn cluster(name: &str) -> u64 {
 /// The greeting that a connecting member sends.
 fn hello(from: MemberId, name: &str, to: &Member) -> Hello {
     Hello {
-        wire: (1, 1),
+        wire: stentor_cluster::wire::Version::RANGE,
         cluster: cluster("c1"),
         from,
         to: to.id,
@@ -147,7 +147,7 @@ impl Random {
         for _ in 0..8 {
             let body = self.bytes();
             frames.extend((body.len() as u32 + 2).to_be_bytes());
-            frames.extend([1, self.next() as u8]);
+            frames.extend([2, self.next() as u8]);
             frames.extend(body);
         }
         frames

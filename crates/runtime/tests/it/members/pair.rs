@@ -109,7 +109,14 @@ pub(crate) async fn pair() -> Pair {
         let name = id.0.to_string().into();
         empty.join(
             id,
-            MemberInfo { name, link: address, gossip: address, weight: 1, wire: (1, 1), settings: 0 },
+            MemberInfo {
+                name,
+                link: address,
+                gossip: address,
+                weight: 1,
+                wire: stentor_cluster::wire::Version::RANGE,
+                settings: 0,
+            },
         );
     }
     let table = change(&empty, Slot::all().map(|slot| (slot, A)).collect());

@@ -1,4 +1,4 @@
-//! Version 1 of the format. The structs in here are frozen: their bytes never change, and a test compares them with a
+//! Version 2 of the format. The structs in here are frozen: their bytes never change, and a test compares them with a
 //! file. An addition needs another kind or another version.
 
 mod address;
@@ -70,7 +70,7 @@ pub(super) fn encode(carried: &Carried) -> Result<Encoded, WireError> {
         Carried::Question { id, body } => (put_letter(*id, body), kind::QUESTION),
         Carried::Answer { id, body } => (put_letter(*id, body), kind::ANSWER),
     };
-    writer.finish(Version::V1, kind)
+    writer.finish(Version::V2, kind)
 }
 
 pub(super) fn decode(kind: u8, body: &[u8]) -> Result<Carried, WireError> {

@@ -60,7 +60,7 @@ pub(in super::super) fn encode(control: &Control) -> Result<Encoded, WireError> 
             kind::STATUS
         }
     };
-    writer.finish(Version::V1, kind)
+    writer.finish(Version::V2, kind)
 }
 
 pub(in super::super) fn decode(kind: u8, body: &[u8]) -> Result<Control, WireError> {
