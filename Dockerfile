@@ -8,11 +8,11 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --locked --release --package stentor-server --bin stentor && strip target/release/stentor
+RUN cargo build --locked --profile dist --package stentor-server --bin stentor && strip target/dist/stentor
 
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
-COPY --from=build /source/target/release/stentor /usr/bin/stentor
+COPY --from=build /source/target/dist/stentor /usr/bin/stentor
 COPY packaging/container /usr/bin/stentor-container
 RUN useradd --system --uid 5222 --user-group --home-dir /var/lib/stentor --no-create-home stentor
 RUN install --directory --owner=stentor --group=stentor --mode=700 /var/lib/stentor

@@ -92,3 +92,15 @@ need_rust() {
             give_up "cargo $component is missing"
     done
 }
+
+# compile_server: compiles target/release/stentor, and says what to expect.
+compile_server() {
+    need_rust
+    if [ -e "${CARGO_TARGET_DIR:-$PWD/target}/release/stentor" ]; then
+        say "compiling what has changed since the last start"
+    else
+        say "downloading and compiling about 300 crates: a few minutes on two cores, and only this once"
+        say "this build is made for a quick start; ./scripts/package makes a fully optimised one"
+    fi
+    cargo build --locked --release --package stentor-server
+}
