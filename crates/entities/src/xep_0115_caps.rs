@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns;
 
-/// The address that identifies the program.
-const NODE: &str = env!("CARGO_PKG_REPOSITORY");
+/// The URI that identifies the program. It is a name and no place, because the project has no web site.
+const NODE: &str = "urn:uuid:0cbb7b3b-4a89-49b0-bca8-2ab87ef29f51";
 
 /// The content of an entity's service discovery.
 #[derive(Debug, Default)]
