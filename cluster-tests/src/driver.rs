@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The time after which waiting for an event fails. On a busy machine, a client with windows takes half a minute to start.
-pub const DEADLINE: Duration = Duration::from_secs(15);
+pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The command that starts a client: the program and its first arguments.
 pub type Program = Vec<PathBuf>;
@@ -147,9 +147,12 @@ impl Driver {
     }
 
     /// Drops the presence events received so far. So the next expected presence is one that comes later.
-    pub fn forget_presence(&mut self) {
-        self.waiting.extend(self.events.try_iter());
+    pub fn forget_presence(&mut self) -> Result<(), String> {
+        while let Ok(event) = self.events.try_recv() {
+            self.keep(event)?;
+        }
         self.waiting.retain(|event| event.get("event").is_none_or(|name| name != "presence"));
+        Ok(())
     }
 
     /// Logs out and waits until the program ends.
@@ -174,6 +177,11 @@ impl Driver {
             mpsc::RecvTimeoutError::Timeout => "nothing came".to_owned(),
             mpsc::RecvTimeoutError::Disconnected => "the client ended".to_owned(),
         })?;
+        self.keep(event)
+    }
+
+    /// Keeps an event for the call that asks for it.
+    fn keep(&mut self, event: Value) -> Result<(), String> {
         match event.get("event").and_then(Value::as_str) {
             Some("error") => return Err(format!("the client failed: {event}")),
             Some("message") => self.messages.push((text(&event, "from"), text(&event, "body"))),

@@ -110,11 +110,12 @@ fn exchange(a: &mut Side, b: &mut Side) -> Result<(), String> {
 
 /// Both clients send messages. The server may or may not have handled them when the member is killed.
 fn under_way(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
-    if let Some(skipped) = a.lacks("resume") {
-        return Ok(skipped);
+    if let Some(lack) = a.lacks("resume") {
+        return Ok(lack);
     }
     if a.lacks("send offline").is_none() {
         exchange(a, b)?;
+        a.flush()?;
     } else {
         // This client cannot send while it has no connection, so only the other one sends.
         (0..5).try_for_each(|_| b.send(a, "around the death"))?;
@@ -125,10 +126,10 @@ fn under_way(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
 /// The first client, whose member was killed, continues at another member.
 fn resume(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
     a.expect(json!({"event": "disconnected"}))?;
-    if let Some(skipped) = a.lacks("resume") {
+    if let Some(lack) = a.lacks("resume") {
         a.proxy.restore();
         a.expect(json!({"event": "online"}))?;
-        return have_all(a, b).map(|()| skipped);
+        return have_all(a, b).map(|()| lack);
     }
     (0..5).try_for_each(|_| b.send(a, "while away"))?;
     b.is_handled()?;

@@ -14,6 +14,8 @@ pub enum Outcome {
     /// Everything happened as expected.
     Passed,
     /// A client lacks an ability that the step needs. The text is the reason.
+    NotApplicable(String),
+    /// A program that the step needs is missing. The text is the reason.
     Skipped(String),
     /// Something else happened. The text describes it.
     Failed(String),
@@ -31,6 +33,7 @@ impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Passed => f.write_str("ok"),
+            Self::NotApplicable(reason) => write!(f, "not applicable: {reason}"),
             Self::Skipped(reason) => write!(f, "skipped: {reason}"),
             Self::Failed(reason) => write!(f, "FAILED: {reason}"),
         }
@@ -109,6 +112,14 @@ impl Side {
         Ok(())
     }
 
+    /// Waits until this client has taken all commands, without waiting for the server. Commands travel through a
+    /// pipe. Without this, a client could take one just as its connection ends or returns, and slixmpp then drops the
+    /// message or sends it out of order.
+    pub(crate) fn flush(&mut self) -> Result<(), String> {
+        self.driver.tell(json!({"do": "flush"}))?;
+        self.expect(json!({"event": "flushed"}))
+    }
+
     /// Cuts the connection of this client.
     fn cut(&mut self, cut: Cut) -> Result<(), String> {
         self.proxy.cut(cut);
@@ -129,7 +140,7 @@ impl Side {
     pub(crate) fn lacks(&self, ability: &str) -> Option<Outcome> {
         self.driver
             .cannot(ability)
-            .then(|| Outcome::Skipped(format!("{} has no way to {ability}", self.name)))
+            .then(|| Outcome::NotApplicable(format!("{} has no way to {ability}", self.name)))
     }
 }
 
@@ -169,8 +180,8 @@ pub(crate) fn log_in(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
 }
 
 pub(crate) fn befriend(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
-    if let Some(skipped) = a.lacks("subscribe").or(b.lacks("subscribe")) {
-        return Ok(skipped);
+    if let Some(lack) = a.lacks("subscribe").or(b.lacks("subscribe")) {
+        return Ok(lack);
     }
     subscribe(a, b)?;
     subscribe(b, a)?;
@@ -203,8 +214,8 @@ pub(crate) fn say(sender: &mut Side, receiver: &mut Side, texts: &[&str]) -> Res
 }
 
 fn change_presence(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
-    if let Some(skipped) = a.lacks("change presence").or(b.lacks("change presence")) {
-        return Ok(skipped);
+    if let Some(lack) = a.lacks("change presence").or(b.lacks("change presence")) {
+        return Ok(lack);
     }
     show(a, b)?;
     show(b, a)?;
@@ -213,7 +224,7 @@ fn change_presence(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
 
 fn show(changing: &mut Side, seeing: &mut Side) -> Result<(), String> {
     for show in ["away", "xa", "dnd", "chat", "available"] {
-        seeing.driver.forget_presence();
+        seeing.driver.forget_presence()?;
         changing.driver.tell(json!({"do": "presence", "show": show}))?;
         seeing.expect(json!({"event": "presence", "show": show, "from": changing.jid}))?;
     }
@@ -222,8 +233,8 @@ fn show(changing: &mut Side, seeing: &mut Side) -> Result<(), String> {
 
 /// `lost` loses its connection while both clients send messages, and comes back.
 fn lose(lost: &mut Side, other: &mut Side, cut: Cut) -> Result<Outcome, String> {
-    if let Some(skipped) = lost.lacks("resume") {
-        return if cut == Cut::BothSides { come_back(lost, other).map(|()| skipped) } else { Ok(skipped) };
+    if let Some(lack) = lost.lacks("resume") {
+        return if cut == Cut::BothSides { come_back(lost, other).map(|()| lack) } else { Ok(lack) };
     }
     for _ in 0..3 {
         lost.send(other, "before the cut")?;
@@ -241,6 +252,7 @@ fn lose(lost: &mut Side, other: &mut Side, cut: Cut) -> Result<Outcome, String> 
     other.is_handled()?;
     if !lost.driver.cannot("send offline") {
         lost.send(other, "queued while away")?;
+        lost.flush()?;
     }
     lost.restore();
     lost.expect(json!({"event": "resumed"}))?;
@@ -262,7 +274,7 @@ fn come_back(lost: &mut Side, other: &mut Side) -> Result<(), String> {
 
 pub(crate) fn leave(a: &mut Side, b: &mut Side) -> Result<Outcome, String> {
     let are_friends = !a.driver.cannot("subscribe") && !b.driver.cannot("subscribe");
-    b.driver.forget_presence();
+    b.driver.forget_presence()?;
     a.driver.quit().map_err(|e| format!("{}: {e}", a.name))?;
     if are_friends {
         b.expect(json!({"event": "presence", "show": "unavailable", "from": a.jid}))?;

@@ -5,6 +5,7 @@
 //! This installs the clients, and then runs pairs of them through the same steps. `CLIENT` selects the pairs with
 //! that client. `SERVER` is `stentor`, `members`, `killed` or `prosody`. By default, the test uses the first three.
 //! `prosody` checks the steps themselves. A client that is not available is skipped with the reason, and counted.
+//! A step that a client cannot do is not applicable.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -52,7 +53,9 @@ fn main() -> ExitCode {
     let count = |kind: fn(&Outcome) -> bool| outcomes.iter().filter(|outcome| kind(outcome)).count();
     let failed = count(|outcome| matches!(outcome, Outcome::Failed(_)));
     let skipped = count(|outcome| matches!(outcome, Outcome::Skipped(_)));
-    println!("{} passed, {failed} failed, {skipped} skipped", outcomes.len() - failed - skipped);
+    let passed = count(|outcome| *outcome == Outcome::Passed);
+    println!("{} not applicable", count(|outcome| matches!(outcome, Outcome::NotApplicable(_))));
+    println!("{passed} passed, {failed} failed, {skipped} skipped");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -125,6 +125,9 @@ class Client(slixmpp.ClientXMPP):
                 self.send_presence(pshow=None if show == "available" else show)
             case "ping":
                 await self.ping_server(command["id"])
+            case "flush":
+                await self.waiting_queue.join()
+                emit("flushed")
             case "share":
                 await self["xep_0280"].enable()
                 emit("shares")

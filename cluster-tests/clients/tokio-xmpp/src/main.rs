@@ -74,6 +74,11 @@ async fn obey(stream: &StanzaStream, own: &Jid, command: &Value) -> Result<(), B
         "send" => Message::chat(text("jid").parse::<Jid>()?).with_body(Lang::new(), text("text")).into(),
         "presence" => presence(&text("show")).into(),
         "ping" => ping(own, PING.to_owned() + &text("id")),
+        // The library has every earlier stanza in its queue, which outlives a connection.
+        "flush" => {
+            emit(json!({"event": "flushed"}));
+            return Ok(());
+        }
         other => return Err(format!("no such command: {other}").into()),
     };
     stream.send(Box::new(stanza)).await;
