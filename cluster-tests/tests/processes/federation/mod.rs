@@ -100,7 +100,11 @@ fn inside_with(
     let tried = run(Command::new("unshare").args(network).arg("true"));
     let tools = [(program, package), ("dnsmasq", "dnsmasq-base"), ("ip", "iproute2")];
     let missing = tools.iter().find_map(|(program, package)| debian_package(program, package).err());
-    if let Some(reason) = tried.err().or(missing) {
+    if let Err(reason) = tried {
+        println!("not applicable: this machine allows no namespaces: {reason}");
+        return Ok(());
+    }
+    if let Some(reason) = missing {
         println!("skipped: {reason}");
         return Ok(());
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 #[test]
 fn clients_connect_by_ipv6() {
     if let Err(error) = TcpListener::bind("[::1]:0") {
-        println!("skipped: this machine has no IPv6: {error}");
+        println!("not applicable: this machine has no IPv6: {error}");
         return;
     }
     let folder = initialised();
