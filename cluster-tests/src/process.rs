@@ -90,12 +90,16 @@ pub fn cargo() -> Command {
 /// Returns the path of one of our programs. It is built first if necessary, with the profile of the tests.
 ///
 /// The command builds the test target `program` of each program, for the whole workspace, as for all tests. Another
-/// selection of packages would have other features and compile the dependencies again.
+/// selection of packages would have other features and compile the dependencies again. With the variable
+/// `STENTOR_BUILT`, nothing is built: the programs in the target folder are used as they are.
 pub fn built(program: &str) -> Result<PathBuf, String> {
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     let build = || {
         let tests = std::env::current_exe().map_err(|e| e.to_string())?;
         let folder = tests.ancestors().nth(2).ok_or("the tests are not in a target folder")?;
+        if std::env::var_os("STENTOR_BUILT").is_some() {
+            return Ok(folder.to_owned());
+        }
         let profile = match folder.file_name().and_then(|name| name.to_str()) {
             Some("debug") | None => "test",
             Some(profile) => profile,
