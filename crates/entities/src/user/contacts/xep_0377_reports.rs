@@ -125,6 +125,11 @@ fn jid_of(uri: &str) -> Option<Jid> {
     if !query.is_empty() && !query.starts_with("message") {
         return None;
     }
+    // The decoder would keep a `%` that lacks its digits.
+    let has_digits = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !path.split('%').skip(1).all(has_digits) {
+        return None;
+    }
     Jid::parse(&percent_encoding::percent_decode_str(path).decode_utf8().ok()?).ok()
 }
 
