@@ -18,6 +18,9 @@ const PORTS: Range<u16> = 15_000..32_000;
 /// The distance between the first ports of two processes with consecutive process IDs.
 const PORTS_APART: u32 = 101;
 
+/// The setting with which tests start Stentor, so that messages cross threads also on a small machine.
+pub const THREADS: [(&str, &str); 1] = [("STENTOR__RUNTIME__THREADS", "3")];
+
 /// A command whose process the kernel kills when the thread that spawned it ends, for whatever reason.
 pub fn bound_to_us(program: impl AsRef<OsStr>) -> Command {
     // This uses setpriv from util-linux, because calling prctl between fork and exec would need unsafe code.

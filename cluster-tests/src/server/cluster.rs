@@ -172,7 +172,7 @@ impl Cluster {
         let mut command = process::bound_to_us(&self.program);
         let member = self.member_mut(name);
         let log = File::options().create(true).append(true).open(&member.log).map_err(|e| e.to_string())?;
-        command.arg("--config").arg(&file).arg("serve").stderr(log);
+        command.arg("--config").arg(&file).arg("serve").envs(process::THREADS).stderr(log);
         member.process = Some(Process::spawn(&mut command).map_err(|e| e.to_string())?);
         Ok(())
     }

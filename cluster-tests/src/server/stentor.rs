@@ -101,7 +101,7 @@ impl Stentor {
 /// Starts the program and waits until it accepts connections.
 fn serve(program: &Path, configuration: &Path, log: &Path, listeners: Listeners) -> Result<Process, String> {
     let mut command = process::bound_to_us(program);
-    command.arg("--config").arg(configuration).arg("serve");
+    command.arg("--config").arg(configuration).arg("serve").envs(process::THREADS);
     let output = File::options().create(true).append(true).open(log).map_err(|e| e.to_string())?;
     command.stderr(output);
     let mut process = Process::spawn(&mut command).map_err(|e| e.to_string())?;

@@ -43,6 +43,7 @@ impl Script {
     /// Sets the folder for the script's files, and the program that it starts.
     fn lead(&self, command: &mut Command) {
         command.env("CARGO_TARGET_DIR", self.folder.path()).env("STENTOR_PROGRAM", &self.program);
+        command.envs(process::THREADS);
     }
 
     fn run(&self, arguments: &[&str]) -> Result<String> {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::install::CLIENTS;
 use stentor_cluster_tests::process::{
-    Process, bound_to_us, built, free_address, last_lines, run, run_with_input,
+    Process, THREADS, bound_to_us, built, free_address, last_lines, run, run_with_input,
 };
 use stentor_cluster_tests::server::{self, Cluster, DOMAIN, Server, Tls};
 use tempfile::TempDir;
@@ -50,7 +50,7 @@ impl Far {
         let settings = settings.map(|(name, value)| (format!("STENTOR__{name}"), value));
         let log = std::fs::File::create(folder.path().join("log")).map_err(|e| e.to_string())?;
         let mut command = bound_to_us(&program);
-        command.current_dir(folder.path()).envs(settings).arg("serve").stderr(log);
+        command.current_dir(folder.path()).envs(settings).envs(THREADS).arg("serve").stderr(log);
         let mut process = Process::spawn(&mut command).map_err(|e| e.to_string())?;
         for address in [clients, servers] {
             process.wait_listening(address, DEADLINE)?;

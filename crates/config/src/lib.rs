@@ -28,6 +28,7 @@ mod mend;
 mod misnamed;
 mod mistake;
 mod rule;
+mod runtime;
 mod s3;
 mod secrets;
 mod setting;
@@ -62,6 +63,7 @@ pub use listen::ListenConfig;
 pub use log::{LogConfig, LogFormat};
 pub use misnamed::MISNAMED_PREFIX;
 pub use mistake::{Mistake, Mistakes, Place, Severity};
+pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use setting::{Change, Diff, Listed, Reload};
 pub use stentor_store::Engine;
@@ -93,6 +95,8 @@ pub struct Config {
     pub store: StoreConfig,
     /// This server as a member of a cluster. `None` for a single server.
     pub cluster: Option<ClusterConfig>,
+    /// The threads that serve clients.
+    pub runtime: RuntimeConfig,
     /// The limits for one peer or account.
     pub limits: LimitsConfig,
     /// XEP-0198.
@@ -126,6 +130,7 @@ impl Default for Config {
             auth: AuthConfig::default(),
             store: StoreConfig::default(),
             cluster: None,
+            runtime: RuntimeConfig::default(),
             limits: LimitsConfig::default(),
             stream_management: StreamManagementConfig::default(),
             log: LogConfig::default(),
@@ -149,6 +154,7 @@ impl Component for Config {
         live("auth", &At(|config: &mut Self| &mut config.auth, Section)),
         live("store", &At(|config: &mut Self| &mut config.store, Section)),
         live("cluster", &At(|config: &mut Self| &mut config.cluster, cluster::Membership)),
+        live("runtime", &At(|config: &mut Self| &mut config.runtime, Section)),
         live("limits", &At(|config: &mut Self| &mut config.limits, Section)),
         live("stream_management", &At(|config: &mut Self| &mut config.stream_management, Section)),
         live("log", &At(|config: &mut Self| &mut config.log, Section)),

@@ -115,7 +115,7 @@ fn each_mistake_names_place_and_allowed_values() {
         "HOST\n[listn]\nc2s = []\n",
         &[
             "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, auth, store, \
-         cluster, limits, stream_management, log, control, http, web, s3, federation, components, calls, host",
+         cluster, runtime, limits, stream_management, log, control, http, web, s3, federation, components, calls, host",
         ],
     );
     check("log = 3\nHOST\n", &["/etc/s.toml:1:7: log: is a number; allowed: a table"]);

@@ -189,9 +189,7 @@ async fn start_runtime(
     store: Store,
     membership: Membership,
 ) -> Result<Runtime, ServeError> {
-    // One core is left to the rest of the process and to the kernel (docs/decisions/0010-one-arbiter-fewer-than-cores.md).
-    let arbiters = std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1);
-    let arbiters = u16::try_from(arbiters).unwrap_or(u16::MAX);
+    let arbiters = config.runtime.arbiters(std::thread::available_parallelism().map_or(1, usize::from));
     Ok(Runtime::start(arbiters, membership, hosts, store, wiring::derive(config)).await?)
 }
 

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::process::{Process, bound_to_us, last_lines, run, run_with_input, until};
+use stentor_cluster_tests::process::{Process, THREADS, bound_to_us, last_lines, run, run_with_input, until};
 use tempfile::TempDir;
 
 /// This server's domain, and its address.
@@ -123,7 +123,7 @@ private_addresses = true
         fs::write(folder.join("stentor.toml"), configuration).map_err(|e| e.to_string())?;
         let log = File::options().create(true).append(true).open(folder.join("stentor.log"));
         let mut command = bound_to_us(&self.program);
-        command.arg("--config").arg(folder.join("stentor.toml")).arg("serve");
+        command.arg("--config").arg(folder.join("stentor.toml")).arg("serve").envs(THREADS);
         started(command.stderr(log.map_err(|e| e.to_string())?), address, &[CLIENTS, SERVERS])
     }
 

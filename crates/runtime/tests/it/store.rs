@@ -52,7 +52,7 @@ async fn over(backend: Box<dyn Backend>, archive: Archive) -> Runtime {
     let store = Store::over(backend);
     let store = store.expect("the threads start");
     let derive: Derive = Arc::new(|_| None);
-    Runtime::start(2, Membership::alone(), hosts, store, derive).await.expect("it starts")
+    Runtime::start(3, Membership::alone(), hosts, store, derive).await.expect("it starts")
 }
 
 fn user(name: &str) -> Key {

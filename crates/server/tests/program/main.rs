@@ -13,6 +13,7 @@ mod rooms;
 mod saved;
 mod service;
 mod settings;
+mod threads;
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};

@@ -19,6 +19,8 @@ pub(crate) fn stentor(folder: &Path, arguments: &[&str]) -> Command {
     command.env("STENTOR__FEDERATION__ENABLED", "false");
     // Tests run at the same time, so their servers must not share the port.
     command.env("STENTOR__WEB__LISTEN", "[]");
+    // Messages must cross threads, also on a small machine.
+    command.env("STENTOR__RUNTIME__THREADS", "3");
     command
 }
 

@@ -112,7 +112,7 @@ impl World {
             registration: false,
         };
         let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "0", 0));
-        let runtime = Runtime::start(2, joined.membership(), hosts, store, Arc::new(|_| None)).await;
+        let runtime = Runtime::start(3, joined.membership(), hosts, store, Arc::new(|_| None)).await;
         let runtime = runtime.expect("it starts");
         runtime.shared().answer_by(answer);
         let handle = joined.run(runtime.shared());

@@ -270,7 +270,7 @@ async fn logged(pair: &Pair, kind: &str, count: usize) {
 #[actix_rt::test]
 async fn handover_waits_for_attachments_through_other_arbiters() {
     let pair = pair().await;
-    // A session that was placed freely runs on the first arbiter. Juliet's user has to run on the other one.
+    // A session that was placed freely runs on the first arbiter. Juliet's user has to run on another one.
     let (answer, is_here) = tokio::sync::oneshot::channel();
     pair.b.runtime.place(move |_load| {
         let _ = answer.send(stentor_runtime::is_here(&juliet()));
