@@ -23,6 +23,7 @@ mod http;
 pub mod limits;
 mod limits_section;
 mod listen;
+mod listeners;
 mod log;
 mod mend;
 mod misnamed;
@@ -60,6 +61,7 @@ pub use host::{ContactConfig, HostConfig, Registration};
 pub use http::HttpConfig;
 pub use limits_section::LimitsConfig;
 pub use listen::ListenConfig;
+pub use listeners::Listener;
 pub use log::{LogConfig, LogFormat};
 pub use misnamed::MISNAMED_PREFIX;
 pub use mistake::{Mistake, Mistakes, Place, Severity};
@@ -337,6 +339,7 @@ fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, V
     config.resolve(path.parent().unwrap_or(Path::new("")));
     check_socket(&config, &root, &mut reader);
     if !reader.is_partial {
+        listeners::adapt_defaults(&mut config, &root, &mut reader);
         listen::check(&config, &root, &mut reader);
         components::check(&config, &root, &mut reader);
         store::check(&config, &root, &mut reader);

@@ -15,11 +15,13 @@ pub struct ListenConfig {
     pub c2s: Vec<SocketAddr>,
     /// Clients, TLS from the first byte (XEP-0368).
     pub c2s_tls: Vec<SocketAddr>,
+    /// The settings of other sections whose default is on loopback, because clients can connect only there.
+    pub confined: Vec<&'static str>,
 }
 
 impl Default for ListenConfig {
     fn default() -> Self {
-        Self { c2s: any_address(5222), c2s_tls: any_address(5223) }
+        Self { c2s: any_address(5222), c2s_tls: any_address(5223), confined: Vec::new() }
     }
 }
 

@@ -210,7 +210,7 @@ impl Rule<SocketAddr> for ListenAddress {
 }
 
 /// True if the second of two sockets could not be bound. IPv6 sockets accept no IPv4 connections here.
-fn conflict(a: SocketAddr, b: SocketAddr) -> bool {
+pub(super) fn conflict(a: SocketAddr, b: SocketAddr) -> bool {
     // Port 0 asks the system for a free one.
     a.port() == b.port()
         && a.port() != 0

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use stentor_config::settings_digest;
+use stentor_config::{Listener, settings_digest};
 
 use super::output::{Failure, Output};
 use super::source::ConfigSource;
@@ -18,14 +18,17 @@ pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure>
     let domains: Vec<_> = loaded.config.hosts.iter().map(|host| host.domain.clone()).collect();
     let member = loaded.config.cluster.as_ref();
     let digest = member.map(|_| format!("{:016x}", settings_digest(&loaded.config)));
+    let listeners = loaded.config.listeners();
     let data = serde_json::json!({
         "file": file.display().to_string(),
         "hosts": domains,
         "settings": digest,
+        "listeners": listeners,
         "mistakes": loaded.warnings.to_json(),
     });
     output.print(&data, |_| {
         let mut lines = loaded.warnings.lines();
+        lines.extend(listeners.iter().map(describe));
         lines.push(format!("{}: fine, serves {}", file.display(), domains.join(", ")));
         if let (Some(member), Some(digest)) = (member, &digest) {
             let (id, name) = (&member.id, &member.name);
@@ -33,6 +36,14 @@ pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure>
         }
         lines
     })
+}
+
+/// Says what is open, and to whom.
+fn describe(listener: &Listener) -> String {
+    let Listener { setting, peers, addresses } = listener;
+    let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+    let whom = if listener.is_public() { "open to other machines" } else { "only for this machine" };
+    format!("port for {peers}: {}, {whom} ({setting})", addresses.join(" and "))
 }
 
 /// Root can read files that the server's own user cannot. So root runs the command again as that user, who owns the data

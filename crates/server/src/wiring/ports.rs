@@ -52,7 +52,7 @@ pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<Bound>, ServeError>
             match Port::bind(address, security) {
                 Ok(port) => bound.push(Bound { setting, address, port }),
                 Err(error) if is_without_ipv6(address, addresses, &error) => {}
-                Err(error) if addresses == usual => {
+                Err(error) if addresses == usual || config.listen.confined.contains(&setting) => {
                     let hint = listen_hint(address, &error, setting);
                     tracing::warn!(%address, setting, "other servers cannot connect here: {error}{hint}");
                 }

@@ -21,7 +21,8 @@ const SETTING: &str = "web.listen";
 /// addresses were configured.
 pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
     let addresses = &config.web.listen;
-    let is_asked_for = *addresses != WebConfig::default().listen;
+    let is_asked_for =
+        *addresses != WebConfig::default().listen && !config.listen.confined.contains(&SETTING);
     let mut bound = Vec::new();
     for &address in addresses {
         match Port::bind(address, Security::Direct) {

@@ -7,6 +7,7 @@ mod descriptors;
 mod fuzz;
 mod ipv6;
 mod json;
+mod listeners;
 mod postgres;
 mod process;
 mod rooms;

@@ -1,0 +1,179 @@
+//! All TCP ports of the server together. A port that the configuration does not name must neither take the place of
+//! one that it names, nor open a private server to other machines.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use super::Config;
+use super::mistake::{Mistake, Place, Severity};
+use super::rule::conflict;
+use super::setting::Reader;
+use super::tree::Table;
+
+/// The addresses of one setting.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+pub struct Listener {
+    /// The setting's full name.
+    pub setting: &'static str,
+    /// Who connects there.
+    pub peers: &'static str,
+    /// Its addresses, at least one.
+    pub addresses: Vec<SocketAddr>,
+}
+
+impl Listener {
+    /// True if other machines can connect.
+    pub fn is_public(&self) -> bool {
+        !self.addresses.iter().all(|address| address.ip().is_loopback())
+    }
+}
+
+impl Config {
+    /// The TCP ports that the server opens.
+    pub fn listeners(&self) -> Vec<Listener> {
+        let link = self.cluster.as_ref().map(|cluster| cluster.link);
+        let federated = |addresses| if self.federation.enabled { addresses } else { &[][..] };
+        let all: [(_, _, &[SocketAddr]); 9] = [
+            ("listen.c2s", "clients", &self.listen.c2s),
+            ("listen.c2s_tls", "clients", &self.listen.c2s_tls),
+            ("web.listen", "browsers and uploads", &self.web.listen),
+            ("federation.listen", "other servers", federated(&self.federation.listen)),
+            ("federation.listen_tls", "other servers", federated(&self.federation.listen_tls)),
+            ("components.listen", "components", &self.components.listen),
+            ("components.listen_tls", "components", &self.components.listen_tls),
+            ("http.listen", "health and metrics", &self.http.listen),
+            ("cluster.link", "members", link.as_slice()),
+        ];
+        let open = all.into_iter().filter(|(.., addresses)| !addresses.is_empty());
+        open.map(|(setting, peers, addresses)| Listener { setting, peers, addresses: addresses.to_vec() })
+            .collect()
+    }
+
+    /// The settings whose default opens a port.
+    fn open_by_default(&mut self) -> [(&'static str, &mut Vec<SocketAddr>); 5] {
+        [
+            ("listen.c2s", &mut self.listen.c2s),
+            ("listen.c2s_tls", &mut self.listen.c2s_tls),
+            ("web.listen", &mut self.web.listen),
+            ("federation.listen", &mut self.federation.listen),
+            ("federation.listen_tls", &mut self.federation.listen_tls),
+        ]
+    }
+}
+
+/// Adapts the default ports to those that `root` names.
+pub(super) fn adapt_defaults(config: &mut Config, root: &Table, reader: &mut Reader) {
+    confine(config, root);
+    give_way(config, root, reader);
+}
+
+/// If clients can connect only on loopback, the ports of a section that the file lacks are on loopback too. Such a file
+/// may be older than the section.
+fn confine(config: &mut Config, root: &Table) {
+    let mut ips: Vec<_> =
+        config.listen.c2s.iter().chain(&config.listen.c2s_tls).map(SocketAddr::ip).collect();
+    if !ips.iter().all(IpAddr::is_loopback) {
+        return;
+    }
+    ips.sort_unstable();
+    ips.dedup();
+    if ips.is_empty() {
+        ips.push(Ipv4Addr::LOCALHOST.into());
+    }
+    let mut confined = Vec::new();
+    for (setting, addresses) in config.open_by_default() {
+        let has_section = setting.split_once('.').is_some_and(|(section, _)| root.get(section).is_some());
+        if let Some(port) = addresses.first().filter(|_| !has_section).map(SocketAddr::port) {
+            *addresses = ips.iter().map(|ip| SocketAddr::new(*ip, port)).collect();
+            confined.push(setting);
+        }
+    }
+    config.listen.confined = confined;
+}
+
+/// Turns off each default port that another setting names, with a warning.
+fn give_way(config: &mut Config, root: &Table, reader: &mut Reader) {
+    let written = |setting: &str| root.node(&setting.split('.').collect::<Vec<_>>());
+    let (named, unnamed): (Vec<_>, Vec<_>) =
+        config.listeners().into_iter().partition(|listener| written(listener.setting).is_some());
+    for (setting, addresses) in config.open_by_default() {
+        let is_open = unnamed.iter().any(|listener| listener.setting == setting);
+        let taken = named.iter().find_map(|other| {
+            let is_taken =
+                |ours: &&SocketAddr| other.addresses.iter().any(|theirs| conflict(**ours, *theirs));
+            Some((other.setting, addresses.iter().find(is_taken)?.port()))
+        });
+        if let Some((other, port)) = taken.filter(|_| is_open) {
+            addresses.clear();
+            reader.mistakes.push(Mistake {
+                severity: Severity::Warning,
+                place: written(other).map_or(Place::Whole, |node| node.place.clone()),
+                setting: setting.to_owned(),
+                what: format!("is off, because {other} has its default port {port}"),
+                allowed: "addresses with another port, or []".to_owned(),
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    /// `expected` has the first address of each listener, and then the warnings.
+    #[track_caller]
+    fn check(settings: &str, expected: &[&str]) {
+        let text = format!("{settings}\n[[host]]\ndomain = 'example.org'\n");
+        let loaded = Config::parse(Path::new("s.toml"), &text, &[]).expect("no mistake");
+        let listeners = loaded.config.listeners();
+        let open = listeners.iter().map(|listener| format!("{} {}", listener.setting, listener.addresses[0]));
+        let warnings =
+            loaded.warnings.list().iter().map(|warning| format!("{} {}", warning.setting, warning.what));
+        assert_eq!(open.chain(warnings).collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn private_server_stays_on_loopback() {
+        let private = "listen = { c2s = ['127.0.0.2:5222'], c2s_tls = [] }";
+        let c2s = "listen.c2s 127.0.0.2:5222";
+        let near = ["federation.listen 127.0.0.2:5269", "federation.listen_tls 127.0.0.2:5270"];
+        let far = ["federation.listen 0.0.0.0:5269", "federation.listen_tls 0.0.0.0:5270"];
+        let (near_web, far_web) = ("web.listen 127.0.0.2:5443", "web.listen 0.0.0.0:5443");
+        check(private, &[c2s, near_web, near[0], near[1]]);
+        check(&format!("{private}\n[web]"), &[c2s, far_web, near[0], near[1]]);
+        check(&format!("{private}\n[federation]"), &[c2s, near_web, far[0], far[1]]);
+        check(&format!("{private}\n[web]\n[federation]"), &[c2s, far_web, far[0], far[1]]);
+        check(
+            "listen.c2s = ['127.0.0.2:5222']",
+            &[c2s, "listen.c2s_tls 0.0.0.0:5223", far_web, far[0], far[1]],
+        );
+    }
+
+    #[test]
+    fn default_port_gives_way_to_a_named_one() {
+        check(
+            "listen = { c2s = ['0.0.0.0:5269'], c2s_tls = ['0.0.0.0:5443'] }",
+            &[
+                "listen.c2s 0.0.0.0:5269",
+                "listen.c2s_tls 0.0.0.0:5443",
+                "federation.listen_tls 0.0.0.0:5270",
+                "federation.listen is off, because listen.c2s has its default port 5269",
+                "web.listen is off, because listen.c2s_tls has its default port 5443",
+            ],
+        );
+        check(
+            "listen.c2s_tls = ['0.0.0.0:5222']\nhttp.listen = ['[::1]:5443']\nfederation.enabled = false",
+            &[
+                "listen.c2s_tls 0.0.0.0:5222",
+                "http.listen [::1]:5443",
+                "listen.c2s is off, because listen.c2s_tls has its default port 5222",
+                "web.listen is off, because http.listen has its default port 5443",
+            ],
+        );
+        // A port that is not opened needs no warning.
+        check(
+            "listen = { c2s = ['0.0.0.0:5269'], c2s_tls = [] }\nfederation.enabled = false",
+            &["listen.c2s 0.0.0.0:5269", "web.listen 0.0.0.0:5443"],
+        );
+    }
+}
