@@ -181,12 +181,12 @@ async fn missing_users_do_not_stay_loaded() {
     let runtime = runtime(u32::MAX).await;
     let administration = runtime.administration();
     assert_eq!(administration.ask(user("alice"), create()).await, Some(Reply::Done));
-    for n in 0..3 * VACANT_MAX {
+    for n in 0..4 * VACANT_MAX {
         let asked = administration.ask(user(&n.to_string()), Command::Sessions).await;
         assert_eq!(asked, Some(Reply::NotFound));
     }
     let (entities, ..) = administration.count().await;
-    assert!(entities <= 1 + 2 * VACANT_MAX, "{entities} users are loaded");
+    assert!(entities <= 1 + 3 * VACANT_MAX, "{entities} users are loaded");
     // A user that was unloaded at once can be loaded again.
     assert_eq!(administration.ask(user("0"), create()).await, Some(Reply::Done));
     let begun = Instant::now();

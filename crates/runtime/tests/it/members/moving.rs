@@ -1,7 +1,7 @@
 //! Slots that move, and the messages that are under way to them.
 
 use super::client::Client;
-use super::pair::{A, B, Member, Pair, change, pair};
+use super::pair::{A, ARBITERS, B, Member, Pair, change, pair};
 use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
@@ -97,7 +97,7 @@ async fn slot_that_stays_answers_and_keeps_its_sessions() {
     pair.a.runtime.shared().install(&table);
     pair.b.runtime.shared().install(&table);
     for member in [&mut pair.a, &mut pair.b] {
-        for _ in 0..2 {
+        for _ in 0..ARBITERS {
             while !matches!(member.reports.recv().await, Some(Report::HandedOver { version: 4, .. })) {}
         }
     }
@@ -295,7 +295,7 @@ async fn handover_waits_for_attachments_through_other_arbiters() {
     let slot = juliet().slot();
     let table = change(&change(&pair.table, vec![(slot, B)]), vec![(slot, A)]);
     pair.a.runtime.shared().install(&table);
-    logged(&pair, "handed over", 2).await;
+    logged(&pair, "handed over", ARBITERS).await;
     pair.log.lock().expect("unharmed").clear();
     pair.b.runtime.shared().install(&table);
     let administration = pair.b.runtime.administration();
@@ -305,9 +305,9 @@ async fn handover_waits_for_attachments_through_other_arbiters() {
     session.hears("reattach").await;
     let _ = release.send(());
 
-    logged(&pair, "handed over", 2).await;
+    logged(&pair, "handed over", ARBITERS).await;
     let log = pair.log.lock().expect("unharmed").clone();
     let last = log.iter().rposition(|kind| *kind == "handed over");
-    let before = log.iter().take(last.expect("two")).filter(|kind| **kind == "event");
+    let before = log.iter().take(last.expect("one of each")).filter(|kind| **kind == "event");
     assert_eq!(before.count(), 2, "the question and the attachment: {log:?}");
 }

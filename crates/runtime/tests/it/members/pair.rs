@@ -67,6 +67,9 @@ impl Peers for Direct {
     }
 }
 
+/// The threads of each member. Each reports the end of its handover.
+pub(crate) const ARBITERS: usize = 3;
+
 pub(crate) struct Member {
     pub runtime: Runtime,
     pub reports: mpsc::UnboundedReceiver<Report>,
@@ -124,7 +127,8 @@ pub(crate) async fn pair() -> Pair {
         let peers = Arc::new(Direct { dead, me, others, reports: sender, log, is_full });
         let membership = Membership::member(me, Arc::clone(&table), peers);
         let store = Store::over(Box::new(backend.clone())).expect("the threads start");
-        let runtime = Runtime::start(3, membership, Arc::clone(&hosts), store, Arc::new(|_| None)).await;
+        let runtime =
+            Runtime::start(ARBITERS as u16, membership, Arc::clone(&hosts), store, Arc::new(|_| None)).await;
         members.push(Member { runtime: runtime.expect("it starts"), reports });
     }
     let b = members.pop().expect("two");
