@@ -9,6 +9,7 @@ pub(crate) const ATTACHMENT_BITS: u32 = 61;
 /// The bits of a token that say what the attachment in its other bits waits for.
 const READ_AGAIN: u64 = 1 << ATTACHMENT_BITS;
 const RESUMPTION: u64 = 1 << 62;
+const SILENCE: u64 = READ_AGAIN | RESUMPTION;
 const ARRIVAL: u64 = 1 << 63;
 /// The first token of [`Timer::PushAwaited`].
 const PUSH_AWAITED: u64 = 256;
@@ -46,6 +47,8 @@ pub(crate) enum Timer {
     ReadAgain(u64),
     /// Ends the time in which the lost stream of this attachment can be resumed.
     Resumption(u64),
+    /// Ends the wait for the first element that the client of this attachment sends.
+    Silence(u64),
     /// Ends the wait for the first presence of this attachment.
     Arrival(u64),
 }
@@ -74,6 +77,7 @@ impl Timer {
             Self::PushAwaited(number) => PUSH_AWAITED + number as u64,
             Self::ReadAgain(attachment) => READ_AGAIN | attachment,
             Self::Resumption(attachment) => RESUMPTION | attachment,
+            Self::Silence(attachment) => SILENCE | attachment,
             Self::Arrival(attachment) => ARRIVAL | attachment,
         }
     }
@@ -93,6 +97,7 @@ impl Timer {
             10 => Self::RoomCatchUp,
             11 => Self::DoubtedClients,
             ARRIVAL.. => Self::Arrival(token - ARRIVAL),
+            SILENCE.. => Self::Silence(token - SILENCE),
             RESUMPTION.. => Self::Resumption(token - RESUMPTION),
             READ_AGAIN.. => Self::ReadAgain(token - READ_AGAIN),
             _ => Self::PushAwaited(u8::try_from(token.checked_sub(PUSH_AWAITED)?).ok()?),
@@ -114,6 +119,7 @@ impl User {
             Timer::Resync => self.resend_next(effects),
             Timer::ReadAgain(attachment) => self.page(attachment, None, effects),
             Timer::Resumption(attachment) => self.expired(now, attachment, effects),
+            Timer::Silence(attachment) => self.only_listens(attachment, effects),
             Timer::Arrival(attachment) => {
                 let index = self.resources.iter().position(|resource| resource.attachment == attachment);
                 if let Some(index) = index {
@@ -132,7 +138,8 @@ mod tests {
     #[test]
     fn each_token_names_its_timer() {
         let last = (1 << ATTACHMENT_BITS) - 1;
-        let attachments = [READ_AGAIN, RESUMPTION, ARRIVAL].into_iter().flat_map(|kind| [kind, kind | last]);
+        let attachments =
+            [READ_AGAIN, RESUMPTION, SILENCE, ARRIVAL].into_iter().flat_map(|kind| [kind, kind | last]);
         for token in (0..2 * PUSH_AWAITED).chain(attachments) {
             assert!(Timer::of(token).is_none_or(|timer| timer.token() == token), "{token}");
         }

@@ -38,6 +38,20 @@ fn message_to_a_silent_client_waits_for_the_next_login() {
     }
 }
 
+/// RFC 6121 8.5.3.1.
+#[test]
+fn client_that_only_listens_gets_its_messages() {
+    let mut scene = Scene::online(&[BOB]);
+    scene.account("alice@a.example");
+    writes(&mut scene, "alice@a.example", "stored");
+    scene.connects(ALICE);
+    writes(&mut scene, ALICE, "m");
+    scene.passes(3);
+    assert_eq!(got(&mut scene, ALICE), ["m"]);
+    writes(&mut scene, ALICE, "n");
+    assert_eq!(got(&mut scene, ALICE), ["n"]);
+}
+
 #[test]
 fn message_waits_until_the_client_sends_something() {
     let mut scene = Scene::online(&[BOB]);

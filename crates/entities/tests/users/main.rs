@@ -45,6 +45,7 @@ mod rooms;
 mod roster;
 mod scene;
 mod stored;
+mod stranded;
 mod stream_management;
 mod subscriptions;
 mod superseded;

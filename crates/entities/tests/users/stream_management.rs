@@ -100,7 +100,7 @@ fn messages_of_an_expired_stream_go_elsewhere() {
         scene.passes(599);
         if has_other {
             scene.sends(A2, "<presence/>");
-            assert_eq!(bodies(&mut scene, A2), Vec::<String>::new(), "the other holds them");
+            assert_eq!(bodies(&mut scene, A2), ["2", "3"], "it need not wait");
         }
         scene.passes(2);
         if !has_other {

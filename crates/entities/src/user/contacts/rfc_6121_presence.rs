@@ -4,6 +4,7 @@ use super::presence_resync::{AGAIN, THERE};
 use crate::Responsible;
 use crate::user::User;
 use crate::user::feature::Decision;
+use crate::user::messages::Stranded;
 use crate::user::sessions::{Available, Source};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,6 +49,9 @@ impl User {
             self.offer_requests(index, effects);
         }
         if is_initial || (priority >= 0 && !took_messages) {
+            if priority >= 0 {
+                self.share_stranded(Stranded::All, effects);
+            }
             self.arrived(index, effects);
             self.begin_reading(index, effects);
         }

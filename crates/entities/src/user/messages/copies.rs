@@ -3,6 +3,7 @@
 //! A copy of a log entry is treated like the entry. It is sent after the commit, in the order of the log, and kept
 //! until it is acknowledged. If the client is slow or its user was lost, it is read from the log.
 
+use super::inbox::is_of_device;
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0297_forwarding::Forwarded;
 use crate::user::User;
@@ -109,7 +110,7 @@ impl User {
         let (passing, stanza) = (Passing::of(&entry.way), &entry.stanza);
         let Some(resource) = self.resources.get(index) else { return };
         let is_wanted = resource.wants_copy(passing, stanza) && !self.is_of_blocked(stanza);
-        if !is_wanted || !self.decide(passing, stanza).is_copied {
+        if !is_wanted || is_of_device(&entry) || !self.decide(passing, stanza).is_copied {
             return;
         }
         let stamped = self.stamped_entry(row.id, &entry);

@@ -4,10 +4,12 @@
 //! other resources have it. It gets an earlier entry only if no client has it. The earlier entry arrived before the
 //! resource accepted messages, or was returned by a resource that ended. So every resource gets all messages that
 //! arrive while it is online, however slowly it reads. Of the messages that waited, each goes to one resource.
+//! A stream without a connection does not keep a message from other clients ([`super::stranded`]).
 //!
 //! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
 //! lost before their sessions have it, they get it from the next user.
 
+use super::inbox::is_of_device;
 use super::xep_0359_stanza_ids;
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0203_delay;
@@ -25,6 +27,17 @@ const PAGE: u32 = 50;
 /// Milliseconds between a client's first stanza and its first presence. After that, it gets messages to its full
 /// address even without presence.
 const ARRIVAL_TIME: u64 = 3_000;
+/// Milliseconds between binding and the first message, for a client that sends nothing. In this time it can enable
+/// stream management, without which a message is lost if the connection breaks.
+const SILENCE_TIME: u64 = 3_000;
+
+impl Resource {
+    /// The client has sent nothing since it was bound. Stored messages wait a moment for it.
+    pub(crate) fn begin_silent(&mut self, effects: &mut Effects) {
+        self.reading = Reading::Silent;
+        Timer::Silence(self.attachment).set(SILENCE_TIME, effects);
+    }
+}
 
 impl User {
     /// Appends a message to the log, and sends it to the resources that get live messages. Others may get copies.
@@ -53,7 +66,7 @@ impl User {
                 self.hand_out(index, id, bytes.clone(), effects);
             }
         }
-        if decision.is_copied {
+        if decision.is_copied && !is_of_device(&entry) {
             self.copy_entry(passing, id, &stamped, effects);
         }
         self.settle_one(id);
@@ -67,9 +80,8 @@ impl User {
         };
         match waiting.named.as_deref() {
             Some(name) if name == resource.name() => true,
-            Some(name) if waiting.is_of_device || self.resources.iter().any(|other| other.name() == name) => {
-                false
-            }
+            Some(_) if waiting.is_of_device => false,
+            Some(name) if !waiting.is_shared && self.resources.iter().any(|it| it.name() == name) => false,
             _ => resource.takes_messages() || (waiting.is_error && resource.takes_errors),
         }
     }
@@ -81,7 +93,8 @@ impl User {
         };
         // A message to another resource is for one client, and not for each later one.
         let is_its_own = waiting.named.as_deref().is_none_or(|name| name == resource.name());
-        (waiting.is_free() || (is_its_own && id > resource.reached)) && self.is_for(id, index)
+        let is_offered = waiting.is_shared && !waiting.is_taken && resource.session.is_some();
+        (waiting.is_free() || is_offered || (is_its_own && id > resource.reached)) && self.is_for(id, index)
     }
 
     /// The oldest entry that the resource still has to get, or of which it needs a copy.
@@ -116,7 +129,7 @@ impl User {
         if resource.deliver_entry(bytes, Source::Log(id), oldest, effects) {
             self.note_taken(id);
         } else if let Some(waiting) = self.inbox.waiting.get_mut(&id) {
-            waiting.holders += 1;
+            waiting.hold();
         }
     }
 
@@ -207,6 +220,14 @@ impl User {
             resource.reading = Reading::Arriving;
             Timer::Arrival(resource.attachment).set(ARRIVAL_TIME, effects);
         } else {
+            self.arrived(index, effects);
+        }
+    }
+
+    /// RFC 6121 8.5.3.1: a client that has still sent nothing gets the messages to its full address.
+    pub(crate) fn only_listens(&mut self, attachment: u64, effects: &mut Effects) {
+        let is_it = |it: &Resource| it.attachment == attachment && it.reading == Reading::Silent;
+        if let Some(index) = self.resources.iter().position(is_it) {
             self.arrived(index, effects);
         }
     }

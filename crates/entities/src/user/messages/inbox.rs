@@ -47,6 +47,8 @@ pub(crate) struct Waiting {
     pub(crate) named: Option<Box<str>>,
     /// True if no other resource may get the entry, even if that one does not exist.
     pub(super) is_of_device: bool,
+    /// True if the entry waited only for streams without a connection, and so is offered to other clients.
+    pub(super) is_shared: bool,
     /// True if the entry is the error for a message that this user sent.
     pub(crate) is_error: bool,
     /// True if the entry stays in the log after it is settled.
@@ -62,6 +64,18 @@ impl Waiting {
     pub(super) fn is_free(&self) -> bool {
         self.holders == 0 && !self.is_taken
     }
+
+    /// Counts a resource that was sent the entry, and may still acknowledge it.
+    pub(crate) fn hold(&mut self) {
+        self.holders += 1;
+        self.is_shared = false;
+    }
+}
+
+/// True if only the device in its address may get the entry. No other client gets a copy either, since its
+/// acknowledgement would settle the entry.
+pub(super) fn is_of_device(entry: &Entry) -> bool {
+    matches!(entry.way, Way::In(For::Device))
 }
 
 /// The record of entries that a client has. They are stored as runs of adjacent entries, each by its first and last
@@ -88,6 +102,7 @@ impl Inbox {
             is_taken: false,
             named,
             is_of_device: whom == For::Device,
+            is_shared: false,
             is_error,
             is_archived,
             counted,

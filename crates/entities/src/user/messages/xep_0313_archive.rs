@@ -118,7 +118,8 @@ impl User {
             return Source::Passing;
         };
         let is_for_other = waiting.named.as_deref().is_some_and(|name| {
-            name != resource.name() && self.resources.iter().any(|other| other.name() == name)
+            let exists = || self.resources.iter().any(|other| other.name() == name);
+            name != resource.name() && (waiting.is_of_device || (!waiting.is_shared && exists()))
         });
         if is_for_other {
             return Source::Passing;

@@ -1,6 +1,6 @@
 //! Resource binding (RFC 6120 7), also when a resource is in use, or the account has too many.
 
-use super::resource::{Reading, Resource};
+use super::resource::Resource;
 use crate::user::User;
 use core::net::IpAddr;
 use stentor_engine::{Effects, Now, SessionKey, ToSession};
@@ -48,7 +48,7 @@ impl User {
         let mut resource = Resource::new(jid.clone(), Some(session), attachment, now.unix);
         resource.peer = peer;
         resource.reached = self.mail.tail();
-        resource.reading = Reading::Silent;
+        resource.begin_silent(effects);
         // Most users have one or two resources. By default, the list would reserve room for four, of 200 bytes each.
         self.resources.reserve_exact(1);
         self.resources.push(resource);

@@ -6,6 +6,7 @@ use crate::user::User;
 use crate::user::collection::STREAMS;
 use crate::user::contacts::GIVEN_LATELY;
 use crate::user::load::{Over, put_stream};
+use crate::user::messages::Stranded;
 use crate::user::timer::Timer;
 use core::net::IpAddr;
 use stentor_engine::{
@@ -116,6 +117,7 @@ impl User {
         resource.attach(session, attachment);
         resource.peer = peer;
         self.settle_sources(settled);
+        self.unshare(index);
         let taken = self.taken_in_log();
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some(management) = &resource.management else { return };
@@ -256,6 +258,7 @@ impl User {
                 resource.session = None;
                 resource.lost = now.monotonic;
                 Timer::Resumption(attachment).set(u64::from(management.max) * 1_000, effects);
+                self.share_stranded(Stranded::ToAccount, effects);
             }
             _ => self.end_resource(now, index, None, effects),
         }

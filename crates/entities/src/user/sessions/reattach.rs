@@ -251,7 +251,10 @@ impl User {
         resource.peer = attach.peer;
         let has_spoken =
             attach.snapshot.management.is_some() || attach.confirmed > 0 || !attach.unconfirmed.is_empty();
-        resource.reading = if has_spoken { Reading::CatchingUp(None) } else { Reading::Silent };
+        match has_spoken {
+            true => resource.reading = Reading::CatchingUp(None),
+            false => resource.begin_silent(effects),
+        }
         resource.handled = attach.confirmed;
         let managed = attach.snapshot.management;
         resource.restore(attach.snapshot);
@@ -325,7 +328,7 @@ impl User {
     /// Counts a client that has this entry, and may still acknowledge it.
     pub(crate) fn held(&mut self, entry: LogId) {
         if let Some(waiting) = self.inbox.waiting.get_mut(&entry) {
-            waiting.holders += 1;
+            waiting.hold();
         }
     }
 

@@ -80,8 +80,8 @@ pub(crate) struct Resource {
 /// How a resource gets stored messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reading {
-    /// Not yet. The client has sent nothing since it was bound. If the connection ends, the client may never have
-    /// read from it.
+    /// Not yet. The client was bound a moment ago, and has sent nothing since. If the connection ends, the client may
+    /// never have read from it.
     Silent,
     /// Not yet. Older messages are stored for the account, and the client gets them after its first presence. If that
     /// does not come soon, messages to its full address are delivered without them.

@@ -124,3 +124,18 @@ fn missing_subscriber_loses_the_subscription() {
         assert_eq!(scene.sent_away(), [""; 0], "{kind}");
     }
 }
+
+/// An acknowledged copy would settle the notification.
+#[test]
+fn client_with_carbons_takes_no_notification() {
+    let mut scene = with_device(UserLimits::default());
+    scene.come_online(&[PHONE]);
+    scene.sends(PHONE, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
+    scene.closes(FRANCISCO);
+    publishes(&mut scene, HAMLET, "a", "a");
+    // After this, the client reads missed copies from the log.
+    scene.reloads(PHONE);
+    assert_eq!(heard(&mut scene, PHONE), [""; 0]);
+    returns(&mut scene);
+    assert_eq!(heard(&mut scene, FRANCISCO), ["a"]);
+}
