@@ -118,6 +118,9 @@ chat both
 step "What the package brings beside the program"
 man -P cat stentor-user-add | grep 'Create an account'
 bash -c '. /usr/share/bash-completion/completions/stentor && complete -p stentor'
+[ -z "$(dpkg --listfiles stentor | xargs -I {} find {} -maxdepth 0 ! -perm -o=r | tee unreadable)" ] || { cat unreadable; exit 1; }
+grep -m 1 '^rustls [0-9]' /usr/share/doc/stentor/third-party-licences
+python3 -c 'import urllib.request as web; assert b"start.js" in web.urlopen("https://example.org:5443/chat/").read()'
 systemd-analyze verify stentor.service
 systemd-analyze --no-pager security stentor.service | tail -n 1
 

@@ -12,7 +12,8 @@ fetch_chat() {
     draft=$(mktemp -d "$(dirname "$folder")/chat.XXXXXX") || return 1
     if npm pack --silent --pack-destination "$draft" "converse.js@$CONVERSE_VERSION" >/dev/null 2>&1 &&
         echo "$CONVERSE_SHA256  $draft/converse.js-$CONVERSE_VERSION.tgz" | sha256sum --check --status &&
-        tar -xzf "$draft/converse.js-$CONVERSE_VERSION.tgz" -C "$draft" --exclude='*.map' package/dist; then
+        tar -xzf "$draft/converse.js-$CONVERSE_VERSION.tgz" -C "$draft" --exclude='*.map' package/dist package/LICENSE; then
+        mv "$draft/package/LICENSE" "$draft/package/dist"
         rm -rf "$folder"
         mv "$draft/package/dist" "$folder"
     fi

@@ -1,6 +1,7 @@
 //! The public HTTP port: it is bound, and connected with sessions, pages and files.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use stentor_config::{Config, WebConfig};
@@ -101,7 +102,16 @@ fn site(
         domains: config.hosts.iter().map(|host| domain(&host.domain)).collect(),
         bosh,
         invitations: operations::invitation_pages(services, config),
-        chat: config.web.chat.clone(),
+        chat: chat_folder(config),
         uploads: uploads::settings(config, key)?,
     })
+}
+
+/// The folder of the chat for browsers. If the default one does not exist, this is the chat of the package:
+/// `/usr/share/stentor/chat` for the program `/usr/bin/stentor`.
+fn chat_folder(config: &Config) -> PathBuf {
+    let own = &config.web.chat;
+    let is_unused = *own == config.data.join(WebConfig::default().chat) && !own.exists();
+    let packaged = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("share/stentor/chat"));
+    packaged().filter(|packaged| is_unused && packaged.is_dir()).unwrap_or_else(|| own.clone())
 }
