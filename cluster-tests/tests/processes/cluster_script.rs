@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use stentor_cluster_tests::install::debian_package;
 use stentor_cluster_tests::process::{self, Process, until};
 use tempfile::{NamedTempFile, TempDir};
 
@@ -123,7 +124,7 @@ fn free_port() -> Option<u16> {
 fn is_free(port: u16) -> bool {
     (1..=4).all(|member| {
         let at = |above| SocketAddr::from((Ipv4Addr::new(127, 0, 0, member), port + above));
-        [0, 1, 58].iter().all(|above| TcpListener::bind(at(*above)).is_ok())
+        [0, 1, 2, 58].iter().all(|above| TcpListener::bind(at(*above)).is_ok())
             && UdpSocket::bind(at(59)).is_ok()
     })
 }
@@ -252,7 +253,8 @@ fn killing_the_script_stops_its_cluster() -> Result {
     let mut command = process::bound_to_us(format!("{SCRIPTS}/run"));
     script.lead(command.args(["--cluster", "3"]).env("STENTOR_CLUSTER_PORT", script.port.to_string()));
     let run = Printing::spawn(&mut command)?;
-    run.wait_for("how to go on", |printed| printed.ends_with("kill 2\n"))?;
+    run.wait_for("how to go on", |printed| printed.contains("cluster kill ") && printed.ends_with('\n'))?;
+    hint_shows_a_takeover(&script, &fs::read_to_string(run.printed.path()).map_err(|e| e.to_string())?)?;
 
     let (home, database) = (script.home(), script.database()?);
     assert_eq!(processes_with(&format!("--config {}/", home.display())).len(), 3, "its members");
@@ -260,6 +262,26 @@ fn killing_the_script_stops_its_cluster() -> Result {
     // The processes are killed as by `kill -9`.
     drop(run);
     are_gone(&[&home, &database])
+}
+
+/// The hint names the member that serves alice, and the chat page of another member.
+fn hint_shows_a_takeover(script: &Script, printed: &str) -> Result {
+    let victim = printed.trim_end().rsplit(' ').next().unwrap_or_default();
+    let place = script.run(&["stentor", "1", "cluster", "locate", "alice@localhost"])?;
+    assert!(place.contains(&format!("is served by m{victim}")), "{place}{printed}");
+    let Some(url) = printed.split(' ').find(|word| word.ends_with("/chat/")) else {
+        println!("skipped: the script could not fetch the chat");
+        return Ok(());
+    };
+    assert!(!url.contains(&format!("127.0.0.{victim}:")), "{printed}");
+    debian_package("curl", "curl")?;
+    let get = |url: String| {
+        process::run(Command::new("curl").args(["--silent", "--fail", "--insecure", "--noproxy", "*", &url]))
+    };
+    assert!(get(url.to_owned())?.contains("start.js"));
+    let websocket = url.replace("https:", "wss:").replace("/chat/", "/ws");
+    assert!(get(format!("{url}settings.json"))?.contains(&websocket));
+    Ok(())
 }
 
 #[test]
