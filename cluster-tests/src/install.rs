@@ -174,7 +174,11 @@ pub fn debian_package(program: &str, package: &str) -> Result<(), String> {
 /// The reason why the packages or the browser cannot be installed here.
 pub fn browser(target: &Path) -> Result<PathBuf, Missing> {
     debian_package("chromium", "chromium")?;
-    npm_packages("converse", &["../common.mjs", "browser.mjs", "reloads.mjs", "story.mjs"], target)
+    npm_packages(
+        "converse",
+        &["../common.mjs", "browser.mjs", "guest.mjs", "reloads.mjs", "story.mjs"],
+        target,
+    )
 }
 
 /// Installs the npm packages that web clients are built with. Returns their folder, which also contains the test

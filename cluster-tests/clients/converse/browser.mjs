@@ -5,11 +5,13 @@ import { DEADLINE } from "../common.mjs";
 const pages = [];
 let browser;
 
-// Opens the chat at `url`, and logs in by its form.
-export async function open(url, jid, password) {
+// A new page. `requests` collects the addresses that it asks for, and `sent` what it writes to its WebSocket.
+export async function blank() {
   browser ??= await puppeteer.launch({
     executablePath: "/usr/bin/chromium",
     headless: true,
+    // Chromium ends with its pipe, also if this process is killed.
+    pipe: true,
     acceptInsecureCerts: true,
     args: [
       "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-component-update",
@@ -24,7 +26,19 @@ export async function open(url, jid, password) {
   page.said = [];
   page.on("console", (message) => page.said.push(message.text()));
   page.on("pageerror", (error) => page.said.push(`error: ${error.message}`));
+  page.requests = [];
+  page.on("request", (request) => page.requests.push(request.url()));
+  page.sent = [];
+  const protocol = await page.createCDPSession();
+  await protocol.send("Network.enable");
+  protocol.on("Network.webSocketFrameSent", ({ response }) => page.sent.push(response.payloadData));
   pages.push(page);
+  return page;
+}
+
+// Opens the chat at `url`, and logs in by its form.
+export async function open(url, jid, password) {
+  const page = await blank();
   await page.goto(url);
   await (await page.waitForSelector("input[name=jid]")).type(jid);
   await (await page.waitForSelector("input[name=password]")).type(password);

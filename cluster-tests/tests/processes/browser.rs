@@ -18,6 +18,12 @@ fn two_people_chat_in_a_browser() {
     in_browser("story.mjs");
 }
 
+#[test]
+fn invited_guest_arrives_in_a_private_chat() {
+    let _turn = crate::turn::wait(module_path!());
+    in_browser("guest.mjs");
+}
+
 /// Loads the page as many times as the environment variable `RELOADS` says.
 #[test]
 fn page_is_loaded_again_and_again() {

@@ -18,8 +18,8 @@ mod source;
 
 pub use metrics::{Kind, Metric};
 pub use public::{
-    AccessKey, Answering, Arriving, BoshRequests, Bucket, BucketError, Connection, Domain, Invitations,
-    Invited, Looking, PublicServer, Share, Site, UploadPlace, UploadSettings, check_bucket,
+    AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Guest,
+    GuestError, Invitations, Invited, PublicServer, Share, Site, UploadPlace, UploadSettings, check_bucket,
 };
 pub use server::HttpServer;
 pub use source::{Source, Told};

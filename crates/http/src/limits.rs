@@ -26,6 +26,12 @@ pub const PUBLIC_ARRIVING_MAX: usize = 1_024;
 /// Bytes of a BOSH request: the largest stanza, and the elements around it.
 pub const BOSH_BYTES_MAX: usize = 320 * 1024;
 
+/// Bytes of the form of an invitation: the longest name, and the longest password twice, all percent-encoded.
+pub const FORM_BYTES_MAX: usize = 32 * 1024;
+
+/// The longest time from the head of a request to the end of its form.
+pub const FORM_TIME: Duration = Duration::from_secs(15);
+
 /// How often expired files are removed.
 pub const CLEANING_PAUSE: Duration = Duration::from_secs(3_600);
 

@@ -1,5 +1,5 @@
-//! `/chat`: a chat for browsers. This server has the page. The page starts Converse.js, whose files the administrator
-//! puts into a folder: the content of `dist` in the npm package `converse.js`.
+//! `/chat`: a chat for browsers. This server has the page. The page starts Converse.js, whose files are in a folder:
+//! the content of `dist` in the npm package `converse.js`.
 //!
 //! The page is the same for everybody, and reads nothing from its address. Everything that differs is in a separate
 //! JSON file.
@@ -27,6 +27,20 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
         .service(web::resource("/chat/{file:.*}").route(web::get().to(file)).route(web::head().to(file)));
 }
 
+fn is_installed(site: &Site) -> bool {
+    site.chat.join(PROGRAM).is_file()
+}
+
+/// A button for another page, which opens the chat. Empty if there is no chat. `root` is the way from that page to `/`.
+pub(super) fn button(site: &Site, root: &str) -> String {
+    if !is_installed(site) {
+        return String::new();
+    }
+    format!(
+        "<p><a id=\"chat\" class=\"button\" href=\"{root}chat/\">Log in to the chat in this browser</a></p>"
+    )
+}
+
 /// Redirects to the path with a final slash, because the page's files are relative to it. A relative address also
 /// works behind a proxy.
 async fn redirect() -> HttpResponse {
@@ -34,7 +48,7 @@ async fn redirect() -> HttpResponse {
 }
 
 async fn page(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
-    if !site.chat.join(PROGRAM).is_file() {
+    if !is_installed(&site) {
         let text = "The chat for browsers is not installed: its folder lacks the files of Converse.js. The manual says how to get \
                     them.\n";
         return answer(StatusCode::NOT_FOUND).content_type("text/plain; charset=utf-8").body(text);
@@ -45,18 +59,20 @@ async fn page(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
     answer(StatusCode::OK)
         .insert_header((CONTENT_SECURITY_POLICY, policy(domain)))
         .insert_header((REFERRER_POLICY, "no-referrer"))
+        .insert_header((HeaderName::from_static("x-dns-prefetch-control"), "off"))
         .content_type("text/html; charset=utf-8")
         .body(PAGE)
 }
 
-/// Scripts may only come from this server, and not from the page itself. Pictures may come from any server to which
-/// contacts have uploaded them.
+/// Scripts may only come from this server, and not from the page itself. The page may load nothing from another
+/// site, not even a picture that a contact has sent: that site would learn the reader's address.
 fn policy(domain: &Domain) -> String {
     let (url, websocket) = (&domain.url, domain.websocket());
     format!(
         "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self' 'unsafe-inline'; font-src 'self'; \
-         img-src 'self' data: blob: https:; media-src 'self' blob: https:; connect-src 'self' data: blob: {url} {websocket}; \
-         worker-src 'self'; manifest-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+         img-src 'self' data: blob: {url}/; media-src 'self' blob: {url}/; \
+         connect-src 'self' data: blob: {url}/ {websocket}; worker-src 'self'; manifest-src 'self'; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     )
 }
 
@@ -67,7 +83,8 @@ async fn start() -> HttpResponse {
 async fn settings(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
     let info = request.connection_info();
     let Some(domain) = site.domain(info.host()) else { return answer(StatusCode::NOT_FOUND).finish() };
-    let settings = serde_json::json!({ "domain": domain.name, "websocket": domain.websocket() });
+    let settings =
+        serde_json::json!({ "domain": domain.name, "url": domain.url, "websocket": domain.websocket() });
     answer(StatusCode::OK).content_type("application/json").body(settings.to_string())
 }
 

@@ -2,10 +2,13 @@
 //! and reads their first requests. It keeps the connections that become streams, and hands all others over to this
 //! module.
 
+mod apps;
 mod bosh;
 mod chat;
+mod home;
 mod host_meta;
 mod invite;
+mod page;
 mod routes;
 mod site;
 mod upload;
@@ -13,7 +16,7 @@ mod uploads;
 mod ws;
 
 pub use bosh::{Answering, BoshRequests};
-pub use invite::{Invitations, Invited, Looking};
+pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
 pub use site::{Domain, Site};
 pub use uploads::{AccessKey, Bucket, BucketError, Share, UploadPlace, UploadSettings, check_bucket};
 

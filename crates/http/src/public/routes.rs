@@ -7,11 +7,18 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpResponse, HttpResponseBuilder, web};
 
-use super::{bosh, chat, host_meta, invite, upload, ws};
+use super::{bosh, chat, home, host_meta, invite, upload, ws};
 
 /// One entry for each file.
-const ROUTES: &[fn(&mut web::ServiceConfig)] =
-    &[host_meta::routes, ws::routes, bosh::routes, upload::routes, chat::routes, invite::routes];
+const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
+    host_meta::routes,
+    ws::routes,
+    bosh::routes,
+    upload::routes,
+    chat::routes,
+    invite::routes,
+    home::routes,
+];
 
 pub(super) fn all(app: &mut web::ServiceConfig) {
     ROUTES.iter().for_each(|routes| routes(app));

@@ -11,8 +11,8 @@ pub struct Site {
     pub domains: Vec<Domain>,
     /// Answers BOSH requests.
     pub bosh: BoshRequests,
-    /// Looks up invitations.
-    pub invitations: Invitations,
+    /// Finds invitations, and creates their accounts.
+    pub invitations: Box<dyn Invitations>,
     /// The folder with the files of the chat for browsers.
     pub chat: PathBuf,
     /// The uploaded files of users. `None`: uploads are disabled.

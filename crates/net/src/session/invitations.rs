@@ -1,11 +1,13 @@
 //! XEP-0445 Pre-Authenticated In-Band Registration, version 0.2.0. A client with the token of an invitation can
 //! create an account, even where registration is closed. The invitation belongs to the host. It is used up once the
-//! account exists.
+//! account exists. A guest can also use it without a stream, on its web page.
 
-use super::Session;
+use super::{Services, Session, register};
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
 use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::Administration;
 use stentor_xml::{Element, ElementBuilder};
@@ -26,13 +28,8 @@ impl Session {
         let preauth = request.child("preauth", ns::PARS);
         let token: Box<str> =
             preauth.as_ref().and_then(|it| it.attribute("token")).unwrap_or_default().into();
-        let services = Arc::clone(&self.services);
-        let show = ask_for("show", Some(&token), None);
-        let host = BareJid::parse(host);
-        let shown = async move {
-            let host = host.map_err(|_| Condition::ItemNotFound)?;
-            ask(&services.administration, &host, &show).await
-        };
+        let (services, host, own) = (Arc::clone(&self.services), host.to_owned(), token.clone());
+        let shown = async move { services.invitation(&host, &own).await };
         let answer = wrap_future::<_, Self>(shown).map(move |shown, session, actor| {
             let answer = match shown {
                 Ok(_) => {
@@ -48,6 +45,40 @@ impl Session {
             session.answer_given(actor);
         });
         actor.spawn(answer);
+    }
+}
+
+impl Services {
+    /// A valid invitation of this host, with the attributes `name` and `contact` if it has them.
+    ///
+    /// # Errors
+    /// `item-not-found` if it is unknown, was used, or has expired.
+    pub async fn invitation(&self, host: &str, token: &str) -> Result<Element, Condition> {
+        let host = BareJid::parse(host).map_err(|_| Condition::ItemNotFound)?;
+        let shown = ask(&self.administration, &host, &ask_for("show", Some(token), None)).await?;
+        shown.ok_or(Condition::InternalServerError)
+    }
+
+    /// Creates the account of an invited guest who has no stream. The rules are those for a client, and the attempt
+    /// counts against the limits of `address` like a client's connection.
+    ///
+    /// # Errors
+    /// The error that a client would get. `item-not-found` means that the invitation is not valid.
+    pub async fn register_invited(
+        self: &Arc<Self>,
+        address: IpAddr,
+        (host, token): (&str, &str),
+        username: &str,
+        password: String,
+    ) -> Result<BareJid, StanzaError> {
+        let _counted = self.addresses.enter(address, Instant::now()).ok_or(Condition::ResourceConstraint)?;
+        if !self.settings.load().host(host).is_some_and(|host| host.invitations) {
+            return Err(Condition::ServiceUnavailable.into());
+        }
+        let account = register::checked(host, username, &password)?;
+        self.invitation(host, token).await?;
+        register::make(Arc::clone(self), account.clone(), password, Some(token.into())).await?;
+        Ok(account)
     }
 }
 

@@ -83,25 +83,34 @@ fn account(host: &str, request: &Stanza) -> Result<(BareJid, String), StanzaErro
         // XEP-0077 3.2: the client is not registered yet.
         return Err(Condition::UnexpectedRequest.into());
     }
+    let text = |name| query.child(name, ns::REGISTER).map(|field| field.text()).unwrap_or_default();
+    let password = text("password");
+    Ok((checked(host, &text("username"), &password)?, password))
+}
+
+/// The account with this username, if both the name and the password are allowed.
+pub(super) fn checked(host: &str, username: &str, password: &str) -> Result<BareJid, StanzaError> {
     let refused = |text: &str| StanzaError::from(Condition::NotAcceptable).with_text(text);
-    let text =
-        |name| query.child(name, ns::REGISTER).map(|field| field.text()).filter(|text| !text.is_empty());
-    let (Some(username), Some(password)) = (text("username"), text("password")) else {
+    if username.is_empty() || password.is_empty() {
         return Err(refused("A username and a password are needed."));
+    }
+    let wrong = |_| {
+        refused(
+            "The username is too long, or has a character that no address may have, such as a space or @.",
+        )
     };
-    let wrong = |_| refused("The username has characters that no address may have, or is too long.");
-    let username = stentor_xmpp::prepare_localpart(&username).map_err(wrong)?;
+    let username = stentor_xmpp::prepare_localpart(username).map_err(wrong)?;
     let account = BareJid::parse(&format!("{username}@{host}")).map_err(wrong)?;
     if account.local() != Some(&*username) || account.domain() != host {
         return Err(refused("The username is the part of the address before the @."));
     }
-    if stentor_xmpp::prepare_password(&password).is_err() {
-        return Err(refused("The password has characters that no password may have."));
+    if stentor_xmpp::prepare_password(password).is_err() {
+        return Err(refused("The password is too long, or has a character that no password may have."));
     }
-    Ok((account, password))
+    Ok(account)
 }
 
-async fn make(
+pub(super) async fn make(
     services: Arc<Services>,
     account: BareJid,
     password: String,

@@ -1,20 +1,16 @@
-//! Invitations (XEP-0401). Operators create them, and guests see them on a web page.
+//! Invitations (XEP-0401). Operators create them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use stentor_config::{Config, HostConfig, Registration};
 use stentor_engine::{Command, Key, Reply};
 use stentor_entities::{Inviting, invitation_uri as uri};
-use stentor_http::{Invitations, Invited};
-use stentor_net::Services;
 use stentor_runtime::Administration;
-use stentor_xml::{Element, ElementBuilder};
+use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
 use super::devices::ask;
-use super::qr;
 use crate::control::{ControlError, ControlErrorKind, ControlResponse, InvitationDetails, InvitationOrder};
 
 /// The settings of the host to which an invitation leads.
@@ -122,24 +118,4 @@ pub(crate) fn invitation_settings(config: &Config) -> BTreeMap<Box<str>, Invitin
         (host.domain.as_str().into(), inviting)
     };
     config.hosts.iter().map(inviting).collect()
-}
-
-/// The content of an invitation's page.
-pub(crate) fn invitation_pages(services: &Arc<Services>, config: &Config) -> Invitations {
-    let (services, web) = (Arc::clone(services), config.web.clone());
-    Invitations(Box::new(move |domain, token| {
-        let (services, web) = (Arc::clone(&services), web.clone());
-        Box::pin(async move {
-            let host = BareJid::parse(&domain).ok()?;
-            let show = ElementBuilder::new("show", ns::STENTOR_INVITATIONS).attr("token", &token).build();
-            let shown: Element = ask(&services.administration, &host, IqType::Get, &show).await.ok()??;
-            let (name, by) = (shown.attribute("name"), shown.attribute("contact"));
-            let page = format!("{}/invite/{domain}/{token}", web.url(&domain));
-            Some(Invited {
-                uri: uri(host.as_str(), &token, name, by, true),
-                by: by.map(str::to_owned),
-                code: qr::svg(&page),
-            })
-        })
-    }))
 }

@@ -4,6 +4,7 @@ mod archives;
 mod cluster;
 mod devices;
 mod handler;
+mod invitation_page;
 mod invitations;
 mod members;
 mod qr;
@@ -14,7 +15,8 @@ mod store;
 mod users;
 
 pub(crate) use handler::Desk;
-pub(crate) use invitations::{invitation_pages, invitation_settings};
+pub(crate) use invitation_page::invitation_pages;
+pub(crate) use invitations::invitation_settings;
 pub(crate) use members::answer_members;
 pub(crate) use qr::qr_lines;
 pub(crate) use server::{Connections, Phase, Server};

@@ -139,6 +139,42 @@ fn smuggled_requests() {
     assert!(answer.is_empty() || status(&answer).starts_with('4'), "{answer}");
 }
 
+/// S032: the page of an invitation has the rules of a client's registration, and logs neither password nor token.
+#[test]
+fn invitation_page_creates_one_account() {
+    let server = start();
+    server.account("juliet@example.org");
+    let invited = server.told(&["invite", "--host", "example.org"]);
+    let token = invited["url"].as_str().unwrap().rsplit('/').next().unwrap();
+    let submit = |token: &str, username: &str, password: &str| {
+        let form = format!("username={username}&password={password}&repeated={password}");
+        let headers =
+            format!("Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n", form.len());
+        exchange(&server, &request("POST", &format!("/invite/example.org/{token}"), &headers, &form))
+    };
+    let before = server.accounts();
+    let long = "p".repeat(4_097);
+    for (token, username, password, expected, text) in [
+        ("unknown", "ann", "nightingale", "404", "not valid"),
+        ("%00%3C", "ann", "nightingale", "404", "not valid"),
+        // Without an invitation, nobody learns which names exist.
+        ("unknown", "juliet", "nightingale", "404", "not valid"),
+        (token, "juliet", "nightingale", "400", "is taken"),
+        (token, "", "nightingale", "400", "are needed"),
+        (token, "ann%40example.net", "nightingale", "400", "no address may have"),
+        (token, "ann", "night%00", "400", "no password may have"),
+        (token, "ann", &long, "400", "too long"),
+        (token, "Ann", "nightingale", "200", "ann@example.org"),
+        (token, "ben", "nightingale", "404", "not valid"),
+    ] {
+        let answer = submit(token, username, password);
+        assert!(status(&answer) == expected && answer.contains(text), "{username}, {text}: {answer}");
+    }
+    assert_eq!(server.accounts(), before + 1);
+    let log = server.log().concat();
+    assert!(!log.contains("nightingale") && !log.contains(token), "{log}");
+}
+
 /// A frame of a client, with a mask of zeros.
 fn frame(first: u8, length: &[u8], payload: &str) -> Vec<u8> {
     let masked: Vec<u8> =

@@ -1,11 +1,84 @@
 // Starts Converse.js for the domain that the page was asked for.
 import "./converse.min.js";
 
-const { domain, websocket } = await (await fetch("settings.json")).json();
+const { converse } = window;
+const { sizzle, stx, u } = converse.env;
+const CHANNEL_SEARCH = "urn:xmpp:channel-search:0:search";
+// Members may see each other's addresses, because end-to-end encryption needs them.
+const PRIVATE_ROOM = { membersonly: true, publicroom: false, whois: "anyone" };
+
+const { domain, url, websocket } = await (await fetch("settings.json")).json();
+const folder = new URL(".", import.meta.url).pathname;
+// A picture from elsewhere stays a link. Loading it would tell that site the reader's address.
+const ownHosts = [new URL(url).hostname];
+
+// The address and the password that a guest has just chosen on the page of an invitation.
+function takeLogin() {
+  const login = sessionStorage.getItem("stentor-login");
+  sessionStorage.removeItem("stentor-login");
+  return login ? { ...JSON.parse(login), auto_login: true } : {};
+}
+
+// The login page shows the domain. Converse's own footer would load logos from its web site.
+function showDomain(api) {
+  const replace = (name, content) => api.elements.define(name, class extends HTMLElement {
+    connectedCallback() {
+      this.replaceChildren(...content());
+    }
+  });
+  replace("converse-brand-logo", () => [Object.assign(document.createElement("h1"), { textContent: domain })]);
+  replace("converse-controlbox-navbar", () => []);
+  replace("converse-footer", () => []);
+}
+
+// A room gets these settings only if it is new.
+function makeRoomsPrivate(api) {
+  api.listen.on("chatRoomInitialized", (room) => {
+    room.set({ auto_configure: true, roomconfig: { ...room.get("roomconfig"), ...PRIVATE_ROOM } });
+  });
+}
+
+// Suggests public rooms of this server (XEP-0433). Converse itself asks a public directory, by an older protocol.
+function searchOwnRooms(api) {
+  async function search(words) {
+    const service = await u.muc.getDefaultMUCService();
+    if (!service) return [];
+    const answer = await api.sendIQ(stx`
+      <iq type="get" to="${service}" xmlns="jabber:client">
+        <search xmlns="${CHANNEL_SEARCH}">
+          <x xmlns="jabber:x:data" type="submit">
+            <field var="FORM_TYPE" type="hidden"><value>${CHANNEL_SEARCH}-params</value></field>
+            <field var="q"><value>${words}</value></field>
+          </x>
+        </search>
+      </iq>`).catch(() => null);
+    return (answer ? sizzle("result item", answer) : []).map((item) => {
+      const address = item.getAttribute("address"), name = item.querySelector("name")?.textContent;
+      return { label: name ? `${name} (${address})` : address, value: address };
+    });
+  }
+  api.elements.define("converse-add-muc-modal", class extends api.elements.registry["converse-add-muc-modal"] {
+    updated(changes) {
+      super.updated(changes);
+      const input = this.querySelector("converse-autocomplete");
+      if (input) input.getAutoCompleteList = search;
+    }
+  });
+}
+
+converse.plugins.add("stentor", {
+  initialize() {
+    for (const adapt of [showDomain, makeRoomsPrivate, searchOwnRooms]) adapt(this._converse.api);
+  },
+});
+
 document.title = domain;
-await window.converse.initialize({
+await converse.initialize({
+  ...takeLogin(),
+  whitelisted_plugins: ["stentor"],
   view_mode: "fullscreen",
-  assets_path: new URL(".", import.meta.url).pathname,
+  assets_path: folder,
+  notification_icon: `${folder}images/logo/conversejs-filled.svg`,
   authentication: "login",
   default_domain: domain,
   websocket_url: websocket,
@@ -13,6 +86,13 @@ await window.converse.initialize({
   allow_non_roster_messaging: true,
   allow_registration: false,
   play_sounds: false,
-  // Neither this list nor anything else is fetched from other sites.
+  muc_nickname_from_jid: true,
+  muc_roomid_policy_hint: "A new groupchat is <b>private</b>: only people whom you invite can enter it or read it.",
+  // Without a service, Converse shows no field for the name of a room. `searchOwnRooms` does the search.
+  muc_search_service: domain,
+  allowed_audio_domains: ownHosts,
+  allowed_image_domains: ownHosts,
+  allowed_video_domains: ownHosts,
+  embed_3rd_party_media_players: false,
   xmpp_providers_url: "",
 });

@@ -1,5 +1,6 @@
 //! The public HTTP port, as browsers use it.
 
+mod pages;
 mod s3;
 mod uploads;
 
@@ -8,9 +9,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use stentor_http::{
-    BoshRequests, Domain, Invitations, Invited, PublicServer, Share, Site, UploadPlace, UploadSettings,
-};
+use stentor_http::{BoshRequests, Domain, PublicServer, Share, Site, UploadPlace, UploadSettings};
 use stentor_upload::SlotKey;
 
 struct Web {
@@ -41,11 +40,7 @@ impl Web {
             bosh: BoshRequests(Box::new(|_, body| {
                 Box::pin(async { String::from_utf8(body).expect("text") })
             })),
-            invitations: Invitations(Box::new(|host, token| {
-                let uri = format!("xmpp:{host}?register;preauth={token}");
-                let invited = Invited { uri, by: Some("<romeo>".to_owned()), code: "<svg/>".to_owned() };
-                Box::pin(async move { (token == "good").then_some(invited) })
-            })),
+            invitations: Box::new(pages::OneInvitation),
             chat: folder.path().join("chat"),
             uploads: Some(settings),
         };
@@ -92,21 +87,6 @@ impl Web {
 const ANY_ORIGIN: &str = "access-control-allow-origin: *\r\n";
 
 #[test]
-fn invitation_page_leads_to_an_app() {
-    let web = Web::start();
-    let request =
-        "GET /invite/example.org/good HTTP/1.1\nHost: example.org\nUser-Agent: Mozilla/5.0 (iPhone; CPU)";
-    let headers = ["200 ok", "referrer-policy: no-referrer", "cache-control: no-store", "default-src 'none'"];
-    let page = String::from_utf8(web.check(request, &headers)).expect("text");
-    assert!(page.contains("href=\"xmpp:example.org?register;preauth=good\""), "{page}");
-    assert!(page.contains("&lt;romeo&gt; invites you") && !page.contains("<romeo>"), "{page}");
-    let place = |text: &str| page.find(text).expect("it is there");
-    assert!(place("iPhone and iPad") < place("Android"), "the guest's own system comes first");
-    web.check("GET /invite/example.org/used HTTP/1.1\nHost: example.org", &["404 not found"]);
-    web.check("GET /invite/elsewhere.example/good HTTP/1.1\nHost: example.org", &["404 not found"]);
-}
-
-#[test]
 fn any_origin_can_read_connection_methods() {
     let web = Web::start();
     let xrd = web
@@ -142,6 +122,7 @@ fn chat_page_loads_no_foreign_code() {
             "200 ok",
             "content-security-policy: default-src 'none'; script-src 'self'",
             "wss://example.org:5443/ws",
+            "img-src 'self' data: blob: https://example.org:5443/; media-src 'self' blob: https://example.org:5443/;",
         ],
     );
     assert!(

@@ -1,0 +1,107 @@
+//! The server's own pages: `/` and the invitations.
+
+use stentor_http::{Asking, Guest, GuestError, Invitations, Invited};
+
+use super::Web;
+
+/// Knows the token `good`, and accepts any guest whose name is not `taken`.
+pub(super) struct OneInvitation;
+
+impl Invitations for OneInvitation {
+    fn find<'a>(&'a self, host: &'a str, token: &'a str) -> Asking<'a, Invited> {
+        let uri = format!("xmpp:{host}?register;preauth={token}");
+        let invited = Invited { uri, by: Some("<romeo>".to_owned()), name: None, code: "<svg/>".to_owned() };
+        Box::pin(async move {
+            match token {
+                "good" => Ok(invited),
+                "unreachable" => Err(GuestError::Fault),
+                _ => Err(GuestError::Invalid),
+            }
+        })
+    }
+
+    fn accept(&self, guest: Guest) -> Asking<'_, String> {
+        Box::pin(async move {
+            match guest.username.as_str() {
+                "taken" => Err(GuestError::Refused("It is <taken>.".to_owned())),
+                name => Ok(format!("{name}@{}", guest.host)),
+            }
+        })
+    }
+}
+
+#[test]
+fn invitation_page_leads_to_an_app() {
+    let web = Web::start();
+    let request =
+        "GET /invite/example.org/good HTTP/1.1\nHost: example.org\nUser-Agent: Mozilla/5.0 (iPhone; CPU)";
+    let headers = ["200 ok", "referrer-policy: no-referrer", "cache-control: no-store", "default-src 'none'"];
+    let page = String::from_utf8(web.check(request, &headers)).expect("text");
+    assert!(page.contains("href=\"xmpp:example.org?register;preauth=good\""), "{page}");
+    assert!(page.contains("&lt;romeo&gt; invites you") && !page.contains("<romeo>"), "{page}");
+    let place = |text: &str| page.find(text).expect("it is there");
+    assert!(place("iPhone and iPad") < place("Android"), "the guest's own system comes first");
+    web.check("GET /invite/example.org/used HTTP/1.1\nHost: example.org", &["404 not found"]);
+    web.check("GET /invite/elsewhere.example/good HTTP/1.1\nHost: example.org", &["404 not found"]);
+}
+
+#[test]
+fn fault_does_not_call_an_invitation_used() {
+    let request = "GET /invite/example.org/unreachable HTTP/1.1\nHost: example.org";
+    let page = String::from_utf8(Web::start().check(request, &["503"])).expect("text");
+    assert!(page.contains("Try again later") && !page.contains("expired"), "{page}");
+}
+
+#[test]
+fn form_is_accepted_or_explained() {
+    const GOOD: &str = "username=ann+&password=secret&repeated=secret";
+    const WELCOME: &str = ">ann@example.org<";
+    let web = Web::start();
+    let long = format!("{GOOD}{}", "t".repeat(33 * 1024));
+    for (header, form, status, expected) in [
+        ("Sec-Fetch-Site: same-origin\nOrigin: null", GOOD, "200", WELCOME),
+        ("Origin: https://example.org", GOOD, "200", WELCOME),
+        ("Origin: null", GOOD, "200", WELCOME),
+        ("Sec-Fetch-Site: cross-site\nOrigin: null", GOOD, "403", "Another site"),
+        ("Sec-Fetch-Site: same-site", GOOD, "403", "Another site"),
+        ("Origin: https://elsewhere.example", GOOD, "403", "Another site"),
+        ("Accept: */*", "username=%22%3E%3Cb&password=secret&repeated=secre", "400", "\"&quot;&gt;&lt;b\""),
+        ("Accept: */*", "username=ann&password=secret&repeated=secre", "400", "passwords differ"),
+        ("Accept: */*", "username=taken&password=secret&repeated=secret", "400", "It is &lt;taken&gt;."),
+        ("Accept: */*", "username=ann&password=secret", "400", "incomplete"),
+        ("Accept: */*", &long, "400", "too long"),
+    ] {
+        let request = format!(
+            "POST /invite/example.org/good HTTP/1.1\nHost: example.org\n{header}\n\
+             Content-Type: application/x-www-form-urlencoded\nContent-Length: {}",
+            form.len()
+        );
+        let (head, page) = web.ask(&request, form.as_bytes());
+        let page = String::from_utf8(page).expect("text");
+        assert!(head.starts_with(&format!("http/1.1 {status}")), "{header} {expected}: {head}");
+        assert!(page.contains(expected), "{header} {expected}: {page}");
+        assert!(
+            !head.contains("secret") && !page.contains("secret"),
+            "the password is sent back: {head}{page}"
+        );
+    }
+}
+
+#[test]
+fn home_page_leads_to_chat_and_apps() {
+    let web = Web::start();
+    let home = || {
+        let page = web.check("GET / HTTP/1.1\nHost: example.net:5443", &["200 ok", "default-src 'none'"]);
+        String::from_utf8(page).expect("text")
+    };
+    assert!(
+        home().contains("<h1>Chat at example.net</h1>") && home().contains("Conversations"),
+        "{}",
+        home()
+    );
+    assert!(!home().contains("href=\"chat/\""), "there is no chat yet");
+    let chat = web.folder.path().join("chat");
+    std::fs::create_dir(&chat).expect("a folder");
+    std::fs::write(chat.join("converse.min.js"), "").expect("a file");
+    assert!(home().contains("href=\"chat/\""), "{}", home());
+}
