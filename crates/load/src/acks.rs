@@ -41,6 +41,15 @@ impl Counters {
         self.sent.wrapping_sub(self.acknowledged)
     }
 
+    /// The number of stanzas sent.
+    pub(crate) fn sent(&self) -> u32 {
+        self.sent
+    }
+
+    pub(crate) fn restart_received(&mut self) {
+        self.received = 0;
+    }
+
     pub(crate) fn note_received(&mut self) {
         self.received = self.received.wrapping_add(1);
     }

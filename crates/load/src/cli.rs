@@ -6,7 +6,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::common::{Common, Seconds, interval};
 use crate::target::Resumption;
-use crate::{archive, failover, joins, letters, nodes, occupants, reconnect, rooms};
+use crate::{archive, chaos, failover, joins, letters, nodes, occupants, reconnect, rooms};
 
 /// Puts an XMPP server under load and checks that it loses nothing.
 ///
@@ -32,10 +32,25 @@ use crate::{archive, failover, joins, letters, nodes, occupants, reconnect, room
 #[command(name = "stentor-load", version, max_term_width = 110)]
 pub(crate) struct Cli {
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: Task,
 }
 
 /// The subcommands.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Task {
+    #[command(flatten)]
+    Scenario(Box<Command>),
+    /// Mixed traffic while servers, database and network fail, and a verdict on what the clients saw
+    ///
+    /// Without --domain, it starts a cluster with its database and a second server on this machine, and causes the
+    /// faults. With --domain, it runs the same traffic against your cluster, and you cause the faults.
+    ///
+    /// The exit code is 0 if the promise held, 1 if it did not or the run proves nothing, and 2 if the run could not
+    /// be made.
+    Chaos(Box<chaos::Options>),
+}
+
+/// The subcommands that put one kind of load on a running server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Pairs of clients send each other messages

@@ -157,6 +157,7 @@ impl Common {
             servers,
             is_direct_tls: self.direct_tls,
             websocket: self.websocket.clone(),
+            bosh: None,
             connector: connector(trust, self.direct_tls).map_err(|error| error.to_string())?,
             server_name: server_name(&self.domain)?,
             sources: self.source.clone(),
@@ -173,17 +174,17 @@ impl Common {
     }
 }
 
-fn server_name(domain: &str) -> Result<ServerName<'static>, String> {
+pub(crate) fn server_name(domain: &str) -> Result<ServerName<'static>, String> {
     ServerName::try_from(domain.to_owned()).map_err(|_| format!("{domain}: not a domain that TLS can name"))
 }
 
-fn resolve(connect: &str) -> Result<SocketAddr, String> {
+pub(crate) fn resolve(connect: &str) -> Result<SocketAddr, String> {
     let mut addresses = connect.to_socket_addrs().map_err(|error| format!("{connect}: {error}"))?;
     addresses.next().ok_or_else(|| format!("{connect}: no address"))
 }
 
 #[expect(clippy::disallowed_methods, reason = "no code of the server is used here")]
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let complain = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let certificates = read.map_err(|error| complain(&error))?;

@@ -90,6 +90,12 @@ pub(crate) struct Link {
     pub(crate) round_trips: u64,
     /// The full JID that the server bound.
     pub(crate) jid: String,
+    /// The id in the server's stream header.
+    pub(crate) stream_id: Option<String>,
+    /// Stanzas that arrived between resource binding and the start of stream management.
+    pub(crate) early: Vec<String>,
+    /// The stream is that of a component (XEP-0114), whose answers must name their sender.
+    pub(crate) is_component: bool,
 }
 
 impl Link {
@@ -108,6 +114,9 @@ impl Link {
             is_asking: false,
             round_trips: 0,
             jid: String::new(),
+            stream_id: None,
+            early: Vec::new(),
+            is_component: false,
         }
     }
 
@@ -132,6 +141,13 @@ impl Link {
     pub(crate) fn enable_stream_management(&mut self, ack_every: u32) {
         self.counters = Some(Counters::default());
         self.ack_every = ack_every.max(1);
+    }
+
+    /// Counts received stanzas from 0 again.
+    pub(crate) fn restart_received_count(&mut self) {
+        if let Some(counters) = &mut self.counters {
+            counters.restart_received();
+        }
     }
 
     /// Keeps each stanza sent from here on until it is acknowledged. So the stream with this `id` can be resumed.
@@ -201,7 +217,8 @@ impl Link {
         }
     }
 
-    fn ask(&mut self) {
+    /// Asks for an acknowledgement.
+    pub(crate) fn ask(&mut self) {
         self.output.extend_from_slice(b"<r xmlns='urn:xmpp:sm:3'/>");
         self.is_ack_awaited = true;
     }
@@ -214,6 +231,11 @@ impl Link {
     /// The number of stanzas that the server has not acknowledged. 0 without stream management.
     pub(crate) fn unacknowledged(&self) -> u32 {
         self.counters.map_or(0, |counters| counters.unacknowledged())
+    }
+
+    /// The number of stanzas sent. 0 without stream management.
+    pub(crate) fn sent(&self) -> u32 {
+        self.counters.map_or(0, |counters| counters.sent())
     }
 
     /// Writes the pending output and reads the available input. Ready once something was read.
@@ -257,7 +279,7 @@ impl Link {
             text.push_str(std::str::from_utf8(bytes).map_err(|_| LinkError::Malformed)?);
             self.input.advance(found.end);
             match found.item {
-                Item::Header => {}
+                Item::Header => self.stream_id = element::attribute(text, "id").map(str::to_owned),
                 Item::End => return Ok(Next::End),
                 Item::Element if self.answer_common(text)? => {}
                 Item::Element => return Ok(Next::Element),
@@ -334,7 +356,9 @@ impl Link {
         let id = element::attribute(text, "id").unwrap_or_default();
         let to = element::attribute(text, "from").map(|from| format!(" to='{from}'")).unwrap_or_default();
         let kind = if error.is_empty() { "result" } else { "error" };
-        let answer = format!("<iq type='{kind}' id='{id}'{to}>{error}</iq>");
+        let from = element::attribute(text, "to").filter(|_| self.is_component);
+        let from = from.map(|asked| format!(" from='{asked}'")).unwrap_or_default();
+        let answer = format!("<iq type='{kind}' id='{id}'{to}{from}>{error}</iq>");
         self.stanza().extend_from_slice(answer.as_bytes());
         self.stanza_done();
     }
@@ -352,9 +376,25 @@ impl Link {
         Ok(())
     }
 
+    /// Waits for the next element that is not a stanza. The stanzas before it are kept in `early`.
+    pub(crate) async fn element_after_stanzas(&mut self, text: &mut String) -> Result<(), LinkError> {
+        loop {
+            self.element(text).await?;
+            if !matches!(element::name(text), "message" | "presence" | "iq") {
+                return Ok(());
+            }
+            self.early.push(text.clone());
+        }
+    }
+
+    /// Ends the client's side of the stream. The server's side can still be read.
+    pub(crate) fn end_stream(&mut self) {
+        self.output.extend_from_slice(self.io.stream_end());
+    }
+
     /// Ends the stream in both directions (RFC 6120 4.4). Errors are ignored.
     pub(crate) async fn close(&mut self) {
-        self.output.extend_from_slice(self.io.stream_end());
+        self.end_stream();
         let mut text = String::new();
         while !matches!(self.next(&mut text), Ok(Next::End) | Err(_)) {
             if self.progress().await.is_err() {

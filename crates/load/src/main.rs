@@ -2,6 +2,8 @@
 
 mod acks;
 mod archive;
+mod bosh;
+mod chaos;
 mod chat;
 mod check;
 mod cli;
@@ -41,7 +43,7 @@ use std::sync::Arc;
 
 use clap::Parser;
 
-use crate::cli::{Cli, Command};
+use crate::cli::{Cli, Command, Task};
 use crate::common::Common;
 use crate::failover::{Field, Outcome};
 use crate::link::LinkError;
@@ -55,7 +57,11 @@ use crate::target::Target;
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    match start(cli.command) {
+    let result = match cli.command {
+        Task::Chaos(options) => chaos::run(&options),
+        Task::Scenario(command) => start(*command),
+    };
+    match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(message) => {

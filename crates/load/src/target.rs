@@ -11,6 +11,7 @@ use rustls_pki_types::ServerName;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::TlsConnector;
 
+use crate::bosh;
 use crate::element::{self, escape};
 use crate::link::{Link, LinkError};
 use crate::scram::{Exchange, HashFunction, KeyCache};
@@ -58,6 +59,8 @@ pub(crate) struct Target {
     pub(crate) is_direct_tls: bool,
     /// The path of the WebSocket. `None` for a TCP stream.
     pub(crate) websocket: Option<String>,
+    /// The path for BOSH. `None` for a TCP stream.
+    pub(crate) bosh: Option<String>,
     pub(crate) connector: TlsConnector,
     pub(crate) server_name: ServerName<'static>,
     /// The local addresses to connect from, in turn. If empty, the system chooses.
@@ -170,6 +173,13 @@ impl Target {
             let socket = WebSocket::open(stream, &self.domain, path).await?;
             return Ok(Link::new(Io::WebSocket(Box::new(socket))));
         }
+        if let Some(path) = &self.bosh {
+            let second = self.connect(server).await?;
+            second.set_nodelay(true)?;
+            let secure = |stream| self.connector.connect(self.server_name.clone(), stream);
+            let connections = tokio::try_join!(secure(stream), secure(second))?;
+            return Ok(Link::new(Io::Bosh(bosh::open(connections.into(), &self.domain, path)?)));
+        }
         if self.is_direct_tls {
             return Ok(Link::new(self.handshake(stream).await?));
         }
@@ -271,10 +281,13 @@ impl Target {
             let max = max.unwrap_or_default();
             let enable = format!("<enable xmlns='urn:xmpp:sm:3' resume='true'{max}/>");
             link.raw().extend_from_slice(enable.as_bytes());
-            // Both sides count from this element on. The client has sent nothing since its request, so no stanza is
-            // missed.
-            expect(link, "stream management", "enabled", text).await?;
+            // XEP-0198 4: sent stanzas count from the request on, and received ones from the answer on.
             link.enable_stream_management(ack_every);
+            link.element_after_stanzas(text).await?;
+            if element::name(text) != "enabled" {
+                return Err(LinkError::Refused { stage: "stream management", answer: text.clone() });
+            }
+            link.restart_received_count();
             let is_resumable = matches!(element::attribute(text, "resume"), Some("true" | "1"));
             let id = element::attribute(text, "id").filter(|_| is_resumable && self.resumption.is_some());
             if let Some(id) = id {

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
@@ -19,6 +19,8 @@ pub(crate) enum Io {
     Tls(Box<TlsStream<TcpStream>>),
     /// RFC 7395, over TLS.
     WebSocket(Box<WebSocket>),
+    /// The pipe to the task that makes the requests of BOSH.
+    Bosh(DuplexStream),
     /// The TLS handshake owns the socket.
     Taken,
 }
@@ -34,6 +36,7 @@ impl Io {
             Self::Plain(stream) => poll_read(stream, into, cx).map_err(LinkError::from),
             Self::Tls(stream) => poll_read(stream.as_mut(), into, cx).map_err(LinkError::from),
             Self::WebSocket(socket) => socket.poll_read(into, cx),
+            Self::Bosh(pipe) => poll_read(pipe, into, cx).map_err(LinkError::from),
             Self::Taken => Poll::Ready(Err(LinkError::Closed)),
         }
     }
@@ -44,6 +47,7 @@ impl Io {
             Self::Plain(stream) => Pin::new(stream).poll_write(cx, due).map_err(LinkError::from),
             Self::Tls(stream) => Pin::new(stream).poll_write(cx, due).map_err(LinkError::from),
             Self::WebSocket(socket) => socket.poll_write(due, cx),
+            Self::Bosh(pipe) => Pin::new(pipe).poll_write(cx, due).map_err(LinkError::from),
             Self::Taken => Poll::Ready(Err(LinkError::Closed)),
         }
     }
@@ -53,7 +57,7 @@ impl Io {
         match self {
             Self::Tls(stream) => Pin::new(stream).poll_flush(cx),
             Self::WebSocket(socket) => socket.poll_flush(cx),
-            Self::Plain(_) | Self::Taken => Poll::Ready(Ok(())),
+            Self::Plain(_) | Self::Bosh(_) | Self::Taken => Poll::Ready(Ok(())),
         }
     }
 
@@ -62,7 +66,7 @@ impl Io {
         let stream = match self {
             Self::Tls(stream) => stream,
             Self::WebSocket(socket) => socket.tls(),
-            Self::Plain(_) | Self::Taken => return None,
+            Self::Plain(_) | Self::Bosh(_) | Self::Taken => return None,
         };
         let (_, connection) = stream.get_ref();
         let suite = connection.negotiated_cipher_suite()?.suite();

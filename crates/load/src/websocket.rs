@@ -155,7 +155,7 @@ impl WebSocket {
 }
 
 /// Adds the namespace to a stanza, because a WebSocket message has no element around it (RFC 7395 3.3.3).
-fn with_namespace(element: &[u8]) -> [&[u8]; 3] {
+pub(crate) fn with_namespace(element: &[u8]) -> [&[u8]; 3] {
     let start = element.split(|byte| *byte == b'>').next().unwrap_or_default();
     let names: [&[u8]; 3] = [b"<message", b"<presence", b"<iq"];
     let name = names.into_iter().find(|name| element.starts_with(name));

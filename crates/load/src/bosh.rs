@@ -1,0 +1,198 @@
+//! The client's side of BOSH (XEP-0124, XEP-0206). A task turns an ordinary stream into HTTP requests, and their
+//! answers back into a stream. It repeats no request: after a failure the stream ends, and stream management resumes it.
+
+use std::collections::VecDeque;
+use std::io;
+
+use bytes::{Buf, BytesMut};
+use memchr::memmem;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+
+use crate::element::{self, escape};
+use crate::link::LinkError;
+use crate::scan::{Item, Scanner};
+use crate::websocket::with_namespace;
+
+/// The bytes that wait between the stream and the task, in each direction.
+const PIPE_BYTES: usize = 4 << 20;
+/// The largest answer.
+const ANSWER_BYTES_MAX: usize = 4 << 20;
+const NAMESPACES: &str = "xmlns='http://jabber.org/protocol/httpbind' xmlns:xmpp='urn:xmpp:xbosh'";
+
+/// Starts a session on two connections: the server holds a request on one, and the other is free for sending. Returns
+/// the pipe that carries the stream.
+pub(crate) fn open(
+    connections: [TlsStream<TcpStream>; 2],
+    domain: &str,
+    path: &str,
+) -> io::Result<DuplexStream> {
+    let (ours, pipe) = tokio::io::duplex(PIPE_BYTES);
+    let session = Session {
+        pipe,
+        domain: domain.to_owned(),
+        path: path.to_owned(),
+        idle: connections.map(|stream| Connection { stream, input: BytesMut::new() }).into(),
+        busy: VecDeque::new(),
+        sid: None,
+        rid: getrandom::u32().map_err(io::Error::other)?.into(),
+        scanner: Scanner::default(),
+        unsent: BytesMut::new(),
+    };
+    // The end of the task closes the pipe, which is how the stream learns of a failure.
+    tokio::spawn(session.run());
+    Ok(ours)
+}
+
+struct Session {
+    pipe: DuplexStream,
+    domain: String,
+    path: String,
+    idle: Vec<Connection>,
+    /// The connections with an open request, the oldest first.
+    busy: VecDeque<Connection>,
+    sid: Option<String>,
+    rid: u64,
+    scanner: Scanner,
+    unsent: BytesMut,
+}
+
+impl Session {
+    async fn run(mut self) -> Result<(), LinkError> {
+        loop {
+            self.request().await?;
+            let oldest = self.busy.front_mut();
+            let answer = async move {
+                match oldest {
+                    Some(connection) => connection.answer().await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                answer = answer => self.pass_on(&answer?).await?,
+                count = self.pipe.read_buf(&mut self.unsent) => if count? == 0 { return Ok(()) },
+            }
+        }
+    }
+
+    /// Sends what the client wrote, or an empty request if the server holds none.
+    async fn request(&mut self) -> Result<(), LinkError> {
+        if self.idle.is_empty() || (self.sid.is_none() && !self.busy.is_empty()) {
+            return Ok(());
+        }
+        let (attributes, payload) = self.take_unsent().await?;
+        if attributes.is_empty() && payload.is_empty() && (self.sid.is_none() || !self.busy.is_empty()) {
+            return Ok(());
+        }
+        self.rid += 1;
+        let Self { domain, path, rid, .. } = &*self;
+        let sid = self.sid.as_ref().map(|sid| format!(" sid='{sid}'")).unwrap_or_default();
+        let payload = String::from_utf8_lossy(&payload);
+        let body = format!("<body {NAMESPACES} rid='{rid}'{sid}{attributes}>{payload}</body>");
+        let request = format!(
+            "POST {path} HTTP/1.1\r\nHost: {domain}\r\nContent-Type: text/xml; charset=utf-8\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let Some(mut connection) = self.idle.pop() else { return Ok(()) };
+        connection.stream.write_all(request.as_bytes()).await?;
+        connection.stream.flush().await?;
+        self.busy.push_back(connection);
+        Ok(())
+    }
+
+    /// Takes the whole elements that the client wrote. The start and the end of its stream become attributes.
+    async fn take_unsent(&mut self) -> Result<(String, Vec<u8>), LinkError> {
+        if self.unsent.starts_with(b"<?xml") {
+            self.scanner = Scanner::default();
+        }
+        let (mut attributes, mut payload) = (String::new(), Vec::new());
+        while attributes.is_empty()
+            && let Some(found) = self.scanner.next(&self.unsent).map_err(|_| LinkError::Malformed)?
+        {
+            let to = escape(&self.domain);
+            match found.item {
+                Item::Element => {
+                    payload.extend(
+                        with_namespace(self.unsent.get(found.start..found.end).unwrap_or_default()).concat(),
+                    );
+                }
+                Item::End => attributes = " type='terminate'".to_owned(),
+                Item::Header => {
+                    attributes = match self.sid {
+                        Some(_) => format!(" to='{to}' xmpp:restart='true'"),
+                        None => format!(" to='{to}' ver='1.11' wait='30' hold='1' xmpp:version='1.0'"),
+                    };
+                    self.pipe.write_all(b"<stream:stream>").await?;
+                }
+            }
+            self.unsent.advance(found.end);
+        }
+        Ok((attributes, payload))
+    }
+
+    /// Gives the content of the oldest request's answer to the client.
+    async fn pass_on(&mut self, body: &str) -> Result<(), LinkError> {
+        self.idle.extend(self.busy.pop_front());
+        if self.sid.is_none() {
+            self.sid = Some(element::attribute(body, "sid").ok_or(LinkError::Closed)?.to_owned());
+        }
+        let content = body.split_once('>').and_then(|(_, rest)| rest.trim_end().strip_suffix("</body>"));
+        self.pipe.write_all(content.unwrap_or_default().as_bytes()).await?;
+        if element::attribute(body, "type") == Some("terminate") { Err(LinkError::Closed) } else { Ok(()) }
+    }
+}
+
+/// An HTTP connection that is kept alive.
+struct Connection {
+    stream: TlsStream<TcpStream>,
+    input: BytesMut,
+}
+
+impl Connection {
+    /// Waits for the body of the next answer. It is cancel safe.
+    async fn answer(&mut self) -> Result<String, LinkError> {
+        loop {
+            if let Some(body) = take_body(&mut self.input)? {
+                return Ok(body);
+            }
+            self.input.reserve(4096);
+            if self.input.len() > ANSWER_BYTES_MAX || self.stream.read_buf(&mut self.input).await? == 0 {
+                return Err(LinkError::Closed);
+            }
+        }
+    }
+}
+
+/// Takes an HTTP answer from the input, and returns its body. `None` if it is not complete yet.
+fn take_body(input: &mut BytesMut) -> Result<Option<String>, LinkError> {
+    let Some(start) = memmem::find(input, b"\r\n\r\n").map(|end| end + 4) else { return Ok(None) };
+    let head = String::from_utf8_lossy(input.get(..start).unwrap_or_default()).to_ascii_lowercase();
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok());
+    let Some(length) = length.filter(|_| head.starts_with("http/1.1 200")) else {
+        return Err(LinkError::Refused { stage: "BOSH", answer: head });
+    };
+    let end = start.saturating_add(length);
+    let Some(body) = input.get(start..end) else { return Ok(None) };
+    let body = String::from_utf8_lossy(body).into_owned();
+    input.advance(end);
+    Ok(Some(body))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answer_is_taken_once_it_is_whole() {
+        let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n<body/>HTTP";
+        for length in 0..answer.len() - 4 {
+            assert_eq!(take_body(&mut BytesMut::from(&answer[..length])).unwrap(), None);
+        }
+        let mut input = BytesMut::from(&answer[..]);
+        assert_eq!(take_body(&mut input).unwrap().as_deref(), Some("<body/>"));
+        assert_eq!(&input[..], b"HTTP");
+        assert!(take_body(&mut BytesMut::from("HTTP/1.1 404 No\r\nContent-Length: 0\r\n\r\n")).is_err());
+    }
+}

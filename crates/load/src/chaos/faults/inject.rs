@@ -1,0 +1,92 @@
+//! Causes one fault, lets it last, and heals it.
+
+use super::{Entry, Kind};
+use crate::chaos::history::{Millis, pause};
+use crate::chaos::testbed::{Effect, End, Rule, Server, Stop, Testbed};
+use crate::chaos::traffic::{Cut, Traffic};
+
+/// The time for which a flapping partition is there, and then gone.
+const FLAP: Millis = 1_000;
+const SLOW_NETWORK: Effect = Effect::Delay(200);
+const SLOW_DATABASE: Effect = Effect::Delay(50);
+const HOUR: i64 = 3_600;
+
+pub(super) async fn inject(entry: Entry, testbed: &Testbed, traffic: &Traffic) -> Result<(), String> {
+    let Entry { kind, duration, member: number, at } = entry;
+    let (member, all) = (testbed.member(number)?, testbed.members());
+    let (network, database) = (&testbed.network, &testbed.database);
+    let with_all =
+        |end, effect| (1..=all.len() + 1).flat_map(move |one| Rule::both(End::Member(one), end, effect));
+    let between_members =
+        |effect| (1..=all.len() + 1).flat_map(move |one| with_all(End::Member(one), effect));
+    let rules: Vec<Rule> = match kind {
+        Kind::Kill => return restart(&[member], Stop::Kill, duration).await,
+        Kind::KillAll => return restart(&all.iter().collect::<Vec<_>>(), Stop::Kill, duration).await,
+        Kind::Drain => return restart(&[member], Stop::Drain, duration).await,
+        Kind::OtherServerKill => return restart(&[testbed.other()?], Stop::Kill, duration).await,
+        Kind::RollingRestart => {
+            for member in all {
+                restart(&[member], Stop::Drain, duration / all.len() as Millis).await?;
+            }
+            return Ok(());
+        }
+        Kind::JoinLeave => return testbed.spare.run_for(duration).await,
+        Kind::Freeze => return member.freeze(duration).await,
+        Kind::ClockAhead => return member.shift_clock(HOUR, duration).await,
+        Kind::ClockBack => return member.shift_clock(-HOUR, duration).await,
+        Kind::DatabaseKill => return database.crash(duration).await,
+        Kind::DatabaseFreeze => return database.freeze(duration).await,
+        Kind::DatabaseFailover => return database.fail_over(duration).await,
+        Kind::DiskFull => return database.fill_disk(duration).await,
+        Kind::ClientBreak | Kind::ClientHalfOpen => {
+            traffic
+                .cut(if kind == Kind::ClientBreak { Cut::Break } else { Cut::HalfOpen }, at as usize / 100);
+            Vec::new()
+        }
+        Kind::PartitionFlapping => {
+            for _ in 0..duration.div_ceil(2 * FLAP) {
+                network.impose(two_sides(number, all.len()), FLAP).await;
+                pause(FLAP).await;
+            }
+            return Ok(());
+        }
+        Kind::Partition => two_sides(number, all.len()),
+        Kind::PartitionOneWay => {
+            between_members(Effect::Cut).filter(|rule| rule.from == End::Member(number)).collect()
+        }
+        Kind::PartitionDatabase => Rule::both(End::Member(number), End::Database, Effect::Cut).into(),
+        Kind::GossipLoss => between_members(Effect::LoseGossip).collect(),
+        Kind::SlowLinks => between_members(SLOW_NETWORK).collect(),
+        Kind::DatabaseSlow => with_all(End::Database, SLOW_DATABASE).collect(),
+        Kind::OtherServerCut => Rule::both(End::Cluster, End::OtherServer, Effect::Cut).into(),
+        Kind::OtherServerSlow => Rule::both(End::Cluster, End::OtherServer, SLOW_NETWORK).into(),
+        Kind::Several => return Err("a schedule names the single faults".to_owned()),
+    };
+    network.impose(rules, duration).await;
+    Ok(())
+}
+
+/// Stops the servers, and starts them again after the time.
+async fn restart(servers: &[&Server], stop: Stop, duration: Millis) -> Result<(), String> {
+    let mut turns = Vec::new();
+    for server in servers {
+        turns.push(server.turn().await);
+    }
+    for server in servers {
+        server.stop(stop).await;
+    }
+    pause(duration).await;
+    servers.iter().try_for_each(|server| server.start())?;
+    for server in servers {
+        server.ready().await?;
+    }
+    Ok(())
+}
+
+/// Cuts the smaller half of the members, which begins with `first`, off from all others.
+fn two_sides(first: usize, members: usize) -> Vec<Rule> {
+    let side: Vec<usize> = (0..members / 2).map(|step| (first - 1 + step) % members + 1).collect();
+    let others = || (1..=members + 1).filter(|other| !side.contains(other));
+    let pairs = side.iter().flat_map(|one| others().map(|other| (*one, other)));
+    pairs.flat_map(|(one, other)| Rule::both(End::Member(one), End::Member(other), Effect::Cut)).collect()
+}

@@ -1,0 +1,87 @@
+//! The faults by name.
+
+use clap::ValueEnum;
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Kind {
+    /// A member gets kill -9, and starts again
+    Kill,
+    /// All members get kill -9, and start again
+    KillAll,
+    /// A member hangs (SIGSTOP)
+    Freeze,
+    /// A member moves its accounts to the others, stops, and starts again
+    Drain,
+    /// All members do so, one after the other
+    RollingRestart,
+    /// One more member joins, and leaves again
+    JoinLeave,
+    /// The members are split into two sides
+    Partition,
+    /// A member hears the others, but they do not hear it
+    PartitionOneWay,
+    /// A member reaches the others, but not the database
+    PartitionDatabase,
+    /// A partition comes and goes every second
+    PartitionFlapping,
+    /// All gossip is lost, and the links work
+    GossipLoss,
+    /// The links between members take 200 ms
+    SlowLinks,
+    /// The database crashes, and starts again
+    DatabaseKill,
+    /// The database hangs (SIGSTOP)
+    DatabaseFreeze,
+    /// The way to the database takes 100 ms
+    DatabaseSlow,
+    /// The database crashes, and its synchronous standby takes over. Needs pg_basebackup and psql
+    DatabaseFailover,
+    /// The database cannot write to its files
+    DiskFull,
+    /// A member's clock is an hour ahead. Needs libfaketime
+    ClockAhead,
+    /// A member's clock is an hour behind. Needs libfaketime
+    ClockBack,
+    /// The connections of half of the clients break
+    ClientBreak,
+    /// They break, and the server does not notice it
+    ClientHalfOpen,
+    /// The second server gets kill -9, and starts again
+    OtherServerKill,
+    /// The network to the second server is cut
+    OtherServerCut,
+    /// The way to the second server takes 200 ms
+    OtherServerSlow,
+    /// Three of the other faults at once
+    Several,
+}
+
+impl Kind {
+    pub(crate) fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// Returns whether the fault happens to one member, which the schedule names.
+    pub(crate) fn has_member(self) -> bool {
+        matches!(self, Self::Kill | Self::Freeze | Self::Drain | Self::PartitionDatabase)
+            || self.needs_peers()
+            || self.needs_faketime()
+    }
+
+    pub(crate) fn needs_peers(self) -> bool {
+        matches!(self, Self::Partition | Self::PartitionOneWay | Self::PartitionFlapping)
+    }
+
+    pub(crate) fn needs_faketime(self) -> bool {
+        matches!(self, Self::ClockAhead | Self::ClockBack)
+    }
+
+    pub(crate) fn needs_standby(self) -> bool {
+        self == Self::DatabaseFailover
+    }
+
+    pub(crate) fn needs_other_server(self) -> bool {
+        matches!(self, Self::OtherServerKill | Self::OtherServerCut | Self::OtherServerSlow)
+    }
+}

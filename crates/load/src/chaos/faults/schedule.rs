@@ -1,0 +1,198 @@
+//! The schedule of faults: made from a seed, or read from a file.
+
+use std::fmt;
+use std::ops::Range;
+
+use clap::ValueEnum;
+
+use super::Kind;
+use crate::chaos::history::{Millis, seconds};
+use crate::chaos::random::Random;
+
+/// The calm time before each fault, and the fault's duration, in tenths of a second. Most faults outlast a lease.
+const CALM: Range<u64> = 20..40;
+const DURATION: Range<u64> = 30..80;
+/// The latest time and the longest duration in a file, in seconds.
+const SECONDS_MAX: f64 = 86_400.0;
+
+/// One planned fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    /// Since the traffic began.
+    pub(crate) at: Millis,
+    pub(crate) kind: Kind,
+    pub(crate) duration: Millis,
+    /// From 1 on. It is 1 for kinds without a member.
+    pub(crate) member: usize,
+}
+
+impl Entry {
+    pub(crate) fn name(&self) -> String {
+        if self.kind.has_member() {
+            format!("{} of member {}", self.kind.name(), self.member)
+        } else {
+            self.kind.name()
+        }
+    }
+
+    fn parse(line: &str, members: usize) -> Result<Self, String> {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let (at, name, duration, member) =
+            match words.as_slice() {
+                [at, name, duration] => (at, name, duration, None),
+                [at, name, duration, member] => (at, name, duration, Some(member)),
+                _ => return Err(
+                    "expected the second, the fault, its seconds and perhaps a member, such as: 10 kill 5 2"
+                        .to_owned(),
+                ),
+            };
+        let kind = Kind::from_str(name, false).ok().filter(|kind| *kind != Kind::Several);
+        let kind = kind.ok_or_else(|| format!("{name} is not a single fault; --help lists them"))?;
+        let member = match (member, kind.has_member()) {
+            (None, false) => 1,
+            (Some(_), false) => return Err(format!("{name} takes no member")),
+            (member, true) => member
+                .and_then(|member| member.parse().ok())
+                .filter(|member| (1..=members).contains(member))
+                .ok_or_else(|| format!("{name} needs a member from 1 to {members}"))?,
+        };
+        Ok(Self { at: parse_seconds(at)?, kind, duration: parse_seconds(duration)?, member })
+    }
+}
+
+fn parse_seconds(text: &str) -> Result<Millis, String> {
+    let seconds = text.parse().ok().filter(|seconds| (0.0..=SECONDS_MAX).contains(seconds));
+    let seconds: f64 =
+        seconds.ok_or_else(|| format!("{text} is not a number of seconds from 0 to {SECONDS_MAX}"))?;
+    Ok((seconds * 1000.0).round() as Millis)
+}
+
+/// The faults of a run, by their time.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Schedule(Vec<Entry>);
+
+impl Schedule {
+    /// Fills the time with faults. Each kind comes once before any comes again, and `kill` comes first.
+    pub(crate) fn generate(seed: u64, kinds: &[Kind], members: usize, length: Millis) -> Self {
+        let mut random = Random::new(seed, 0);
+        let mut singles: Vec<Kind> = kinds.iter().copied().filter(|kind| *kind != Kind::Several).collect();
+        if singles.is_empty() {
+            singles = vec![
+                Kind::Kill,
+                Kind::Freeze,
+                Kind::PartitionDatabase,
+                Kind::DatabaseKill,
+                Kind::ClientBreak,
+            ];
+        }
+        let (mut entries, mut deck, mut now) = (Vec::new(), Vec::new(), 0);
+        loop {
+            if deck.is_empty() {
+                deck = kinds.to_vec();
+                random.shuffle(&mut deck);
+                deck.sort_by_key(|kind| *kind == Kind::Kill);
+            }
+            let together = match deck.pop() {
+                Some(Kind::Several) => {
+                    random.shuffle(&mut singles);
+                    singles.iter().copied().take(3).collect()
+                }
+                Some(kind) => vec![kind],
+                None => return Self(entries),
+            };
+            let mut at = now + 100 * random.within(CALM);
+            for kind in together {
+                let (duration, member) = (100 * random.within(DURATION), 1 + random.below(members));
+                if at + 100 * DURATION.start > length {
+                    return Self(entries);
+                }
+                let duration = duration.min(length - at);
+                entries.push(Entry {
+                    at,
+                    kind,
+                    duration,
+                    member: if kind.has_member() { member } else { 1 },
+                });
+                now = now.max(at + duration);
+                at += 100 * random.within(1..15);
+            }
+        }
+    }
+
+    /// Reads the format that `Display` writes.
+    pub(crate) fn parse(text: &str, members: usize) -> Result<Self, String> {
+        let mut entries = Vec::new();
+        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+            let line = line.split('#').next().unwrap_or_default().trim();
+            if !line.is_empty() {
+                entries.push(
+                    Entry::parse(line, members).map_err(|error| format!("line {}: {error}", index + 1))?,
+                );
+            }
+        }
+        entries.sort_by_key(|entry| entry.at);
+        Ok(Self(entries))
+    }
+
+    pub(crate) fn entries(&self) -> &[Entry] {
+        &self.0
+    }
+
+    /// When the last fault is healed.
+    pub(crate) fn end(&self) -> Millis {
+        self.0.iter().map(|entry| entry.at + entry.duration).max().unwrap_or(0)
+    }
+
+    /// The first fault with this property.
+    pub(crate) fn find(&self, has_it: fn(Kind) -> bool) -> Option<Kind> {
+        self.0.iter().map(|entry| entry.kind).find(|kind| has_it(*kind))
+    }
+}
+
+impl fmt::Display for Schedule {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "# second  fault                seconds  member")?;
+        for Entry { at, kind, duration, member } in &self.0 {
+            let member = if kind.has_member() { format!("  {member:6}") } else { String::new() };
+            writeln!(out, "{:8}  {:20} {:7}{member}", seconds(*at), kind.name(), seconds(*duration))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seed_decides_a_schedule_that_can_be_read_again() {
+        let generate = |seed| Schedule::generate(seed, Kind::value_variants(), 3, 600_000);
+        for seed in 0..20 {
+            let schedule = generate(seed);
+            assert_eq!(schedule, generate(seed));
+            assert_ne!(schedule, generate(seed + 1));
+            assert!(schedule.end() <= 600_000);
+            for kind in Kind::value_variants().iter().filter(|kind| **kind != Kind::Several) {
+                assert!(schedule.entries().iter().any(|entry| entry.kind == *kind), "{seed}: {kind:?}");
+            }
+            assert_eq!(Schedule::parse(&schedule.to_string(), 3), Ok(schedule));
+        }
+    }
+
+    #[test]
+    fn mistakes_are_reported_with_their_line() {
+        for (text, expected) in [
+            ("\n1 kill", "line 2: expected"),
+            ("1 kil 2 1", "kil is not a single fault"),
+            ("1 several 2", "several is not a single fault"),
+            ("1 kill 2", "needs a member from 1 to 3"),
+            ("1 kill 2 4", "needs a member from 1 to 3"),
+            ("1 kill-all 2 1", "takes no member"),
+            ("-1 kill 2 1", "-1 is not a number of seconds"),
+            ("1 kill NaN 1", "NaN is not a number of seconds"),
+        ] {
+            let error = Schedule::parse(text, 3).unwrap_err();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+}

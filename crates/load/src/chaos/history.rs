@@ -1,0 +1,332 @@
+//! What the clients of a run did and saw. The traffic writes it, and the verdict and the reports read it.
+//!
+//! Accounts, devices, rooms, nodes, streams, stays and messages are named by their index.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// Milliseconds since the start of the run.
+pub(crate) type Millis = u64;
+
+/// The clock of a run. It is monotonic.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clock(Instant);
+
+impl Clock {
+    pub(crate) fn start() -> Self {
+        Self(Instant::now())
+    }
+
+    pub(crate) fn now(self) -> Millis {
+        self.0.elapsed().as_millis() as Millis
+    }
+
+    pub(crate) async fn wait_until(self, time: Millis) {
+        tokio::time::sleep_until((self.0 + Duration::from_millis(time)).into()).await;
+    }
+}
+
+/// Waits for this number of milliseconds.
+pub(crate) async fn pause(time: Millis) {
+    tokio::time::sleep(Duration::from_millis(time)).await;
+}
+
+/// A duration in seconds.
+pub(crate) fn seconds(time: Millis) -> f64 {
+    time as f64 / 1000.0
+}
+
+/// Where an account or a room is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Site {
+    Cluster,
+    OtherServer,
+    Component,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Account {
+    pub(crate) jid: String,
+    pub(crate) site: Site,
+}
+
+/// A phone, a laptop, or the component.
+#[derive(Clone, Debug)]
+pub(crate) struct Device {
+    pub(crate) jid: String,
+    pub(crate) account: usize,
+    pub(crate) nickname: String,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Room {
+    pub(crate) jid: String,
+    pub(crate) site: Site,
+}
+
+/// A PubSub node of the cluster, whose notifications wait for their subscribers.
+#[derive(Clone, Debug)]
+pub(crate) struct Node {
+    pub(crate) name: String,
+    pub(crate) subscribers: Vec<Recipient>,
+}
+
+/// A bare address, or with a device a full one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Recipient {
+    pub(crate) account: usize,
+    pub(crate) device: Option<usize>,
+}
+
+/// Everybody and everything that takes part.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Cast {
+    pub(crate) accounts: Vec<Account>,
+    pub(crate) devices: Vec<Device>,
+    pub(crate) rooms: Vec<Room>,
+    pub(crate) nodes: Vec<Node>,
+}
+
+impl Cast {
+    pub(crate) fn account_jid(&self, account: usize) -> &str {
+        self.accounts.get(account).map_or("", |account| &account.jid)
+    }
+
+    pub(crate) fn device_jid(&self, device: usize) -> &str {
+        self.devices.get(device).map_or("", |device| &device.jid)
+    }
+
+    pub(crate) fn recipient_jid(&self, recipient: Recipient) -> &str {
+        recipient.device.map_or(self.account_jid(recipient.account), |device| self.device_jid(device))
+    }
+
+    pub(crate) fn room_jid(&self, room: usize) -> &str {
+        self.rooms.get(room).map_or("", |room| &room.jid)
+    }
+
+    pub(crate) fn nickname(&self, device: usize) -> &str {
+        self.devices.get(device).map_or("", |device| &device.nickname)
+    }
+
+    pub(crate) fn node_name(&self, node: usize) -> &str {
+        self.nodes.get(node).map_or("", |node| &node.name)
+    }
+
+    pub(crate) fn subscribers(&self, node: usize) -> &[Recipient] {
+        self.nodes.get(node).map_or(&[], |node| &node.subscribers)
+    }
+
+    pub(crate) fn account_of(&self, device: usize) -> usize {
+        self.devices.get(device).map_or(usize::MAX, |device| device.account)
+    }
+
+    pub(crate) fn account_site(&self, account: usize) -> Site {
+        self.accounts.get(account).map_or(Site::Cluster, |account| account.site)
+    }
+
+    pub(crate) fn room_site(&self, room: usize) -> Site {
+        self.rooms.get(room).map_or(Site::Cluster, |room| room.site)
+    }
+
+    /// Returns whether the device is one of those that the address means.
+    pub(crate) fn is_meant(&self, device: usize, recipient: Recipient) -> bool {
+        recipient.device.map_or(self.account_of(device) == recipient.account, |named| named == device)
+    }
+}
+
+/// Where a message goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Address {
+    Chat(Recipient),
+    Room(usize),
+    /// A private message to the occupant that this device is.
+    Occupant {
+        room: usize,
+        device: usize,
+    },
+    Node(usize),
+}
+
+/// A chat message, a message in a room, or a publication, with all that became of it.
+#[derive(Clone, Debug)]
+pub(crate) struct Message {
+    /// The stream on which it was first sent.
+    pub(crate) stream: usize,
+    pub(crate) to: Address,
+    pub(crate) sent: Millis,
+    /// When the client sent it again, because it had no acknowledgement.
+    pub(crate) repeated: Vec<Millis>,
+    /// By stream management. A publication is acknowledged by its result.
+    pub(crate) acknowledged: Option<Millis>,
+    pub(crate) errors: Vec<Refusal>,
+    pub(crate) arrivals: Vec<Arrival>,
+}
+
+/// An error that answered a message.
+#[derive(Clone, Debug)]
+pub(crate) struct Refusal {
+    pub(crate) at: Millis,
+    pub(crate) stream: usize,
+    pub(crate) condition: String,
+}
+
+/// A message reached a client.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Arrival {
+    pub(crate) at: Millis,
+    /// The number of arrivals before this one, in the whole run.
+    pub(crate) order: u64,
+    pub(crate) stream: usize,
+    /// For a message of a room: the client's stay there, if it had one at that time.
+    pub(crate) stay: Option<usize>,
+    pub(crate) is_carbon: bool,
+    pub(crate) is_delayed: bool,
+    pub(crate) archive_id: Option<String>,
+}
+
+/// A session of a device. It goes on when it is resumed.
+#[derive(Clone, Debug)]
+pub(crate) struct Stream {
+    pub(crate) device: usize,
+    pub(crate) began: Millis,
+    /// When the server confirmed that it has handled the presence, and turned carbons on.
+    pub(crate) ready: Option<Millis>,
+    pub(crate) ended: Option<Millis>,
+}
+
+/// The time of a device in a room, from the room's confirmation on.
+#[derive(Clone, Debug)]
+pub(crate) struct Stay {
+    pub(crate) device: usize,
+    pub(crate) room: usize,
+    pub(crate) entered: Millis,
+    pub(crate) ended: Option<Millis>,
+    /// The status codes with which the room removed the device, if it did.
+    pub(crate) removal: Option<String>,
+}
+
+/// The occupants that a device saw in a room at the end.
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    pub(crate) device: usize,
+    pub(crate) room: usize,
+    pub(crate) nicknames: BTreeSet<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Owner {
+    Account(usize),
+    Room(usize),
+}
+
+/// An archive as it was read after the traffic.
+#[derive(Clone, Debug)]
+pub(crate) struct Archive {
+    pub(crate) owner: Owner,
+    /// When the first page was asked for.
+    pub(crate) read: Millis,
+    /// Each message with its id in the archive.
+    pub(crate) entries: Vec<(usize, String)>,
+}
+
+/// A time in which a client waited for a login or an acknowledgement.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Wait {
+    pub(crate) from: Millis,
+    pub(crate) until: Millis,
+}
+
+/// A fault as it took place.
+#[derive(Clone, Debug)]
+pub(crate) struct Episode {
+    pub(crate) name: String,
+    pub(crate) from: Millis,
+    /// `None` while it lasts.
+    pub(crate) until: Option<Millis>,
+}
+
+/// All that is known about a run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct History {
+    pub(crate) cast: Cast,
+    /// In the order in which they were sent.
+    pub(crate) messages: Vec<Message>,
+    pub(crate) arrivals: u64,
+    pub(crate) streams: Vec<Stream>,
+    pub(crate) stays: Vec<Stay>,
+    pub(crate) views: Vec<View>,
+    pub(crate) archives: Vec<Archive>,
+    pub(crate) waits: Vec<Wait>,
+    /// Devices that were not served when all was healed, and what they waited for.
+    pub(crate) unserved: Vec<(usize, String)>,
+    pub(crate) resumptions: u64,
+    pub(crate) pushes: u64,
+    /// The pages of archives that were read.
+    pub(crate) pages: u64,
+    /// When the traffic began and ended.
+    pub(crate) traffic: std::ops::Range<Millis>,
+    /// When the wait for the last messages ended.
+    pub(crate) drained: Option<Millis>,
+    /// When a connection between the two servers began or ended. `None` if that cannot be seen.
+    pub(crate) reconnections: Option<Vec<Millis>>,
+    pub(crate) faults: Vec<Episode>,
+}
+
+impl History {
+    pub(crate) fn device_of(&self, stream: usize) -> usize {
+        self.streams.get(stream).map_or(usize::MAX, |stream| stream.device)
+    }
+
+    pub(crate) fn account_of(&self, stream: usize) -> usize {
+        self.cast.account_of(self.device_of(stream))
+    }
+
+    /// Records a message, and returns its number.
+    pub(crate) fn send(&mut self, stream: usize, to: Address, sent: Millis) -> usize {
+        let (repeated, errors, arrivals) = Default::default();
+        self.messages.push(Message { stream, to, sent, repeated, acknowledged: None, errors, arrivals });
+        self.messages.len() - 1
+    }
+
+    pub(crate) fn acknowledge(&mut self, message: usize, now: Millis) {
+        if let Some(message) = self.messages.get_mut(message) {
+            message.acknowledged.get_or_insert(now);
+        }
+    }
+
+    pub(crate) fn repeat(&mut self, message: usize, now: Millis) {
+        if let Some(message) = self.messages.get_mut(message) {
+            message.repeated.push(now);
+        }
+    }
+
+    /// Records an arrival, and sets its `order`.
+    pub(crate) fn arrive(&mut self, message: usize, arrival: Arrival) {
+        if let Some(message) = self.messages.get_mut(message) {
+            message.arrivals.push(Arrival { order: self.arrivals, ..arrival });
+            self.arrivals += 1;
+        }
+    }
+
+    /// Records a new stream of the device, and returns its number.
+    pub(crate) fn begin_stream(&mut self, device: usize, began: Millis) -> usize {
+        self.streams.push(Stream { device, began, ready: None, ended: None });
+        self.streams.len() - 1
+    }
+
+    pub(crate) fn end_stream(&mut self, stream: usize, now: Millis) {
+        if let Some(stream) = self.streams.get_mut(stream) {
+            stream.ended.get_or_insert(now);
+        }
+    }
+
+    /// Returns whether a stream or stay with this end was still there when the last messages were awaited.
+    pub(crate) fn has_lasted(&self, ended: Option<Millis>) -> bool {
+        ended.is_none_or(|ended| self.drained.is_some_and(|drained| ended > drained))
+    }
+
+    /// A time as the reports show it: in seconds since the traffic began.
+    pub(crate) fn shown(&self, time: Millis) -> f64 {
+        (time as f64 - self.traffic.start as f64) / 1000.0
+    }
+}

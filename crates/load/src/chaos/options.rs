@@ -1,0 +1,288 @@
+//! The command line of `chaos`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::{Args, ValueEnum, value_parser};
+
+use super::faults::{self, Schedule};
+use super::history::Millis;
+use super::traffic::{self, Component, Server, Servers};
+use crate::common::{Seconds, certificates, resolve};
+
+/// The most messages of a run. The history keeps each, with about a kilobyte.
+const MESSAGES_MAX: f64 = 5_000_000.0;
+/// The messages of one client in a second, by default.
+const RATE: f64 = 6.0;
+
+#[derive(Debug, Args)]
+pub(crate) struct Options {
+    /// Members of the cluster
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=15), conflicts_with = "domain")]
+    pub(super) members: u8,
+    /// Duration of the traffic [default: 2, or until 5 seconds after the last fault of --schedule]
+    #[arg(long, value_parser = positive)]
+    minutes: Option<f64>,
+    /// Decides the faults, and what the clients do [default: a new one]
+    #[arg(long)]
+    pub(super) seed: Option<u64>,
+    /// The faults to choose from [default: all that need nothing more]
+    #[arg(long, value_name = "A,B", value_delimiter = ',', value_parser = fault_names(), conflicts_with = "domain")]
+    fault: Vec<String>,
+    /// The faults at fixed times. Each line has the second, the fault, its seconds, and its member: 10 kill 5 2
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["fault", "domain"])]
+    schedule: Option<PathBuf>,
+    /// Number of clients. Each account has two: a phone and a laptop
+    #[arg(long, default_value_t = 48, value_parser = value_parser!(u16).range(8..=2_000))]
+    pub(super) clients: u16,
+    /// Messages a second, of all clients together [default: 6 for each client]
+    #[arg(long, value_parser = positive)]
+    rate: Option<f64>,
+    /// The kinds of traffic [default: all]
+    #[arg(long, value_name = "A,B", value_delimiter = ',')]
+    traffic: Vec<traffic::Kind>,
+    /// Fail if a client waits longer, from the start of a fault until it is served again [default: no limit]
+    #[arg(long, value_name = "SECONDS")]
+    pub(super) recover_within: Option<Seconds>,
+    /// After the traffic: the time without progress after which missing messages count as lost
+    #[arg(long, default_value = "90", value_name = "SECONDS")]
+    pub(super) patience: Seconds,
+    /// Write report.html, the schedule and the servers' logs into this folder
+    #[arg(long, value_name = "DIR")]
+    pub(super) report: Option<PathBuf>,
+    /// Print the verdict as JSON
+    #[arg(long)]
+    pub(super) json: bool,
+    /// The server to test [default: stentor, beside this program]
+    #[arg(long, value_name = "FILE", env = "STENTOR_PROGRAM")]
+    program: Option<PathBuf>,
+    /// The command by which the user started the run.
+    #[arg(long, hide = true, default_value = "stentor-load chaos")]
+    called: String,
+    #[command(flatten)]
+    own: OwnCluster,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "A cluster of your own", group(clap::ArgGroup::new("trust").args(["insecure", "ca"])))]
+struct OwnCluster {
+    /// Its XMPP domain. The accounts must exist, one for every two clients
+    #[arg(long, requires_all = ["connect", "trust"])]
+    domain: Option<String>,
+    /// Where clients connect, for each member
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "domain")]
+    connect: Vec<String>,
+    /// TLS from the first byte instead of STARTTLS
+    #[arg(long, requires = "domain")]
+    direct_tls: bool,
+    /// Accept any certificate
+    #[arg(long, requires = "domain")]
+    insecure: bool,
+    /// PEM file of certificates to trust
+    #[arg(long, value_name = "FILE", requires = "domain")]
+    ca: Option<PathBuf>,
+    /// Localpart of the accounts; {} stands for the account's number, from 0 on
+    #[arg(long, default_value = "load{}", requires = "domain")]
+    user: String,
+    /// Password of the accounts; {} stands for the account's number
+    #[arg(long, default_value = "secret{}", env = "STENTOR_LOAD_PASSWORD", hide_env_values = true)]
+    password: String,
+    /// The domain of its rooms [default: rooms.DOMAIN]
+    #[arg(long, value_name = "DOMAIN", requires = "domain")]
+    rooms_domain: Option<String>,
+    /// The domain of its PubSub service [default: pubsub.DOMAIN]
+    #[arg(long, value_name = "DOMAIN", requires = "domain")]
+    pubsub_domain: Option<String>,
+    /// Where /ws and /bosh are, for each member
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "domain")]
+    web: Vec<String>,
+    /// The domain of a component that this program may be
+    #[arg(long, value_name = "DOMAIN", requires_all = ["domain", "component_connect", "component_secret"])]
+    component: Option<String>,
+    /// Where components connect without TLS, for each member
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "component")]
+    component_connect: Vec<String>,
+    /// File with the component's secret
+    #[arg(long, value_name = "FILE", requires = "component")]
+    component_secret: Option<PathBuf>,
+    /// The domain of a second server. It has the same accounts, and its rooms at rooms.DOMAIN
+    #[arg(long, value_name = "DOMAIN", requires_all = ["domain", "other_connect"])]
+    other_domain: Option<String>,
+    /// Where clients connect to the second server
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "other_domain")]
+    other_connect: Vec<String>,
+}
+
+fn positive(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|number: &f64| number.is_finite() && *number > 0.0).ok_or("not a number above 0")
+}
+
+fn fault_names() -> PossibleValuesParser {
+    let sets =
+        [PossibleValue::new("all").help("All of these"), PossibleValue::new("none").help("Only traffic")];
+    PossibleValuesParser::new(
+        faults::Kind::value_variants().iter().filter_map(ValueEnum::to_possible_value).chain(sets),
+    )
+}
+
+impl Options {
+    pub(super) fn accounts(&self) -> Result<usize, String> {
+        let is_even = self.clients.is_multiple_of(2);
+        is_even
+            .then_some(usize::from(self.clients / 2))
+            .ok_or_else(|| "--clients must be even: each account has two".to_owned())
+    }
+
+    pub(super) fn rate(&self) -> f64 {
+        self.rate.unwrap_or(RATE * f64::from(self.clients))
+    }
+
+    pub(super) fn traffic(&self) -> Vec<traffic::Kind> {
+        if self.traffic.is_empty() { traffic::Kind::value_variants().to_vec() } else { self.traffic.clone() }
+    }
+
+    /// The faults, and the duration of the traffic.
+    pub(super) fn schedule(&self, seed: u64) -> Result<(Schedule, Millis), String> {
+        let members = usize::from(self.members);
+        let read = |file: &PathBuf| {
+            let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
+            text.and_then(|text| Schedule::parse(&text, members))
+                .map_err(|error| format!("{}: {error}", file.display()))
+        };
+        let given = self.schedule.as_ref().map(read).transpose()?;
+        let by_default = given.as_ref().map_or(120_000, |schedule| schedule.end() + 5_000);
+        let length = self.minutes.map_or(by_default, |minutes| (minutes * 60_000.0) as Millis);
+        if self.rate().max(10.0) * length as f64 / 1000.0 > MESSAGES_MAX {
+            return Err(format!("a run can have at most {MESSAGES_MAX} messages; lower --minutes or --rate"));
+        }
+        let schedule = match given {
+            Some(schedule) => schedule,
+            None => Schedule::generate(seed, &self.fault_kinds()?, members, length),
+        };
+        if let Some(late) = schedule.entries().iter().find(|entry| entry.at >= length) {
+            return Err(format!("{} would begin after the traffic has ended; raise --minutes", late.name()));
+        }
+        schedule.entries().iter().try_for_each(|entry| self.check_possible(entry.kind))?;
+        Ok((schedule, length))
+    }
+
+    fn fault_kinds(&self) -> Result<Vec<faults::Kind>, String> {
+        let possible =
+            faults::Kind::value_variants().iter().copied().filter(|kind| self.check_possible(*kind).is_ok());
+        let names: Vec<&str> = self.fault.iter().map(String::as_str).collect();
+        match names.as_slice() {
+            _ if self.own.domain.is_some() => Ok(Vec::new()),
+            [] => Ok(possible.filter(|kind| !kind.needs_faketime() && !kind.needs_standby()).collect()),
+            ["all"] => Ok(possible.collect()),
+            ["none"] => Ok(Vec::new()),
+            names => (names.iter())
+                .map(|name| {
+                    faults::Kind::from_str(name, false)
+                        .map_err(|_| format!("--fault {name} must stand alone"))
+                })
+                .collect(),
+        }
+    }
+
+    fn check_possible(&self, kind: faults::Kind) -> Result<(), String> {
+        if kind.needs_peers() && self.members < 2 {
+            Err(format!("the fault {} needs at least two members", kind.name()))
+        } else if kind.needs_other_server() && !self.traffic().contains(&traffic::Kind::Federation) {
+            Err(format!("the fault {} needs the traffic federation", kind.name()))
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn program(&self) -> Result<PathBuf, String> {
+        let beside = || std::env::current_exe().unwrap_or_default().with_file_name("stentor");
+        let program = self.program.clone().unwrap_or_else(beside);
+        program
+            .canonicalize()
+            .map_err(|error| format!("{}: {error}; name the server with --program", program.display()))
+    }
+
+    /// The user's own cluster, if the options name one.
+    pub(super) fn own_cluster(&self) -> Result<Option<Servers>, String> {
+        let (own, kinds) = (&self.own, self.traffic());
+        let Some(domain) = &own.domain else { return Ok(None) };
+        for (kind, flag, is_given) in [
+            (traffic::Kind::Web, "--web", !own.web.is_empty()),
+            (traffic::Kind::Component, "--component", own.component.is_some()),
+            (traffic::Kind::Federation, "--other-domain", own.other_domain.is_some()),
+        ] {
+            if self.traffic.contains(&kind) && !is_given {
+                return Err(format!("the traffic {} needs {flag}", name(&kind)));
+            }
+        }
+        if !own.user.contains("{}") {
+            return Err("--user must contain {}, which stands for the account's number".to_owned());
+        }
+        let addresses =
+            |names: &[String]| names.iter().map(|name| resolve(name)).collect::<Result<Vec<SocketAddr>, _>>();
+        let server = |domain: &String, rooms: Option<String>, clients, web| {
+            let rooms_domain = rooms.unwrap_or_else(|| format!("rooms.{domain}"));
+            Ok::<_, String>(Server {
+                domain: domain.clone(),
+                rooms_domain,
+                clients: addresses(clients)?,
+                web: addresses(web)?,
+            })
+        };
+        let component = |(domain, file): (&String, &PathBuf)| {
+            let text =
+                std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
+            let secret = text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned();
+            Ok::<_, String>(Component {
+                domain: domain.clone(),
+                addresses: addresses(&own.component_connect)?,
+                secret,
+            })
+        };
+        let other = own.other_domain.as_ref().filter(|_| kinds.contains(&traffic::Kind::Federation));
+        let bot = own.component.as_ref().zip(own.component_secret.as_ref());
+        Ok(Some(Servers {
+            cluster: server(domain, own.rooms_domain.clone(), &own.connect, &own.web)?,
+            pubsub_domain: own.pubsub_domain.clone().unwrap_or_else(|| format!("pubsub.{domain}")),
+            other: other.map(|domain| server(domain, None, &own.other_connect, &[])).transpose()?,
+            component: bot
+                .filter(|_| kinds.contains(&traffic::Kind::Component))
+                .map(component)
+                .transpose()?,
+            trusted: own.ca.as_deref().map(certificates).transpose()?,
+            is_direct_tls: own.direct_tls,
+            user: own.user.to_lowercase(),
+            password: own.password.clone(),
+        }))
+    }
+
+    /// The command that repeats the schedule. `None` for a cluster of the user's own.
+    pub(super) fn repeat_command(&self, seed: u64) -> Option<String> {
+        let list = |names: Vec<String>| Some(names.join(",")).filter(|names| !names.is_empty());
+        let flags = [
+            ("seed", Some(seed.to_string())),
+            ("members", Some(self.members.to_string())),
+            ("clients", Some(self.clients.to_string())),
+            ("minutes", self.minutes.map(|minutes| minutes.to_string())),
+            ("rate", self.rate.map(|rate| rate.to_string())),
+            ("traffic", list(self.traffic.iter().map(name).collect())),
+            ("fault", list(self.fault.clone())),
+            ("schedule", self.schedule.as_ref().map(|file| quoted(&file.to_string_lossy()))),
+            ("recover-within", self.recover_within.map(|time| time.0.as_secs_f64().to_string())),
+        ];
+        let flags: String =
+            flags.into_iter().filter_map(|(flag, value)| Some(format!(" --{flag} {}", value?))).collect();
+        self.own.domain.is_none().then(|| format!("{}{flags}", self.called))
+    }
+}
+
+fn name(kind: &traffic::Kind) -> String {
+    kind.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}
+
+/// A word for a shell.
+fn quoted(word: &str) -> String {
+    let is_plain = word.chars().all(|letter| letter.is_alphanumeric() || "./_-".contains(letter));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}

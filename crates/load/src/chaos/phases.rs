@@ -1,0 +1,76 @@
+//! Leads the traffic through its phases. It waits for conditions, so that a slow machine changes no verdict.
+
+use super::history::{History, Millis, pause};
+use super::traffic::{Phase, Traffic};
+use super::verdict;
+
+/// The least patience with the logins at the start, and the most with the cleanup at the end.
+const CHORES_PATIENCE: Millis = 30_000;
+
+/// Runs all phases, and returns the history. `faults` gets the start and the end of the traffic, and returns when all
+/// is healed.
+pub(super) async fn conduct(
+    traffic: &Traffic,
+    length: Millis,
+    patience: Millis,
+    faults: impl AsyncFnOnce((Millis, Millis)) -> Result<(), String>,
+) -> Result<History, String> {
+    let (clock, history) = (traffic.clock, &traffic.history);
+    for phase in [Phase::Create, Phase::Join] {
+        if let Some((device, need)) =
+            settle(traffic, phase, patience.max(CHORES_PATIENCE), |_| 0).await.first()
+        {
+            return Err(format!(
+                "the traffic cannot begin: {} waits for {need}",
+                history.borrow().cast.device_jid(*device)
+            ));
+        }
+    }
+    let (start, end) = (clock.now(), clock.now() + length);
+    history.borrow_mut().traffic = start..end;
+    traffic.enter(Phase::Talk);
+    let talk = async {
+        clock.wait_until(end).await;
+        traffic.enter(Phase::Drain);
+        Ok(())
+    };
+    tokio::try_join!(talk, faults((start, end)))?;
+
+    let mut unserved = settle(traffic, Phase::Drain, patience, verdict::missing_deliveries).await;
+    history.borrow_mut().drained = Some(clock.now());
+    if unserved.is_empty() {
+        unserved = settle(traffic, Phase::Read, patience, |_| 0).await;
+    }
+    if unserved.is_empty() {
+        unserved = settle(traffic, Phase::Part, patience, verdict::wrong_occupants).await;
+    }
+    let result = History { unserved, ..history.borrow().clone() };
+    settle(traffic, Phase::Leave, patience.min(CHORES_PATIENCE), |_| 0).await;
+    Ok(result)
+}
+
+/// Enters the phase, and waits until all clients have finished it and nothing is `open`, or until there has been no
+/// progress for the time of `patience`. Returns the clients that have not finished.
+async fn settle(
+    traffic: &Traffic,
+    phase: Phase,
+    patience: Millis,
+    open: fn(&History) -> usize,
+) -> Vec<(usize, String)> {
+    traffic.enter(phase);
+    let (clock, mut least) = (traffic.clock, usize::MAX);
+    let (mut progress, mut last_progress, mut spent) = (0, clock.now(), 0);
+    loop {
+        // A long history takes time to check, in which the clients stand still.
+        pause(200.max(4 * spent)).await;
+        let (now, unfinished, history) = (clock.now(), traffic.unfinished(), traffic.history.borrow());
+        let left = unfinished.len() + open(&history);
+        spent = clock.now() - now;
+        if left < least || history.arrivals + history.pages > progress {
+            (least, progress, last_progress) = (least.min(left), history.arrivals + history.pages, now);
+        }
+        if left == 0 || now > last_progress + patience {
+            return unfinished;
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Random choices that a seed decides (SplitMix64).
+
+use std::ops::Range;
+
+/// A generator. The same seed gives the same numbers in every version, so that a printed seed stays valid.
+#[derive(Debug)]
+pub(crate) struct Random(u64);
+
+impl Random {
+    /// The generator of one `part` of a run. The parts do not influence each other's numbers.
+    pub(crate) fn new(seed: u64, part: usize) -> Self {
+        Self(Self(seed).next() ^ Self(!(part as u64)).next())
+    }
+
+    fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    /// A number of the range, or its start if it is empty.
+    pub(crate) fn within(&mut self, range: Range<u64>) -> u64 {
+        range.start + self.next().checked_rem(range.end.saturating_sub(range.start)).unwrap_or(0)
+    }
+
+    /// A number below `count`.
+    pub(crate) fn below(&mut self, count: usize) -> usize {
+        self.within(0..count as u64) as usize
+    }
+
+    pub(crate) fn pick<T: Copy>(&mut self, among: &[T]) -> Option<T> {
+        among.get(self.below(among.len())).copied()
+    }
+
+    pub(crate) fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.below(last + 1));
+        }
+    }
+}
+
+/// A number from the system's generator, for what must differ between runs with the same seed.
+pub(crate) fn fresh() -> Result<u64, String> {
+    getrandom::u64().map_err(|error| format!("no random numbers: {error}"))
+}

@@ -1,0 +1,99 @@
+//! What the user sees: the live view, and the verdict as text, JSON and HTML.
+
+mod html;
+mod live;
+mod text;
+mod timeline;
+
+use std::io::Write;
+use std::path::Path;
+
+use serde::Serialize;
+
+pub(super) use self::live::show_live;
+use self::timeline::Second;
+use super::history::{History, seconds};
+use super::verdict::Verdict;
+
+/// The result of a run. Its fields are the keys of the JSON.
+#[derive(Serialize)]
+pub(super) struct Report {
+    #[serde(flatten)]
+    pub(super) verdict: Verdict,
+    seed: u64,
+    /// The command that repeats the schedule.
+    repeat: Option<String>,
+    seconds: f64,
+    clients: usize,
+    streams: usize,
+    resumptions: u64,
+    pushes: u64,
+    remarks: Vec<String>,
+    timeline: Vec<Second>,
+}
+
+impl Report {
+    pub(super) fn new(
+        history: &History,
+        verdict: Verdict,
+        seed: u64,
+        repeat: Option<String>,
+        remarks: Vec<String>,
+    ) -> Self {
+        Self {
+            verdict,
+            seed,
+            repeat,
+            seconds: seconds(history.traffic.end - history.traffic.start),
+            clients: history.cast.devices.len(),
+            streams: history.streams.len(),
+            resumptions: history.resumptions,
+            pushes: history.pushes,
+            remarks,
+            timeline: timeline::of(history),
+        }
+    }
+
+    pub(super) fn print(&self, is_json: bool) -> Result<(), String> {
+        let text = match is_json {
+            true => serde_json::to_string_pretty(self).map_err(|error| error.to_string())? + "\n",
+            false => text::Text(self).to_string(),
+        };
+        std::io::stdout()
+            .write_all(text.as_bytes())
+            .map_err(|error| format!("cannot print the verdict: {error}"))
+    }
+
+    pub(super) fn save(&self, folder: &Path, schedule: &str) -> Result<(), String> {
+        for (name, text) in [("schedule.txt", schedule), ("report.html", &html::Html(self).to_string())] {
+            let file = folder.join(name);
+            std::fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
+        }
+        eprintln!("The report is {}", folder.join("report.html").display());
+        Ok(())
+    }
+
+    /// The verdict in one sentence.
+    fn headline(&self) -> String {
+        let Verdict { passed, deliveries, faults, checks, .. } = &self.verdict;
+        let failed = checks.iter().filter(|outcome| outcome.violations > 0);
+        let failed: Vec<_> =
+            failed.map(|outcome| format!("{} {}", outcome.violations, outcome.check.words().0)).collect();
+        let under = if faults.is_empty() { String::new() } else { format!(" under {} faults", faults.len()) };
+        match passed {
+            true => {
+                format!("Passed: {deliveries} deliveries{under}, and none lost, doubled or out of order.")
+            }
+            false => format!("Failed: {}, in {deliveries} deliveries{under}.", failed.join(", ")),
+        }
+    }
+
+    fn summary(&self) -> String {
+        let Self { seed, seconds, clients, streams, resumptions, pushes, .. } = self;
+        format!(
+            "Seed {seed}: {clients} clients for {seconds:.0} s, with {streams} logins, {resumptions} resumptions and \
+             {pushes} pushes. The longest wait of a client was {:.1} s. {} repeats were of the kind that the promise permits.",
+            self.verdict.longest_wait_seconds, self.verdict.permitted_repeats
+        )
+    }
+}

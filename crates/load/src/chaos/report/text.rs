@@ -1,0 +1,50 @@
+//! The verdict for the terminal.
+
+use std::fmt;
+
+use super::Report;
+
+pub(super) struct Text<'a>(pub(super) &'a Report);
+
+impl fmt::Display for Text<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (report, verdict) = (self.0, &self.0.verdict);
+        for outcome in &verdict.checks {
+            for example in &outcome.examples {
+                writeln!(out, "\n{}: {}", outcome.check.words().0, example.what)?;
+                example.life.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
+            }
+        }
+        report.remarks.iter().try_for_each(|remark| writeln!(out, "\nremark: {remark}"))?;
+        if !verdict.faults.is_empty() {
+            writeln!(out, "\n{:34} {:>8} {:>8} {:>18}", "fault", "at", "lasted", "all served after")?;
+        }
+        for fault in &verdict.faults {
+            let (at, lasted, served) = (fault.at_seconds, fault.lasted_seconds, fault.served_after_seconds);
+            writeln!(out, "{:34} {at:6.1} s {lasted:6.1} s {served:16.1} s", fault.fault)?;
+        }
+        writeln!(
+            out,
+            "\n{:28} {:>8} {:>13} {:>8} {:>11}",
+            "messages", "sent", "acknowledged", "refused", "deliveries"
+        )?;
+        for (kind, counts) in &verdict.messages {
+            writeln!(
+                out,
+                "{kind:28} {:8} {:13} {:8} {:11}",
+                counts.sent, counts.acknowledged, counts.refused, counts.deliveries
+            )?;
+        }
+        writeln!(out)?;
+        for outcome in &verdict.checks {
+            let (name, counted) = outcome.check.words();
+            writeln!(out, "{name:22} {:6}  of {} {counted}", outcome.violations, outcome.checked)?;
+            outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "{count:29}  {kind}"))?;
+        }
+        writeln!(out, "\n{}", report.summary().replace(". ", ".\n"))?;
+        if let Some(command) = &report.repeat {
+            writeln!(out, "To repeat the schedule: {command}")?;
+        }
+        writeln!(out, "\n{}", report.headline())
+    }
+}

@@ -1,0 +1,114 @@
+//! The addresses and the settings of the servers.
+
+use std::io;
+use std::net::SocketAddr;
+
+use super::database::PASSWORD_FILE;
+use super::sockets::Ports;
+
+pub(super) const DOMAIN: &str = "chaos.test";
+pub(super) const OTHER_DOMAIN: &str = "other.test";
+pub(super) const COMPONENT: &str = "bot.chaos.test";
+pub(super) const COMPONENT_SECRET_FILE: &str = "component.secret";
+/// Several threads in each member, also on a small machine. Older programs do not know the setting.
+pub(super) const THREADS: &str = "[runtime]\nthreads = 3\n";
+
+/// Where one server listens, and where the proxies in front of it do.
+pub(super) struct Addresses {
+    pub(super) clients: SocketAddr,
+    pub(super) web: SocketAddr,
+    pub(super) http: SocketAddr,
+    pub(super) federation: SocketAddr,
+    pub(super) components: SocketAddr,
+    pub(super) link: SocketAddr,
+    pub(super) gossip: SocketAddr,
+    /// The proxy for its links and its gossip.
+    pub(super) advertised: SocketAddr,
+    /// The proxy through which it reaches the database.
+    pub(super) database: SocketAddr,
+}
+
+impl Addresses {
+    pub(super) fn new(ports: &mut Ports) -> io::Result<Self> {
+        Ok(Self {
+            clients: ports.next()?,
+            web: ports.next()?,
+            http: ports.next()?,
+            federation: ports.next()?,
+            components: ports.next()?,
+            link: ports.next()?,
+            gossip: ports.next()?,
+            advertised: ports.next()?,
+            database: ports.next()?,
+        })
+    }
+}
+
+/// The settings of a single server. `peer` is the other domain, and the proxy that leads to it. Only limits differ
+/// from the defaults, because all clients come from one address, and write faster than people.
+pub(super) fn server(name: &str, domain: &str, at: &Addresses, peer: (&str, SocketAddr)) -> String {
+    let (Addresses { clients, web, http, federation, .. }, (peer, proxy)) = (at, peer);
+    format!(
+        r#"data = "{name}"
+
+[[host]]
+domain = "{domain}"
+
+[listen]
+c2s = []
+c2s_tls = ["{clients}"]
+
+[web]
+listen = ["{web}"]
+
+[http]
+listen = ["{http}"]
+
+[federation]
+listen = ["{federation}"]
+listen_tls = []
+proof = "either"
+servers = {{ "{peer}" = "{proxy}", "rooms.{peer}" = "{proxy}", "pubsub.{peer}" = "{proxy}" }}
+
+[limits]
+unauthenticated_per_address_max = 10_000
+fruitless_per_minute_max = 100_000
+bytes_per_second = 1_000_000
+burst_bytes = 1_000_000
+
+[log]
+format = "json"
+
+"#
+    )
+}
+
+/// The further settings of a member.
+pub(super) fn member(name: &str, at: &Addresses) -> String {
+    let Addresses { components, link, gossip, advertised, database, .. } = at;
+    format!(
+        r#"[components]
+listen = ["{components}"]
+secrets = {{ "{COMPONENT}" = "{COMPONENT_SECRET_FILE}" }}
+
+[store]
+engine = "postgres"
+url = "postgresql://stentor@{database}/postgres"
+password_file = "{PASSWORD_FILE}"
+tls = "off"
+
+[cluster]
+id = "chaos"
+name = "{name}"
+link = "{link}"
+gossip = "{gossip}"
+advertise_link = "{advertised}"
+advertise_gossip = "{advertised}"
+authority = "keys/authority.crt"
+certificate = "keys/{name}.crt"
+key = "keys/{name}.key"
+gossip_keys = "keys/gossip.keys"
+
+"#
+    )
+}

@@ -1,0 +1,283 @@
+//! The testbed: a cluster on this machine, with its database, a second server, and the network between them. All of
+//! it ends when the value is dropped, and also if this program is killed.
+
+mod config;
+mod database;
+mod network;
+mod process;
+mod server;
+mod sockets;
+
+use std::cell::RefCell;
+use std::fs::{DirBuilder, File};
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use self::config::{Addresses, COMPONENT, DOMAIN, OTHER_DOMAIN};
+use self::database::{Database, Installation};
+pub(crate) use self::network::{Effect, End, Rule};
+use self::network::{Network, Opener, Route, fixed};
+use self::process::Guard;
+use self::server::Program;
+pub(crate) use self::server::{Server, Stop};
+use self::sockets::Ports;
+use super::history::{Clock, Site, pause};
+use super::random::fresh;
+use super::traffic::{self, Component, Servers};
+
+/// The time after which a process that does not start or stop has failed.
+const DEADLINE: Duration = Duration::from_secs(180);
+
+/// What a run needs.
+pub(crate) struct Design {
+    pub(crate) program: PathBuf,
+    pub(crate) members: usize,
+    pub(crate) accounts: usize,
+    pub(crate) has_other_server: bool,
+    pub(crate) has_component: bool,
+    pub(crate) has_standby: bool,
+    pub(crate) shifts_clocks: bool,
+}
+
+pub(crate) struct Testbed {
+    members: Vec<Server>,
+    /// A member that only runs while it is told to.
+    pub(crate) spare: Server,
+    other: Option<Server>,
+    pub(crate) database: Database,
+    pub(crate) network: Network,
+    /// What happened without being planned, and is no violation by itself.
+    remarks: RefCell<Vec<String>>,
+}
+
+/// All addresses of a testbed.
+struct Layout {
+    /// The spare member is the last.
+    members: Vec<Addresses>,
+    other: Addresses,
+    database: [SocketAddr; 2],
+    /// The proxies between the two servers.
+    to_cluster: SocketAddr,
+    to_other: SocketAddr,
+}
+
+impl Testbed {
+    /// Starts everything, and creates the accounts. It first checks that nothing is missing on this machine.
+    pub(crate) async fn start(design: &Design, clock: Clock) -> Result<(Self, Servers), String> {
+        let installation = Installation::find()?;
+        if let Some(program) = installation.missing_for_standby().filter(|_| design.has_standby) {
+            return Err(format!("the fault database-failover needs {program} of PostgreSQL"));
+        }
+        let no_faketime =
+            "the faults of clocks need libfaketime; install it, for example with apt-get install libfaketime";
+        let faketime =
+            design.shifts_clocks.then(|| server::find_faketime().ok_or(no_faketime)).transpose()?;
+        let guard = Guard::new(std::env::temp_dir().join(format!("stentor-chaos-{:08x}", fresh()? as u32)))?;
+        let program = Rc::new(Program { path: design.program.clone(), guard: guard.clone(), faketime });
+        let layout =
+            Layout::new(design.members, fresh()?).map_err(|error| format!("no free ports: {error}"))?;
+        let servers = layout.servers(design)?;
+        let mut members = configure(&program, &layout, &servers).await?;
+        let (other, spare) = members.pop().zip(members.pop()).ok_or("there are no members")?;
+        let database = Database::start(installation, guard, layout.database, design.has_standby).await?;
+        let pid_files = members.iter().chain([&spare]).map(|member| member.file("pid")).collect();
+        let network = layout
+            .connect(clock, &database, pid_files)
+            .map_err(|error| format!("cannot start the proxies: {error}"))?;
+        let other = design.has_other_server.then_some(other);
+        let testbed = Self { members, spare, other, database, network, remarks: RefCell::default() };
+        let running = || testbed.members.iter().chain(&testbed.other);
+        running().try_for_each(Server::start)?;
+        for server in running() {
+            server.first_ready().await?;
+        }
+        for account in 0..design.accounts {
+            let server =
+                if servers.site(account) == Site::Cluster { testbed.member(1)? } else { testbed.other()? };
+            let (config, jid) = (format!("{}.toml", server.name), servers.jid(account));
+            program.run(&["--config", &config, "user", "add", &jid, "--password", &servers.password]).await?;
+        }
+        Ok((testbed, servers))
+    }
+
+    /// The members that run from the start.
+    pub(crate) fn members(&self) -> &[Server] {
+        &self.members
+    }
+
+    /// The member with this number, from 1 on.
+    pub(crate) fn member(&self, number: usize) -> Result<&Server, String> {
+        self.members.get(number.wrapping_sub(1)).ok_or_else(|| format!("there is no member {number}"))
+    }
+
+    pub(crate) fn other(&self) -> Result<&Server, String> {
+        self.other.as_ref().ok_or_else(|| "there is no second server".to_owned())
+    }
+
+    fn servers(&self) -> impl Iterator<Item = &Server> {
+        self.members.iter().chain([&self.spare]).chain(&self.other)
+    }
+
+    /// Starts servers again that end by themselves. It returns only with an error.
+    pub(crate) async fn supervise(&self) -> String {
+        /// A server that ends more often will not recover.
+        const ENDS_MAX: usize = 50;
+        loop {
+            pause(1_000).await;
+            for server in self.servers() {
+                match server.revive() {
+                    Ok(Some(ended)) if self.remarks.borrow().len() >= ENDS_MAX => return ended,
+                    Ok(ended) => self.remarks.borrow_mut().extend(ended),
+                    Err(error) => return error,
+                }
+            }
+        }
+    }
+
+    /// Servers that ended by themselves, and panics in their logs.
+    pub(crate) fn remarks(&self) -> Vec<String> {
+        let panics = self.servers().filter_map(|server| {
+            let log = std::fs::read_to_string(server.file("log")).ok()?;
+            Some(format!(
+                "{} logged a panic: {}",
+                server.name,
+                log.lines().find(|line| line.contains("panicked"))?
+            ))
+        });
+        self.remarks.borrow().iter().cloned().chain(panics).collect()
+    }
+
+    /// Copies the logs of all processes into the folder.
+    pub(crate) fn save_logs(&self, folder: &Path) -> Result<(), String> {
+        for log in self.servers().map(|server| server.file("log")).chain([self.database.log()]) {
+            if let Some(name) = log.file_name().filter(|_| log.exists()) {
+                std::fs::copy(&log, folder.join(name))
+                    .map_err(|error| format!("{}: {error}", folder.display()))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Layout {
+    fn new(members: usize, random: u64) -> io::Result<Self> {
+        let mut ports = Ports::new(random);
+        Ok(Self {
+            members: (0..=members).map(|_| Addresses::new(&mut ports)).collect::<io::Result<_>>()?,
+            other: Addresses::new(&mut ports)?,
+            database: [ports.next()?, ports.next()?],
+            to_cluster: ports.next()?,
+            to_other: ports.next()?,
+        })
+    }
+
+    fn of_members(&self, address: fn(&Addresses) -> SocketAddr) -> Vec<SocketAddr> {
+        self.members.iter().map(address).collect()
+    }
+
+    /// The testbed as clients see it.
+    fn servers(&self, design: &Design) -> Result<Servers, String> {
+        let server = |domain: &str, clients, web| traffic::Server {
+            domain: domain.to_owned(),
+            rooms_domain: format!("rooms.{domain}"),
+            clients,
+            web,
+        };
+        let addresses = self.of_members(|at| at.components);
+        let component = Component { domain: COMPONENT.to_owned(), addresses, secret: secret()? };
+        Ok(Servers {
+            cluster: server(DOMAIN, self.of_members(|at| at.clients), self.of_members(|at| at.web)),
+            pubsub_domain: format!("pubsub.{DOMAIN}"),
+            other: design
+                .has_other_server
+                .then(|| server(OTHER_DOMAIN, vec![self.other.clients], Vec::new())),
+            component: design.has_component.then_some(component),
+            trusted: None,
+            is_direct_tls: true,
+            user: "user{}".to_owned(),
+            password: secret()?,
+        })
+    }
+
+    /// Starts all proxies.
+    fn connect(&self, clock: Clock, database: &Database, pid_files: Vec<PathBuf>) -> io::Result<Network> {
+        let (network, members) = (Network::start(clock)?, Opener::Member(Arc::new(pid_files)));
+        let route = |from, to, addresses| Route { from: Opener::Known(from), to, addresses };
+        for (number, at) in (1..).zip(&self.members) {
+            let member = End::Member(number);
+            network.relay(
+                at.advertised,
+                Route { from: members.clone(), to: member, addresses: fixed(vec![at.link]) },
+            )?;
+            network.relay_gossip(at.advertised, number, self.of_members(|at| at.gossip))?;
+            network.relay(at.database, route(member, End::Database, database.primary.subscribe()))?;
+        }
+        network.relay(
+            self.to_other,
+            route(End::Cluster, End::OtherServer, fixed(vec![self.other.federation])),
+        )?;
+        network.relay(
+            self.to_cluster,
+            route(End::OtherServer, End::Cluster, fixed(self.of_members(|at| at.federation))),
+        )?;
+        Ok(network)
+    }
+}
+
+/// Writes the certificates and settings of all servers. The second server is the last.
+async fn configure(program: &Rc<Program>, layout: &Layout, servers: &Servers) -> Result<Vec<Server>, String> {
+    let folder = &program.guard.folder;
+    let names: Vec<String> = (1..=layout.members.len()).map(|number| format!("member{number}")).collect();
+    program.run(&["init", "--folder", ".", DOMAIN, OTHER_DOMAIN]).await?;
+    let flags: Vec<String> = names.iter().map(|name| format!("--member={name}")).collect();
+    program
+        .run(
+            &["cluster", "init", "keys"]
+                .into_iter()
+                .chain(flags.iter().map(String::as_str))
+                .collect::<Vec<_>>(),
+        )
+        .await?;
+    let secret = servers.component.as_ref().map_or_else(secret, |component| Ok(component.secret.clone()))?;
+    write(&folder.join(config::COMPONENT_SECRET_FILE), &secret)?;
+
+    let single = config::server("other", OTHER_DOMAIN, &layout.other, (DOMAIN, layout.to_cluster));
+    write(&folder.join("probe.toml"), &format!("{single}{}", config::THREADS))?;
+    let probe = program.run(&["--config", "probe.toml", "check"]).await;
+    let threads = if probe.is_err_and(|error| error.contains("runtime")) { "" } else { config::THREADS };
+
+    let members = names.into_iter().zip(&layout.members).map(|(name, at)| {
+        let settings =
+            config::server(&name, DOMAIN, at, (OTHER_DOMAIN, layout.to_other)) + &config::member(&name, at);
+        (name, at, settings + threads)
+    });
+    let mut all = Vec::new();
+    for (name, at, settings) in members.chain([("other".to_owned(), &layout.other, single)]) {
+        private_folder(&folder.join(&name))?;
+        let server = Server::new(name, program.clone(), at.http);
+        write(&server.file("toml"), &settings)?;
+        all.push(server);
+    }
+    Ok(all)
+}
+
+fn secret() -> Result<String, String> {
+    Ok(format!("{:016x}{:016x}", fresh()?, fresh()?))
+}
+
+/// Writes a file that only its owner may read.
+fn write(file: &Path, text: &str) -> Result<(), String> {
+    let opened = File::options().create(true).write(true).truncate(true).mode(0o600).open(file);
+    opened
+        .and_then(|mut file| file.write_all(text.as_bytes()))
+        .map_err(|error| format!("{}: {error}", file.display()))
+}
+
+fn private_folder(folder: &Path) -> Result<(), String> {
+    DirBuilder::new().mode(0o700).create(folder).map_err(|error| format!("{}: {error}", folder.display()))
+}

@@ -1,0 +1,254 @@
+//! The network between members, database and second server. All their connections pass through proxies here, which
+//! can cut and slow them without root.
+//!
+//! A cut holds the bytes of a TCP connection back, and drops datagrams. So it looks like a real one: nobody is told.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+
+use super::sockets;
+use crate::chaos::history::{Clock, Millis, pause};
+
+/// One end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum End {
+    /// From 1 on.
+    Member(usize),
+    Database,
+    /// Any member, for the second server.
+    Cluster,
+    OtherServer,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Cut,
+    Delay(Millis),
+    LoseGossip,
+}
+
+/// What happens to the data that goes in one direction.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rule {
+    pub(crate) from: End,
+    to: End,
+    effect: Effect,
+}
+
+impl Rule {
+    pub(crate) fn both(one: End, other: End, effect: Effect) -> [Self; 2] {
+        [Self { from: one, to: other, effect }, Self { from: other, to: one, effect }]
+    }
+}
+
+/// The rules of each fault that lasts.
+#[derive(Default)]
+struct Rules(BTreeMap<usize, Vec<Rule>>);
+
+impl Rules {
+    fn effects(&self, (from, to): (End, End)) -> impl Iterator<Item = Effect> {
+        self.0
+            .values()
+            .flatten()
+            .filter(move |rule| rule.from == from && rule.to == to)
+            .map(|rule| rule.effect)
+    }
+
+    fn has(&self, way: (End, End), effect: Effect) -> bool {
+        self.effects(way).any(|found| found == effect)
+    }
+
+    fn delay(&self, way: (End, End)) -> Option<Millis> {
+        self.effects(way)
+            .filter_map(|effect| if let Effect::Delay(time) = effect { Some(time) } else { None })
+            .max()
+    }
+}
+
+/// Who opens the connections of a proxy.
+#[derive(Clone)]
+pub(super) enum Opener {
+    Known(End),
+    /// One of the members. These files have their process ids.
+    Member(Arc<Vec<PathBuf>>),
+}
+
+/// A proxy for TCP.
+#[derive(Clone)]
+pub(super) struct Route {
+    pub(super) from: Opener,
+    pub(super) to: End,
+    /// They are tried in turn, until one accepts the connection.
+    pub(super) addresses: watch::Receiver<Vec<SocketAddr>>,
+}
+
+/// The addresses of a route, if they never change.
+pub(super) fn fixed(addresses: Vec<SocketAddr>) -> watch::Receiver<Vec<SocketAddr>> {
+    watch::channel(addresses).1
+}
+
+/// The proxies. They run on a thread of their own, so that busy clients do not delay a member's lease.
+pub(crate) struct Network {
+    runtime: Handle,
+    rules: watch::Sender<Rules>,
+    faults: AtomicUsize,
+    clock: Clock,
+    reconnections: Arc<Mutex<Vec<Millis>>>,
+    /// The thread ends when this is dropped.
+    _alive: oneshot::Sender<()>,
+}
+
+impl Network {
+    pub(super) fn start(clock: Clock) -> io::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (handle, (alive, dropped)) = (runtime.handle().clone(), oneshot::channel());
+        std::thread::Builder::new().name("network".to_owned()).spawn(move || runtime.block_on(dropped))?;
+        let (rules, faults, reconnections) = Default::default();
+        Ok(Self { runtime: handle, rules, faults, clock, reconnections, _alive: alive })
+    }
+
+    /// Puts the rules in force for this time.
+    pub(crate) async fn impose(&self, rules: Vec<Rule>, duration: Millis) {
+        let fault = self.faults.fetch_add(1, Ordering::Relaxed) + 1;
+        self.set(fault, rules);
+        pause(duration).await;
+        self.set(fault, Vec::new());
+    }
+
+    /// Replaces the rules of one fault.
+    pub(super) fn set(&self, fault: usize, rules: Vec<Rule>) {
+        self.rules.send_modify(|all| drop(all.0.insert(fault, rules)));
+    }
+
+    /// When a connection between the two servers began or ended.
+    pub(crate) fn reconnections(&self) -> Vec<Millis> {
+        self.reconnections.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn relay(&self, at: SocketAddr, route: Route) -> io::Result<()> {
+        let listener = std::net::TcpListener::bind(at)?;
+        listener.set_nonblocking(true)?;
+        let _context = self.runtime.enter();
+        let (listener, rules) = (TcpListener::from_std(listener)?, self.rules.subscribe());
+        let (clock, reconnections) = (self.clock, self.reconnections.clone());
+        let is_federation = matches!(route.to, End::Cluster | End::OtherServer);
+        let note = move || {
+            if is_federation {
+                reconnections.lock().unwrap_or_else(PoisonError::into_inner).push(clock.now());
+            }
+        };
+        self.runtime.spawn(async move {
+            for turn in 0.. {
+                let Ok((client, _)) = listener.accept().await else {
+                    pause(100).await;
+                    continue;
+                };
+                let (connection, note) = (serve(client, route.clone(), turn, rules.clone()), note.clone());
+                tokio::spawn(async move {
+                    note();
+                    // Both sides see an error as the end of their connection.
+                    let _ = connection.await;
+                    note();
+                });
+            }
+        });
+        Ok(())
+    }
+
+    /// Relays the gossip for one member, from 1 on. `members` has the address at which each member itself listens.
+    pub(super) fn relay_gossip(
+        &self,
+        at: SocketAddr,
+        member: usize,
+        members: Vec<SocketAddr>,
+    ) -> io::Result<()> {
+        let socket = std::net::UdpSocket::bind(at)?;
+        socket.set_nonblocking(true)?;
+        let _context = self.runtime.enter();
+        let (socket, rules) = (Arc::new(UdpSocket::from_std(socket)?), self.rules.subscribe());
+        let to = *members.get(member.wrapping_sub(1)).ok_or(io::ErrorKind::InvalidInput)?;
+        self.runtime.spawn(async move {
+            let mut buffer = [0; 2048];
+            loop {
+                let Ok((length, source)) = socket.recv_from(&mut buffer).await else { continue };
+                let Some(sender) = members.iter().position(|address| *address == source) else { continue };
+                let (way, rules) = ((End::Member(sender + 1), End::Member(member)), rules.borrow());
+                if rules.has(way, Effect::Cut) || rules.has(way, Effect::LoseGossip) {
+                    continue;
+                }
+                let (delay, socket) = (rules.delay(way), socket.clone());
+                let datagram = buffer.get(..length).unwrap_or_default().to_vec();
+                tokio::spawn(async move {
+                    if let Some(delay) = delay {
+                        pause(delay).await;
+                    }
+                    socket.send_to(&datagram, to).await
+                });
+            }
+        });
+        Ok(())
+    }
+}
+
+async fn serve(
+    mut client: TcpStream,
+    route: Route,
+    turn: usize,
+    mut rules: watch::Receiver<Rules>,
+) -> io::Result<()> {
+    let from = match route.from {
+        Opener::Known(end) => end,
+        Opener::Member(pid_files) => {
+            let ends = (client.peer_addr()?, client.local_addr()?);
+            let owner = tokio::task::spawn_blocking(move || sockets::owner(ends, &pid_files)).await?;
+            End::Member(owner.ok_or(io::ErrorKind::NotFound)? + 1)
+        }
+    };
+    let (there, back) = ((from, route.to), (route.to, from));
+    let is_open = |rules: &Rules| !rules.has(there, Effect::Cut) && !rules.has(back, Effect::Cut);
+    rules.wait_for(is_open).await.map_err(io::Error::other)?;
+    let mut addresses = route.addresses.borrow().clone();
+    let first = turn.checked_rem(addresses.len()).unwrap_or(0);
+    addresses.rotate_left(first);
+    let mut server = TcpStream::connect(addresses.as_slice()).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+    tokio::try_join!(
+        pump(from_client, to_server, there, rules.clone()),
+        pump(from_server, to_client, back, rules)
+    )
+    .map(drop)
+}
+
+/// Copies one direction of a connection. Also its end waits for a cut to heal.
+async fn pump(
+    mut from: ReadHalf<'_>,
+    mut to: WriteHalf<'_>,
+    way: (End, End),
+    mut rules: watch::Receiver<Rules>,
+) -> io::Result<()> {
+    let mut buffer = vec![0; 256 << 10];
+    loop {
+        let read = from.read(&mut buffer).await;
+        let delay =
+            rules.wait_for(|rules| !rules.has(way, Effect::Cut)).await.map_err(io::Error::other)?.delay(way);
+        if let Some(delay) = delay {
+            pause(delay).await;
+        }
+        match read? {
+            0 => return to.shutdown().await,
+            count => to.write_all(buffer.get(..count).unwrap_or_default()).await?,
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! One process of Stentor: a member, or the second server.
+
+use std::cell::RefCell;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::timeout;
+
+use super::process::{self, Ending, Frozen, Guard, Process};
+use super::{DEADLINE, write};
+use crate::chaos::history::{Millis, pause};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    Kill,
+    /// SIGTERM, at which a member moves its accounts to the others.
+    Drain,
+}
+
+/// The program under test.
+pub(super) struct Program {
+    pub(super) path: PathBuf,
+    pub(super) guard: Rc<Guard>,
+    /// libfaketime, if the run shifts clocks.
+    pub(super) faketime: Option<PathBuf>,
+}
+
+impl Program {
+    /// A command of the program. The user's variables must not change its settings.
+    pub(super) fn command(&self) -> Command {
+        let mut command = Command::new(&self.path);
+        for (name, _) in std::env::vars_os() {
+            if name.to_str().is_some_and(|name| name.starts_with("STENTOR__") || name == "STENTOR_CONFIG") {
+                command.env_remove(name);
+            }
+        }
+        command.env_remove("NOTIFY_SOCKET").current_dir(&self.guard.folder);
+        command
+    }
+
+    pub(super) async fn run(&self, arguments: &[&str]) -> Result<String, String> {
+        process::run(&self.guard, self.command().args(arguments)).await
+    }
+}
+
+pub(crate) struct Server {
+    /// Also the name of its files.
+    pub(super) name: String,
+    program: Rc<Program>,
+    /// Where it answers `/ready`.
+    http: SocketAddr,
+    process: RefCell<Option<Process>>,
+    turn: Mutex<()>,
+}
+
+impl Server {
+    pub(super) fn new(name: String, program: Rc<Program>, http: SocketAddr) -> Self {
+        Self { name, program, http, process: RefCell::default(), turn: Mutex::default() }
+    }
+
+    pub(super) fn file(&self, extension: &str) -> PathBuf {
+        self.program.guard.folder.join(format!("{}.{extension}", self.name))
+    }
+
+    /// Faults that meet at one server take turns.
+    pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {
+        self.turn.lock().await
+    }
+
+    pub(crate) fn start(&self) -> Result<(), String> {
+        let mut command = self.program.command();
+        command.arg("--config").arg(self.file("toml")).arg("serve");
+        if let Some(library) = &self.program.faketime {
+            let clock = self.file("clock");
+            if !clock.exists() {
+                set_clock(&clock, 0)?;
+            }
+            command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock);
+            command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+            // Otherwise each killed process leaves a semaphore behind.
+            command.env("FAKETIME_DISABLE_SHM", "1");
+        }
+        let process = Process::spawn(&self.program.guard, &mut command, &self.file("log"), Ending::Kill)?;
+        write(&self.file("pid"), &process.id().to_string())?;
+        self.process.replace(Some(process));
+        Ok(())
+    }
+
+    /// Starts the server again if it has ended by itself, as systemd would. Returns how it ended.
+    pub(super) fn revive(&self) -> Result<Option<String>, String> {
+        let Some(ended) = self.ended() else { return Ok(None) };
+        self.start()?;
+        Ok(Some(ended))
+    }
+
+    fn ended(&self) -> Option<String> {
+        let status = self.process.borrow_mut().as_mut()?.status()?;
+        Some(format!("{} ended by itself with {status}:\n{}", self.name, process::tail(&self.file("log"))))
+    }
+
+    /// Waits until clients can log in.
+    pub(crate) async fn ready(&self) -> Result<(), String> {
+        let began = Instant::now();
+        while !matches!(timeout(Duration::from_secs(5), is_ready(self.http)).await, Ok(Ok(true))) {
+            if began.elapsed() > DEADLINE {
+                return Err(format!(
+                    "{} does not get ready:\n{}",
+                    self.name,
+                    process::tail(&self.file("log"))
+                ));
+            }
+            pause(100).await;
+        }
+        Ok(())
+    }
+
+    /// Like `ready`, for the first start: it fails as soon as the process ends.
+    pub(super) async fn first_ready(&self) -> Result<(), String> {
+        let ended = async {
+            loop {
+                match self.ended() {
+                    Some(ended) => return Err(ended),
+                    None => pause(100).await,
+                }
+            }
+        };
+        tokio::select! { result = self.ready() => result, result = ended => result }
+    }
+
+    pub(crate) async fn stop(&self, stop: Stop) {
+        let Some(mut process) = self.process.take() else { return };
+        if stop == Stop::Drain {
+            process.signal(Signal::TERM);
+            // systemd also kills a process that does not stop.
+            let _ = timeout(DEADLINE, process.ended()).await;
+        }
+        process.end().await;
+    }
+
+    /// Starts the server, and drains it when it has been ready for this time.
+    pub(crate) async fn run_for(&self, duration: Millis) -> Result<(), String> {
+        let _turn = self.turn().await;
+        self.start()?;
+        self.ready().await?;
+        pause(duration).await;
+        self.stop(Stop::Drain).await;
+        Ok(())
+    }
+
+    pub(crate) async fn freeze(&self, duration: Millis) -> Result<(), String> {
+        let _turn = self.turn().await;
+        let frozen =
+            self.process.borrow().as_ref().map(|process| Frozen::new(&self.program.guard, process.id()));
+        pause(duration).await;
+        drop(frozen);
+        Ok(())
+    }
+
+    /// Makes the time of day wrong by these seconds, for a while.
+    pub(crate) async fn shift_clock(&self, seconds: i64, duration: Millis) -> Result<(), String> {
+        set_clock(&self.file("clock"), seconds)?;
+        pause(duration).await;
+        set_clock(&self.file("clock"), 0)
+    }
+}
+
+/// Replaces the file in one step, because the server may read it at any time.
+fn set_clock(file: &Path, seconds: i64) -> Result<(), String> {
+    let next = file.with_extension("next");
+    write(&next, &format!("{seconds:+}\n"))?;
+    std::fs::rename(next, file).map_err(|error| format!("{}: {error}", file.display()))
+}
+
+async fn is_ready(http: SocketAddr) -> std::io::Result<bool> {
+    let mut socket = TcpStream::connect(http).await?;
+    socket.write_all(b"GET /ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await?;
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).await?;
+    Ok(status.ends_with(b" 200"))
+}
+
+/// The library that makes a process see another time of day.
+pub(super) fn find_faketime() -> Option<PathBuf> {
+    let by_architecture =
+        std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
+    let folders = by_architecture.chain(["/usr/lib", "/usr/lib64", "/usr/local/lib"].map(PathBuf::from));
+    folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1")).find(|library| library.exists())
+}

@@ -1,0 +1,67 @@
+//! Keeps writers from running away from the slowest reader of a room or node.
+//!
+//! A server keeps only so much for a reader who is behind, as its manual says. Without this brake, a slow machine would
+//! reach those limits, and the verdict would blame the server.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::chaos::history::{Address, Cast};
+
+/// The most messages by which a reader may be behind.
+const LAG_MAX: u64 = 100;
+
+pub(super) struct Pacing {
+    topics: HashMap<Address, Topic>,
+    /// For each message to a room or node: the number of messages to it, up to this one.
+    positions: HashMap<usize, u64>,
+}
+
+#[derive(Default)]
+struct Topic {
+    sent: u64,
+    /// The position of each reader: a device in a room, an account at a node.
+    readers: BTreeMap<usize, u64>,
+}
+
+impl Pacing {
+    pub(super) fn new(cast: &Cast) -> Self {
+        let mut pacing = Self { topics: HashMap::new(), positions: HashMap::new() };
+        for node in 0..cast.nodes.len() {
+            cast.subscribers(node).iter().for_each(|reader| pacing.join(Address::Node(node), reader.account));
+        }
+        pacing
+    }
+
+    pub(super) fn join(&mut self, topic: Address, reader: usize) {
+        let topic = self.topics.entry(topic).or_default();
+        topic.readers.insert(reader, topic.sent);
+    }
+
+    pub(super) fn leave(&mut self, topic: Address, reader: usize) {
+        self.topics.entry(topic).or_default().readers.remove(&reader);
+    }
+
+    pub(super) fn readers(&self, topic: Address) -> Vec<usize> {
+        self.topics.get(&topic).map(|topic| topic.readers.keys().copied().collect()).unwrap_or_default()
+    }
+
+    pub(super) fn has_room(&self, topic: Address) -> bool {
+        self.topics
+            .get(&topic)
+            .is_none_or(|topic| topic.readers.values().all(|read| topic.sent - read < LAG_MAX))
+    }
+
+    pub(super) fn note_sent(&mut self, topic: Address, message: usize) {
+        if let Some(topic) = self.topics.get_mut(&topic) {
+            topic.sent += 1;
+            self.positions.insert(message, topic.sent);
+        }
+    }
+
+    pub(super) fn note_read(&mut self, topic: Address, reader: usize, message: usize) {
+        let read = self.topics.get_mut(&topic).and_then(|topic| topic.readers.get_mut(&reader));
+        if let Some((read, position)) = read.zip(self.positions.get(&message)) {
+            *read = (*read).max(*position);
+        }
+    }
+}

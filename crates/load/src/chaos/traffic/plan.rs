@@ -1,0 +1,239 @@
+//! Who takes part in the traffic, at which servers, and in which role.
+
+use std::net::SocketAddr;
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use rustls_pki_types::CertificateDer;
+
+use crate::chaos::history::{Account, Cast, Device, Millis, Node, Recipient, Room, Site};
+use crate::common::server_name;
+use crate::scram::KeyCache;
+use crate::target::{Mechanism, Resumption, Target};
+use crate::tls::{Trust, connector};
+
+/// The accounts that share a room, and a node.
+const GROUP: usize = 6;
+
+/// A kind of traffic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Kind {
+    /// Chats to bare and full addresses, with carbons and archive queries
+    Chats,
+    /// Messages in rooms
+    Rooms,
+    /// Private messages in rooms
+    Private,
+    /// People leave rooms and enter again, also at once
+    Reentry,
+    /// Publications, with durable subscriptions of accounts and of single devices
+    Nodes,
+    /// Phones sleep until a push wakes them, and resume their streams
+    Sleep,
+    /// Clients log out or crash, and log in anew
+    Logins,
+    /// A component chats, and is the push service
+    Component,
+    /// Some laptops use WebSocket or BOSH
+    Web,
+    /// A quarter of the people, and some rooms, are at a second server
+    Federation,
+}
+
+/// The addresses of a cluster or of a single server.
+#[derive(Clone, Debug)]
+pub(crate) struct Server {
+    pub(crate) domain: String,
+    pub(crate) rooms_domain: String,
+    pub(crate) clients: Vec<SocketAddr>,
+    /// For WebSocket and BOSH. Without any, all clients use TCP.
+    pub(crate) web: Vec<SocketAddr>,
+}
+
+/// How the component connects to the cluster.
+#[derive(Clone)]
+pub(crate) struct Component {
+    pub(crate) domain: String,
+    pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) secret: String,
+}
+
+/// The servers of a run, and how to log in there.
+pub(crate) struct Servers {
+    pub(crate) cluster: Server,
+    pub(crate) pubsub_domain: String,
+    pub(crate) other: Option<Server>,
+    pub(crate) component: Option<Component>,
+    /// `None`: any certificate is accepted.
+    pub(crate) trusted: Option<Vec<CertificateDer<'static>>>,
+    pub(crate) is_direct_tls: bool,
+    /// The localpart and the password of the accounts. `{}` stands for the number of the account.
+    pub(crate) user: String,
+    pub(crate) password: String,
+}
+
+/// The traffic of a run.
+pub(crate) struct Plan {
+    pub(crate) servers: Servers,
+    /// Distinguishes the messages, rooms and nodes of this run from those of earlier runs.
+    pub(crate) tag: String,
+    pub(crate) seed: u64,
+    pub(crate) accounts: usize,
+    pub(crate) kinds: Vec<Kind>,
+    /// The mean time between two messages of one client.
+    pub(crate) interval: Millis,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Transport {
+    Tcp,
+    WebSocket,
+    Bosh,
+}
+
+/// What one phone or laptop does.
+#[derive(Clone, Debug)]
+pub(super) struct Role {
+    pub(super) device: usize,
+    pub(super) account: usize,
+    pub(super) is_phone: bool,
+    transport: Transport,
+    pub(super) rooms: Vec<usize>,
+    pub(super) owned_rooms: Vec<usize>,
+    pub(super) publishes: Option<usize>,
+    pub(super) subscribes: Option<(usize, Recipient)>,
+}
+
+impl Role {
+    pub(super) fn resource(&self) -> &'static str {
+        if self.is_phone { "phone" } else { "laptop" }
+    }
+}
+
+impl Servers {
+    pub(crate) fn site(&self, account: usize) -> Site {
+        if self.other.is_some() && account % 4 == 3 { Site::OtherServer } else { Site::Cluster }
+    }
+
+    fn at(&self, site: Site) -> &Server {
+        self.other.as_ref().filter(|_| site == Site::OtherServer).unwrap_or(&self.cluster)
+    }
+
+    fn localpart(&self, account: usize) -> String {
+        self.user.replace("{}", &account.to_string())
+    }
+
+    pub(crate) fn jid(&self, account: usize) -> String {
+        format!("{}@{}", self.localpart(account), self.at(self.site(account)).domain)
+    }
+}
+
+impl Plan {
+    pub(super) fn has(&self, kind: Kind) -> bool {
+        self.kinds.contains(&kind)
+    }
+
+    /// The cast, and the role of each of its devices but the component, which is the last.
+    pub(super) fn cast(&self) -> (Cast, Vec<Role>) {
+        let (mut cast, mut roles) = (Cast::default(), Vec::new());
+        for account in 0..self.accounts {
+            let (jid, site) = (self.servers.jid(account), self.servers.site(account));
+            for is_phone in [false, true] {
+                let has_web = !is_phone && self.has(Kind::Web) && !self.servers.at(site).web.is_empty();
+                let transport = match account % 4 {
+                    1 if has_web => Transport::WebSocket,
+                    2 if has_web => Transport::Bosh,
+                    _ => Transport::Tcp,
+                };
+                let (rooms, owned_rooms, publishes, subscribes) = Default::default();
+                let role = Role {
+                    device: roles.len(),
+                    account,
+                    is_phone,
+                    transport,
+                    rooms,
+                    owned_rooms,
+                    publishes,
+                    subscribes,
+                };
+                let nickname = format!("{}-{}", self.servers.localpart(account), role.resource());
+                cast.devices.push(Device { jid: format!("{jid}/{}", role.resource()), account, nickname });
+                roles.push(role);
+            }
+            cast.accounts.push(Account { jid, site });
+        }
+        for group in roles.chunks_mut(2 * GROUP) {
+            if [Kind::Rooms, Kind::Private, Kind::Reentry].iter().any(|kind| self.has(*kind)) {
+                self.add_room(&mut cast, Site::Cluster, group.iter_mut());
+                self.add_room(
+                    &mut cast,
+                    Site::OtherServer,
+                    group.iter_mut().filter(|role| role.account % 2 == 1),
+                );
+            }
+            if self.has(Kind::Nodes) {
+                self.add_node(&mut cast, group);
+            }
+        }
+        if let Some(component) = &self.servers.component {
+            let jid = format!("bot@{}", component.domain);
+            cast.devices.push(Device { jid: jid.clone(), account: self.accounts, nickname: String::new() });
+            cast.accounts.push(Account { jid, site: Site::Component });
+        }
+        (cast, roles)
+    }
+
+    /// Adds a room, if one of the occupants has an account at that site, and so may create it.
+    fn add_room<'a>(&self, cast: &mut Cast, site: Site, occupants: impl Iterator<Item = &'a mut Role>) {
+        let (room, mut occupants) = (cast.rooms.len(), occupants.collect::<Vec<_>>());
+        let Some(owner) = occupants.iter_mut().find(|role| cast.account_site(role.account) == site) else {
+            return;
+        };
+        owner.owned_rooms.push(room);
+        occupants.into_iter().for_each(|role| role.rooms.push(room));
+        let jid = format!("{}-{room}@{}", self.tag, self.servers.at(site).rooms_domain);
+        cast.rooms.push(Room { jid, site });
+    }
+
+    /// Adds a node. The first laptop publishes. Each phone subscribes, for itself or for its account.
+    fn add_node(&self, cast: &mut Cast, group: &mut [Role]) {
+        let (node, mut subscribers) = (cast.nodes.len(), Vec::new());
+        for role in group.iter_mut().filter(|role| role.is_phone) {
+            let device = role.account.is_multiple_of(2).then_some(role.device);
+            let subscriber = Recipient { account: role.account, device };
+            role.subscribes = Some((node, subscriber));
+            subscribers.push(subscriber);
+        }
+        if let Some(publisher) = group.first_mut() {
+            publisher.publishes = Some(node);
+        }
+        cast.nodes.push(Node { name: format!("{}-{node}", self.tag), subscribers });
+    }
+
+    /// How the device of this role logs in.
+    pub(super) fn target(&self, role: &Role) -> Result<Target, String> {
+        let servers = &self.servers;
+        let (server, is_tcp) = (servers.at(servers.site(role.account)), role.transport == Transport::Tcp);
+        let trust = servers.trusted.clone().map_or(Trust::Anyone, Trust::Certificates);
+        let is_direct_tls = is_tcp && servers.is_direct_tls;
+        Ok(Target {
+            domain: server.domain.clone(),
+            servers: if is_tcp { server.clients.clone() } else { server.web.clone() },
+            is_direct_tls,
+            websocket: (role.transport == Transport::WebSocket).then(|| "/ws".to_owned()),
+            bosh: (role.transport == Transport::Bosh).then(|| "/bosh".to_owned()),
+            connector: connector(trust, is_direct_tls).map_err(|error| error.to_string())?,
+            server_name: server_name(&server.domain)?,
+            sources: Vec::new(),
+            next_source: AtomicUsize::new(0),
+            mechanism: Mechanism::Auto,
+            keys: KeyCache::default(),
+            stream_management: Some(1),
+            resumption: Some(Resumption { seconds: 300, stay_away: 0, away_seconds: 0 }),
+            login_timeout: Duration::MAX,
+            user: servers.user.clone(),
+            password: servers.password.clone(),
+            elsewhere: None,
+        })
+    }
+}

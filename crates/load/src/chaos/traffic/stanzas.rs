@@ -1,0 +1,122 @@
+//! The stanzas that clients send, and the label by which a message is recognised.
+
+use super::Traffic;
+use crate::chaos::history::Address;
+use crate::element::escape;
+
+const PUBSUB: &str = "http://jabber.org/protocol/pubsub";
+pub(super) const MUC: &str = "http://jabber.org/protocol/muc";
+
+/// The recipient and the payload of an iq of type set. Without a recipient, it goes to the own account.
+pub(super) struct Query {
+    pub(super) to: Option<String>,
+    pub(super) payload: String,
+}
+
+impl Query {
+    pub(super) fn iq(&self, id: &str) -> String {
+        let to = self.to.as_ref().map(|to| format!(" to='{}'", escape(to))).unwrap_or_default();
+        format!("<iq type='set' id='{id}'{to}>{}</iq>", self.payload)
+    }
+}
+
+/// The id and the text of a message.
+pub(super) fn label(traffic: &Traffic, message: usize) -> String {
+    format!("{}-{message}", traffic.plan.tag)
+}
+
+/// The message with this label, if it is one of this run.
+pub(super) fn labelled(traffic: &Traffic, label: &str) -> Option<usize> {
+    label.strip_prefix(&traffic.plan.tag)?.strip_prefix('-')?.parse().ok()
+}
+
+/// A message. Only a component names its sender. `None` for a node, which takes a [`publication`].
+pub(super) fn message(traffic: &Traffic, number: usize, from: Option<&str>, to: Address) -> Option<String> {
+    let cast = &traffic.cast;
+    let (kind, to, mark) = match to {
+        Address::Chat(to) => ("chat", cast.recipient_jid(to).to_owned(), String::new()),
+        Address::Room(room) => ("groupchat", cast.room_jid(room).to_owned(), String::new()),
+        Address::Occupant { room, device } => (
+            "chat",
+            format!("{}/{}", cast.room_jid(room), cast.nickname(device)),
+            format!("<x xmlns='{MUC}#user'/>"),
+        ),
+        Address::Node(_) => return None,
+    };
+    let (label, to) = (label(traffic, number), escape(&to));
+    let from = from.map(|from| format!(" from='{}'", escape(from))).unwrap_or_default();
+    Some(format!(
+        "<message type='{kind}' id='{label}' to='{to}'{from}><body>{label}</body>{mark}\
+         <origin-id xmlns='urn:xmpp:sid:0' id='{label}'/></message>"
+    ))
+}
+
+pub(super) fn enable_carbons() -> Query {
+    Query { to: None, payload: "<enable xmlns='urn:xmpp:carbons:2'/>".to_owned() }
+}
+
+/// Enables or disables push (XEP-0357). The node at the push service is the number of the device.
+pub(super) fn push(verb: &str, service: &str, device: usize) -> Query {
+    Query {
+        to: None,
+        payload: format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='{device}'/>", escape(service)),
+    }
+}
+
+/// Accepts the default settings of a new room, which opens it.
+pub(super) fn open_room(room: &str) -> Query {
+    to_room(room, "<x xmlns='jabber:x:data' type='submit'/>")
+}
+
+pub(super) fn destroy_room(room: &str) -> Query {
+    to_room(room, "<destroy/>")
+}
+
+fn to_room(room: &str, order: &str) -> Query {
+    Query { to: Some(room.to_owned()), payload: format!("<query xmlns='{MUC}#owner'>{order}</query>") }
+}
+
+/// Creates a node whose notifications wait for subscribers that are offline.
+pub(super) fn create_node(traffic: &Traffic, node: usize) -> Query {
+    let order = format!(
+        "<create node='{}'/><configure><x xmlns='jabber:x:data' type='submit'>\
+         <field var='FORM_TYPE' type='hidden'><value>{PUBSUB}#node_config</value></field>\
+         <field var='pubsub#notification_type'><value>normal</value></field></x></configure>",
+        traffic.cast.node_name(node)
+    );
+    to_service(traffic, "", &order)
+}
+
+pub(super) fn delete_node(traffic: &Traffic, node: usize) -> Query {
+    to_service(traffic, "#owner", &format!("<delete node='{}'/>", traffic.cast.node_name(node)))
+}
+
+pub(super) fn subscribe(traffic: &Traffic, node: usize, jid: &str) -> Query {
+    to_service(
+        traffic,
+        "",
+        &format!("<subscribe node='{}' jid='{}'/>", traffic.cast.node_name(node), escape(jid)),
+    )
+}
+
+/// The item has no id, so a repeat that the server does not recognise becomes a second item.
+pub(super) fn publication(traffic: &Traffic, node: usize, message: usize) -> Query {
+    let (node, label) = (traffic.cast.node_name(node), label(traffic, message));
+    let order = format!(
+        "<publish node='{node}'><item><body xmlns='urn:stentor:chaos'>{label}</body></item></publish>"
+    );
+    to_service(traffic, "", &order)
+}
+
+fn to_service(traffic: &Traffic, suffix: &str, order: &str) -> Query {
+    let to = Some(traffic.plan.servers.pubsub_domain.clone());
+    Query { to, payload: format!("<pubsub xmlns='{PUBSUB}{suffix}'>{order}</pubsub>") }
+}
+
+/// Asks for a page of an archive (XEP-0313). `set` has the elements of XEP-0059.
+pub(super) fn archive_page(room: Option<&str>, query_id: &str, set: &str) -> Query {
+    let payload = format!(
+        "<query xmlns='urn:xmpp:mam:2' queryid='{query_id}'><set xmlns='http://jabber.org/protocol/rsm'>{set}</set></query>"
+    );
+    Query { to: room.map(str::to_owned), payload }
+}

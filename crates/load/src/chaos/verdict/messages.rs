@@ -1,0 +1,179 @@
+//! The rules for single messages: each arrives where it is due, once and in order, or its sender gets one error.
+
+use std::collections::{HashMap, HashSet};
+
+use super::{Check, Findings};
+use crate::chaos::history::{Address, Arrival, History, Message, Millis, Owner, Recipient, Site};
+
+/// An acknowledged message without an error must reach its recipient. A message without an acknowledgement may be
+/// lost, but if somebody got it, it counts as accepted.
+pub(super) fn check_due(history: &History, findings: &mut Findings) {
+    let cast = &history.cast;
+    let of_rooms = history.archives.iter().filter(|archive| matches!(archive.owner, Owner::Room(_)));
+    let in_rooms: HashSet<usize> =
+        of_rooms.flat_map(|archive| &archive.entries).map(|(number, _)| *number).collect();
+    for (number, message) in history.messages.iter().enumerate() {
+        let is_delivered = is_delivered(history, message);
+        if !message.errors.is_empty() || (message.acknowledged.is_none() && !is_delivered) {
+            continue;
+        }
+        if let Address::Node(node) = message.to {
+            for subscriber in cast.subscribers(node) {
+                let what = || format!("the subscriber {} was not notified", cast.recipient_jid(*subscriber));
+                findings.expect(Check::Lost, has_reached(history, message, *subscriber), Some(number), what);
+            }
+        } else {
+            let what = || "it was acknowledged, but neither delivered nor refused".to_owned();
+            findings.expect(Check::Lost, is_delivered || in_rooms.contains(&number), Some(number), what);
+        }
+    }
+    check_carbons(history, findings);
+}
+
+/// Each device of both accounts gets a chat that was sent while its stream was ready. A stream that ended may lack
+/// the last messages of a conversation, but none before one that it got.
+fn check_carbons(history: &History, findings: &mut Findings) {
+    let mut streams_of = HashMap::<usize, Vec<_>>::new();
+    for (number, stream) in history.streams.iter().enumerate() {
+        streams_of.entry(history.account_of(number)).or_default().push((number, stream));
+    }
+    let mut has_later = HashSet::new();
+    for (number, message) in history.messages.iter().enumerate().rev() {
+        let Address::Chat(to) = message.to else { continue };
+        if !message.errors.is_empty() || !is_delivered(history, message) {
+            continue;
+        }
+        let sender = history.device_of(message.stream);
+        let accounts = [to.account, history.cast.account_of(sender)];
+        for (index, stream) in accounts.iter().filter_map(|account| streams_of.get(account)).flatten() {
+            if stream.device == sender || stream.ready.is_none_or(|ready| ready >= message.sent) {
+                continue;
+            }
+            let conversation = (*index, message.stream, to.account);
+            let has_it = message.arrivals.iter().any(|arrival| arrival.stream == *index);
+            if has_it {
+                has_later.insert(conversation);
+            }
+            if history.has_lasted(stream.ended) || has_later.contains(&conversation) {
+                let jid = history.cast.device_jid(stream.device);
+                findings.expect(Check::Lost, has_it, Some(number), || {
+                    format!("{jid} was online, and did not get it")
+                });
+            }
+        }
+    }
+}
+
+/// Checks each arrival and each error.
+pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
+    let mut latest = HashMap::new();
+    for (number, message) in history.messages.iter().enumerate() {
+        check_errors(history, number, message, findings);
+        for (index, arrival) in message.arrivals.iter().enumerate() {
+            let device = history.device_of(arrival.stream);
+            let jid = history.cast.device_jid(device);
+            let what = || format!("{jid} got it, and it was not for this client");
+            findings.expect(Check::Misdelivered, is_for(history, message, device), Some(number), what);
+
+            let earlier = message.arrivals.get(..index).unwrap_or_default();
+            let is_repeat = earlier.iter().any(|earlier| is_doubled(history, earlier, arrival));
+            let site = history.cast.account_site(history.cast.account_of(device));
+            let is_permitted = || may_repeat(history, message, site, arrival.at);
+            findings.expect_once(is_repeat, is_permitted, number, || format!("{jid} got it twice"));
+
+            // Messages that waited for an earlier stream may come behind newer ones. The archive shows their order.
+            let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
+            let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
+            if is_first && ready.is_some_and(|ready| ready < message.sent) {
+                let before = latest.insert((arrival.stream, conversation(message)), (arrival.order, number));
+                let (order, other) = before.unwrap_or_default();
+                let what =
+                    || format!("{jid} got it before message {other}, which the same client sent earlier");
+                findings.expect(Check::OutOfOrder, order <= arrival.order, Some(number), what);
+            }
+        }
+    }
+}
+
+fn check_errors(history: &History, number: usize, message: &Message, findings: &mut Findings) {
+    let Some(last) = message.errors.last() else { return };
+    let recipient = match message.to {
+        Address::Chat(to) => history.cast.account_site(to.account),
+        Address::Room(room) => history.cast.room_site(room),
+        Address::Occupant { device, .. } => history.cast.account_site(history.cast.account_of(device)),
+        Address::Node(_) => Site::Cluster,
+    };
+    // A message that may be repeated on its way has an outcome for each time.
+    let may_repeat = may_repeat(history, message, recipient, last.at);
+    let holds = !is_delivered(history, message) || (may_repeat && !matches!(message.to, Address::Chat(_)));
+    let what = || format!("it was delivered, and its sender got the error {}", last.condition);
+    findings.expect(Check::DeliveredAndRefused, holds, Some(number), what);
+    let is_repeat = message.errors.iter().filter(|error| error.stream == last.stream).count()
+        > 1 + message.repeated.len();
+    findings.expect_once(is_repeat, || may_repeat, number, || "its sender got two errors".to_owned());
+}
+
+/// Messages with the same key keep their order.
+pub(super) fn conversation(message: &Message) -> (usize, Address) {
+    match message.to {
+        Address::Chat(to) => (message.stream, Address::Chat(Recipient { device: None, ..to })),
+        to => (message.stream, to),
+    }
+}
+
+/// A new stream may get again what the client has not acknowledged on the old one. But the message must have the same
+/// archive id, by which a client recognises it.
+fn is_doubled(history: &History, earlier: &Arrival, later: &Arrival) -> bool {
+    let has_other_id =
+        earlier.archive_id.as_ref().zip(later.archive_id.as_ref()).is_some_and(|(a, b)| a != b);
+    earlier.stream == later.stream
+        || (has_other_id && history.account_of(earlier.stream) == history.account_of(later.stream))
+}
+
+/// Returns whether the promise permits that the message is at `end` twice by the time `until`. The cluster may repeat
+/// what it sends to another server or a component. Another server repeats a message only on a new connection.
+pub(super) fn may_repeat(history: &History, message: &Message, end: Site, until: Millis) -> bool {
+    let start = history.cast.account_site(history.account_of(message.stream));
+    let middle = match message.to {
+        Address::Room(room) | Address::Occupant { room, .. } => history.cast.room_site(room),
+        Address::Chat(_) | Address::Node(_) => start,
+    };
+    let has_reconnected = || {
+        history
+            .reconnections
+            .as_ref()
+            .is_none_or(|times| times.iter().any(|at| (message.sent..=until).contains(at)))
+    };
+    [(start, middle), (middle, end)].into_iter().any(|hop| match hop {
+        (Site::Cluster, Site::OtherServer | Site::Component) => true,
+        (Site::OtherServer, Site::Cluster) => has_reconnected(),
+        _ => false,
+    })
+}
+
+fn has_reached(history: &History, message: &Message, recipient: Recipient) -> bool {
+    message.arrivals.iter().any(|arrival| history.cast.is_meant(history.device_of(arrival.stream), recipient))
+}
+
+/// Returns whether a recipient got the message. A chat for a device that is away may go to another one of its account.
+fn is_delivered(history: &History, message: &Message) -> bool {
+    let account = match message.to {
+        Address::Chat(to) => to.account,
+        Address::Occupant { device, .. } => history.cast.account_of(device),
+        Address::Room(_) | Address::Node(_) => return !message.arrivals.is_empty(),
+    };
+    has_reached(history, message, Recipient { account, device: None })
+}
+
+fn is_for(history: &History, message: &Message, device: usize) -> bool {
+    let cast = &history.cast;
+    let is_party = |account| [account, history.account_of(message.stream)].contains(&cast.account_of(device));
+    match message.to {
+        Address::Chat(to) => is_party(to.account),
+        Address::Occupant { device, .. } => is_party(cast.account_of(device)),
+        Address::Room(room) => history.stays.iter().any(|stay| stay.device == device && stay.room == room),
+        Address::Node(node) => {
+            cast.subscribers(node).iter().any(|subscriber| cast.is_meant(device, *subscriber))
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! The verdict: a pure function of the history. It judges the promise of `docs/operate.md`, and nothing that the
+//! manual leaves open. Each rule names what it permits.
+
+mod archives;
+mod life;
+mod messages;
+mod recovery;
+mod rooms;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+pub(crate) use self::recovery::Recovery;
+use super::history::{Address, History, Message, Millis, Site, seconds};
+
+/// The violations of one check that are shown in full. All are counted.
+const EXAMPLES_MAX: usize = 4;
+
+/// One part of the promise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Check {
+    Lost,
+    Doubled,
+    OutOfOrder,
+    Misdelivered,
+    DeliveredAndRefused,
+    Archive,
+    Ghosts,
+    ThrownOut,
+    Recovery,
+    Evidence,
+}
+
+impl Check {
+    const ALL: [Self; 10] = [
+        Self::Lost,
+        Self::Doubled,
+        Self::OutOfOrder,
+        Self::Misdelivered,
+        Self::DeliveredAndRefused,
+        Self::Archive,
+        Self::Ghosts,
+        Self::ThrownOut,
+        Self::Recovery,
+        Self::Evidence,
+    ];
+
+    /// The name of a violation, and what the check counts.
+    pub(crate) fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Lost => ("lost", "deliveries that were due"),
+            Self::Doubled => ("doubled", "arrivals, errors and archive entries"),
+            Self::OutOfOrder => ("out of order", "arrivals and archive entries"),
+            Self::Misdelivered => ("misdelivered", "arrivals"),
+            Self::DeliveredAndRefused => ("delivered and refused", "refused messages"),
+            Self::Archive => ("archive differs", "comparisons with live messages"),
+            Self::Ghosts => ("ghosts", "entries of occupant lists"),
+            Self::ThrownOut => ("thrown out", "stays in rooms"),
+            Self::Recovery => ("not served again", "clients and recoveries"),
+            Self::Evidence => ("too little traffic", "minimums"),
+        }
+    }
+}
+
+/// What the verdict asks for besides the promise.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Demands {
+    /// A run with fewer acknowledged messages proves nothing.
+    pub(crate) acknowledged_min: u64,
+    /// The longest time from the start of a fault until all clients are served again.
+    pub(crate) recovery_max: Option<Millis>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Verdict {
+    pub(crate) passed: bool,
+    pub(crate) deliveries: u64,
+    pub(crate) messages: BTreeMap<&'static str, Counts>,
+    /// Repeats between servers and to the component, which the promise permits.
+    pub(crate) permitted_repeats: u64,
+    pub(crate) checks: Vec<Outcome>,
+    pub(crate) faults: Vec<Recovery>,
+    pub(crate) longest_wait_seconds: f64,
+}
+
+/// The messages of one kind.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Counts {
+    pub(crate) sent: u64,
+    pub(crate) acknowledged: u64,
+    pub(crate) refused: u64,
+    pub(crate) deliveries: u64,
+}
+
+/// The result of one check.
+#[derive(Debug, Serialize)]
+pub(crate) struct Outcome {
+    pub(crate) check: Check,
+    pub(crate) checked: u64,
+    pub(crate) violations: u64,
+    /// The violations that concern a message, by its kind.
+    pub(crate) kinds: BTreeMap<&'static str, u64>,
+    pub(crate) examples: Vec<Violation>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Violation {
+    pub(crate) what: String,
+    /// All events of the message that it concerns.
+    pub(crate) life: Vec<String>,
+}
+
+/// Judges a run that has ended.
+pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
+    let mut findings = Findings::default();
+    messages::check_due(history, &mut findings);
+    messages::check_arrivals(history, &mut findings);
+    rooms::check_due(history, &mut findings);
+    rooms::check_order(history, &mut findings);
+    rooms::check_occupants(history, &mut findings);
+    rooms::check_removals(history, &mut findings);
+    archives::check(history, &mut findings);
+    let faults = recovery::check(history, demands, &mut findings);
+    let messages = count(history);
+    check_evidence(&messages, demands, &mut findings);
+    Verdict {
+        passed: findings.violations.is_empty(),
+        deliveries: history.arrivals,
+        messages,
+        permitted_repeats: findings.permitted_repeats,
+        checks: Check::ALL.map(|check| findings.outcome(check, history)).into(),
+        faults,
+        longest_wait_seconds: seconds(
+            history.waits.iter().map(|wait| wait.until - wait.from).max().unwrap_or(0),
+        ),
+    }
+}
+
+/// The number of deliveries that are due and have not happened yet.
+pub(crate) fn missing_deliveries(history: &History) -> usize {
+    let mut findings = Findings::default();
+    messages::check_due(history, &mut findings);
+    rooms::check_due(history, &mut findings);
+    findings.violations.len()
+}
+
+/// The number of wrong entries in the clients' lists of occupants.
+pub(crate) fn wrong_occupants(history: &History) -> usize {
+    let mut findings = Findings::default();
+    rooms::check_occupants(history, &mut findings);
+    findings.violations.len()
+}
+
+#[derive(Default)]
+struct Findings {
+    checked: BTreeMap<Check, u64>,
+    /// Each with the number of its message, if it concerns one.
+    violations: Vec<(Check, Option<usize>, String)>,
+    permitted_repeats: u64,
+}
+
+impl Findings {
+    /// Counts one case of a check. `what` describes the violation if the case does not hold.
+    fn expect(&mut self, check: Check, holds: bool, message: Option<usize>, what: impl FnOnce() -> String) {
+        *self.checked.entry(check).or_default() += 1;
+        if !holds {
+            self.violations.push((check, message, what()));
+        }
+    }
+
+    /// Counts a case of [`Check::Doubled`].
+    fn expect_once(
+        &mut self,
+        is_repeat: bool,
+        is_permitted: impl FnOnce() -> bool,
+        message: usize,
+        what: impl FnOnce() -> String,
+    ) {
+        let is_excused = is_repeat && is_permitted();
+        self.permitted_repeats += u64::from(is_excused);
+        self.expect(Check::Doubled, !is_repeat || is_excused, Some(message), what);
+    }
+
+    /// The examples are the first violation of each kind of message.
+    fn outcome(&self, check: Check, history: &History) -> Outcome {
+        let checked = self.checked.get(&check).copied().unwrap_or(0);
+        let mut outcome =
+            Outcome { check, checked, violations: 0, kinds: BTreeMap::new(), examples: Vec::new() };
+        for (_, number, what) in self.violations.iter().filter(|(of, ..)| *of == check) {
+            outcome.violations += 1;
+            let is_new_kind = number.and_then(|number| history.messages.get(number)).is_none_or(|message| {
+                let count = outcome.kinds.entry(kind(history, message)).or_default();
+                *count += 1;
+                *count == 1
+            });
+            if is_new_kind && outcome.examples.len() < EXAMPLES_MAX {
+                let life = number.map(|number| life::of(history, number)).unwrap_or_default();
+                outcome.examples.push(Violation { what: what.clone(), life });
+            }
+        }
+        outcome
+    }
+}
+
+fn kind(history: &History, message: &Message) -> &'static str {
+    let (cast, from) = (&history.cast, history.cast.account_site(history.account_of(message.stream)));
+    match message.to {
+        Address::Chat(to) => match (from, cast.account_site(to.account)) {
+            (Site::Component, _) => "chats from the component",
+            (_, Site::Component) => "chats to the component",
+            (Site::Cluster, Site::Cluster) => "chats in the cluster",
+            (Site::Cluster, _) => "chats to the other server",
+            (_, Site::Cluster) => "chats from the other server",
+            _ => "chats at the other server",
+        },
+        Address::Room(room) if cast.room_site(room) == Site::Cluster => "rooms of the cluster",
+        Address::Room(_) => "rooms of the other server",
+        Address::Occupant { .. } => "private messages in rooms",
+        Address::Node(_) => "publications",
+    }
+}
+
+fn count(history: &History) -> BTreeMap<&'static str, Counts> {
+    let mut kinds = BTreeMap::<_, Counts>::new();
+    for message in &history.messages {
+        let counts = kinds.entry(kind(history, message)).or_default();
+        counts.sent += 1;
+        counts.acknowledged += u64::from(message.acknowledged.is_some());
+        counts.refused += u64::from(!message.errors.is_empty());
+        counts.deliveries += message.arrivals.len() as u64;
+    }
+    kinds
+}
+
+/// A server that accepts nothing, or refuses everything, loses nothing. Such a run must not pass.
+fn check_evidence(messages: &BTreeMap<&'static str, Counts>, demands: &Demands, findings: &mut Findings) {
+    /// Fewer messages of a kind may all be refused by chance.
+    const SAMPLE_MIN: u64 = 20;
+    let accepted: u64 =
+        messages.values().map(|counts| counts.acknowledged.saturating_sub(counts.refused)).sum();
+    let least = demands.acknowledged_min;
+    findings.expect(Check::Evidence, accepted >= least, None, || {
+        format!("only {accepted} messages were acknowledged and not refused; a run needs {least} to prove anything")
+    });
+    for (kind, counts) in messages.iter().filter(|(_, counts)| counts.sent >= SAMPLE_MIN) {
+        let what = || format!("{kind}: all {} were refused or not delivered", counts.sent);
+        findings.expect(Check::Evidence, counts.refused < counts.sent && counts.deliveries > 0, None, what);
+    }
+}

@@ -1,0 +1,55 @@
+//! The time until clients are served again.
+
+use serde::Serialize;
+
+use super::{Check, Demands, Findings};
+use crate::chaos::history::{History, seconds};
+
+/// A fault, and its effect on clients.
+#[derive(Debug, Serialize)]
+pub(crate) struct Recovery {
+    pub(crate) fault: String,
+    /// Since the traffic began.
+    pub(crate) at_seconds: f64,
+    pub(crate) lasted_seconds: f64,
+    /// From the start of the fault until the last client that had to wait got its login or acknowledgement.
+    pub(crate) served_after_seconds: f64,
+}
+
+/// Every client must be served again in the end. The time is only judged if the user has set a limit.
+pub(super) fn check(history: &History, demands: &Demands, findings: &mut Findings) -> Vec<Recovery> {
+    for device in 0..history.cast.devices.len() {
+        let need =
+            history.unserved.iter().find(|(unserved, _)| *unserved == device).map(|(_, need)| need.as_str());
+        let what =
+            || format!("{} still waits for {}", history.cast.device_jid(device), need.unwrap_or_default());
+        findings.expect(Check::Recovery, need.is_none(), None, what);
+    }
+    let mut recoveries = Vec::new();
+    for fault in &history.faults {
+        let until = fault.until.unwrap_or(fault.from);
+        let waits = history.waits.iter().filter(|wait| wait.from <= until && wait.until > fault.from);
+        let served_after = waits.map(|wait| wait.until - fault.from).max().unwrap_or(0);
+        let recovery = Recovery {
+            fault: fault.name.clone(),
+            at_seconds: history.shown(fault.from),
+            lasted_seconds: seconds(until - fault.from),
+            served_after_seconds: seconds(served_after),
+        };
+        if let Some(most) = demands.recovery_max {
+            findings.expect(Check::Recovery, served_after <= most, None, || {
+                let Recovery { fault, at_seconds, served_after_seconds, .. } = &recovery;
+                format!("after {fault} at {at_seconds:.1} s, a client waited for {served_after_seconds:.1} s")
+            });
+        }
+        recoveries.push(recovery);
+    }
+    if let Some(most) = demands.recovery_max.filter(|_| history.faults.is_empty()) {
+        for wait in &history.waits {
+            let (from, length) = (history.shown(wait.from), wait.until - wait.from);
+            let what = || format!("from {from:.1} s on, a client waited for {:.1} s", seconds(length));
+            findings.expect(Check::Recovery, length <= most, None, what);
+        }
+    }
+    recoveries
+}

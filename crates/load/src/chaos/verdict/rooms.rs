@@ -1,0 +1,110 @@
+//! The rules for rooms: an occupant stays until it leaves, gets all that is said meanwhile in the room's order, and
+//! sees who else is there.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use super::{Check, Findings};
+use crate::chaos::history::{Address, Arrival, History, Message, Owner};
+
+/// An occupant gets each message that was sent after it had entered, and that the room passed on to anybody. A stay
+/// that ended may lack the last messages, but none that the room's archive has before one that arrived.
+pub(super) fn check_due(history: &History, findings: &mut Findings) {
+    for room in 0..history.cast.rooms.len() {
+        let stays: Vec<_> = history.stays.iter().enumerate().filter(|(_, stay)| stay.room == room).collect();
+        let archived = in_order(history, room);
+        let places: HashMap<usize, usize> =
+            archived.iter().enumerate().map(|(place, (number, _))| (*number, place)).collect();
+        let mut reached = HashMap::new();
+        for (place, (_, message)) in archived.iter().enumerate() {
+            reached.extend(message.arrivals.iter().filter_map(|arrival| Some((arrival.stay?, place))));
+        }
+        for (number, message) in history.messages.iter().enumerate() {
+            let place = places.get(&number);
+            if message.to != Address::Room(room) || (message.arrivals.is_empty() && place.is_none()) {
+                continue;
+            }
+            for (index, stay) in stays.iter().take_while(|(_, stay)| stay.entered < message.sent) {
+                let has_later =
+                    || place.zip(reached.get(index)).is_some_and(|(place, reached)| place <= reached);
+                if history.has_lasted(stay.ended) || has_later() {
+                    let has_it = message.arrivals.iter().any(|arrival| arrival.stay == Some(*index));
+                    let jid = history.cast.device_jid(stay.device);
+                    let what = || {
+                        format!(
+                            "{jid} was in the room since {:.3} s, and did not get it",
+                            history.shown(stay.entered)
+                        )
+                    };
+                    findings.expect(Check::Lost, has_it, Some(number), what);
+                }
+            }
+        }
+    }
+}
+
+/// All occupants get the messages in the order of the room's archive.
+pub(super) fn check_order(history: &History, findings: &mut Findings) {
+    for room in 0..history.cast.rooms.len() {
+        let mut latest = HashMap::new();
+        for (number, message) in in_order(history, room) {
+            let mut stays = HashSet::new();
+            for Arrival { stay, order, stream, .. } in &message.arrivals {
+                let Some(stay) = stay.filter(|stay| stays.insert(*stay)) else { continue };
+                let (before, other) = latest.insert(stay, (*order, number)).unwrap_or_default();
+                let jid = history.cast.device_jid(history.device_of(*stream));
+                let what = || format!("{jid} got it before message {other}, which the room has first");
+                findings.expect(Check::OutOfOrder, before <= *order, Some(number), what);
+            }
+        }
+    }
+}
+
+/// The messages of the room's archive, with their numbers. Those that it has twice have no single place.
+fn in_order(history: &History, room: usize) -> Vec<(usize, &Message)> {
+    let archives = history.archives.iter().filter(|archive| archive.owner == Owner::Room(room));
+    let numbers: Vec<usize> =
+        archives.flat_map(|archive| &archive.entries).map(|(number, _)| *number).collect();
+    let mut seen = HashSet::new();
+    let twice: HashSet<usize> = numbers.iter().copied().filter(|number| !seen.insert(*number)).collect();
+    let once = numbers.into_iter().filter(|number| !twice.contains(number));
+    once.filter_map(|number| Some((number, history.messages.get(number)?))).collect()
+}
+
+/// In the end, each occupant sees exactly those who are in the room.
+pub(super) fn check_occupants(history: &History, findings: &mut Findings) {
+    let cast = &history.cast;
+    for view in &history.views {
+        let stays = history.stays.iter().filter(|stay| stay.room == view.room && stay.ended.is_none());
+        let present: BTreeSet<&str> = stays.map(|stay| cast.nickname(stay.device)).collect();
+        let seen: BTreeSet<&str> = view.nicknames.iter().map(String::as_str).collect();
+        let (jid, room) = (cast.device_jid(view.device), cast.room_jid(view.room));
+        for nickname in seen.union(&present) {
+            let is_present = present.contains(nickname);
+            findings.expect(
+                Check::Ghosts,
+                is_present && seen.contains(nickname),
+                None,
+                || match is_present {
+                    true => format!("{jid} does not see {nickname}, who is in {room}"),
+                    false => format!("{jid} still sees {nickname}, who has left {room}"),
+                },
+            );
+        }
+    }
+}
+
+/// No room removes an occupant whose stream goes on.
+pub(super) fn check_removals(history: &History, findings: &mut Findings) {
+    for stay in &history.stays {
+        findings.expect(Check::ThrownOut, stay.removal.is_none(), None, || {
+            format!(
+                "{} entered {} at {:.3} s, and was removed at {:.3} s with the status codes {}",
+                history.cast.device_jid(stay.device),
+                history.cast.room_jid(stay.room),
+                history.shown(stay.entered),
+                history.shown(stay.ended.unwrap_or(stay.entered)),
+                stay.removal.as_deref().unwrap_or_default(),
+            )
+        });
+    }
+}
