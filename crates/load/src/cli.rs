@@ -48,6 +48,9 @@ pub(crate) enum Task {
     /// The exit code is 0 if the promise held, 1 if it did not or the run proves nothing, and 2 if the run could not
     /// be made.
     Chaos(Box<chaos::Options>),
+    /// The proxies of `scripts/cluster partition`
+    #[command(hide = true)]
+    Partitions(chaos::Partitions),
 }
 
 /// The subcommands that put one kind of load on a running server.

@@ -59,6 +59,7 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     let result = match cli.command {
         Task::Chaos(options) => chaos::run(&options),
+        Task::Partitions(partitions) => partitions.run(),
         Task::Scenario(command) => start(*command),
     };
     match result {

@@ -22,6 +22,7 @@ use self::faults::Schedule;
 use self::history::{Clock, History, Millis, seconds};
 pub(crate) use self::options::Options;
 use self::report::Report;
+pub(crate) use self::testbed::Partitions;
 use self::testbed::{Design, Testbed};
 use self::traffic::{Kind, Plan, Servers, Traffic};
 use self::verdict::Demands;

@@ -83,10 +83,8 @@ async fn restart(servers: &[&Server], stop: Stop, duration: Millis) -> Result<()
     Ok(())
 }
 
-/// Cuts the smaller half of the members, which begins with `first`, off from all others.
+/// Cuts the smaller half of the members, which begins with `first`, off from all others and the spare one.
 fn two_sides(first: usize, members: usize) -> Vec<Rule> {
     let side: Vec<usize> = (0..members / 2).map(|step| (first - 1 + step) % members + 1).collect();
-    let others = || (1..=members + 1).filter(|other| !side.contains(other));
-    let pairs = side.iter().flat_map(|one| others().map(|other| (*one, other)));
-    pairs.flat_map(|(one, other)| Rule::both(End::Member(one), End::Member(other), Effect::Cut)).collect()
+    Rule::partition(&side, members + 1)
 }

@@ -4,6 +4,7 @@
 mod config;
 mod database;
 mod network;
+mod partitions;
 mod process;
 mod server;
 mod sockets;
@@ -22,6 +23,7 @@ use self::config::{Addresses, COMPONENT, DOMAIN, OTHER_DOMAIN};
 use self::database::{Database, Installation};
 pub(crate) use self::network::{Effect, End, Rule};
 use self::network::{Network, Opener, Route, fixed};
+pub(crate) use self::partitions::Partitions;
 use self::process::Guard;
 use self::server::Program;
 pub(crate) use self::server::{Server, Stop};

@@ -49,6 +49,13 @@ impl Rule {
     pub(crate) fn both(one: End, other: End, effect: Effect) -> [Self; 2] {
         [Self { from: one, to: other, effect }, Self { from: other, to: one, effect }]
     }
+
+    /// Cuts the members of one side off from the rest of the first `members`.
+    pub(crate) fn partition(side: &[usize], members: usize) -> Vec<Self> {
+        let others = || (1..=members).filter(|other| !side.contains(other));
+        let pairs = side.iter().flat_map(|one| others().map(|other| (End::Member(*one), End::Member(other))));
+        pairs.flat_map(|(one, other)| Self::both(one, other, Effect::Cut)).collect()
+    }
 }
 
 /// The rules of each fault that lasts.
