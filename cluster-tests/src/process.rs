@@ -18,6 +18,9 @@ const PORTS: Range<u16> = 15_000..32_000;
 /// The distance between the first ports of two processes with consecutive process IDs.
 const PORTS_APART: u32 = 101;
 
+/// The setting with which tests start Stentor, so that messages cross threads also on a small machine.
+pub const THREADS: [(&str, &str); 1] = [("STENTOR__RUNTIME__THREADS", "3")];
+
 /// A command whose process the kernel kills when the thread that spawned it ends, for whatever reason.
 pub fn bound_to_us(program: impl AsRef<OsStr>) -> Command {
     // This uses setpriv from util-linux, because calling prctl between fork and exec would need unsafe code.
@@ -90,12 +93,16 @@ pub fn cargo() -> Command {
 /// Returns the path of one of our programs. It is built first if necessary, with the profile of the tests.
 ///
 /// The command builds the test target `program` of each program, for the whole workspace, as for all tests. Another
-/// selection of packages would have other features and compile the dependencies again.
+/// selection of packages would have other features and compile the dependencies again. With the variable
+/// `STENTOR_BUILT`, nothing is built: the programs in the target folder are used as they are.
 pub fn built(program: &str) -> Result<PathBuf, String> {
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     let build = || {
         let tests = std::env::current_exe().map_err(|e| e.to_string())?;
         let folder = tests.ancestors().nth(2).ok_or("the tests are not in a target folder")?;
+        if std::env::var_os("STENTOR_BUILT").is_some() {
+            return Ok(folder.to_owned());
+        }
         let profile = match folder.file_name().and_then(|name| name.to_str()) {
             Some("debug") | None => "test",
             Some(profile) => profile,
