@@ -106,11 +106,12 @@ impl Run {
 impl Run {
     /// A run for tests. It connects to no server.
     pub(crate) fn for_tests() -> Self {
-        use crate::cli::{Cli, Command};
+        use crate::cli::{Cli, Command, Task};
         let arguments =
             ["stentor-load", "idle", "--domain", "localhost", "--connect", "127.0.0.1:1", "--insecure"];
         let cli = <Cli as clap::Parser>::parse_from(arguments);
-        let Command::Idle { common, .. } = cli.command else { panic!("not idle") };
+        let Task::Scenario(command) = cli.command else { panic!("no scenario") };
+        let Command::Idle { common, .. } = *command else { panic!("not idle") };
         Self::new("test", common.target().unwrap(), &common).unwrap()
     }
 }

@@ -15,6 +15,16 @@ fn invalid_arguments_are_reported() {
         (&[&["chat", "--insecure", "--clients", "3"], &connect[..]].concat(), "--clients must be even"),
         (&[&["failover", "--insecure", "--rate", "0"], &connect[..]].concat(), "--rate must be above 0"),
         (&[&["chat", "--ca", "/none.pem"], &connect[..]].concat(), "/none.pem"),
+        (&["chaos", "--clients", "9"], "--clients must be even"),
+        (&["chaos", "--fault", "fire"], "rolling-restart"),
+        (&["chaos", "--fault", "all,kill"], "--fault all must stand alone"),
+        (&["chaos", "--fault", "partition", "--members", "1"], "needs at least two members"),
+        (&["chaos", "--fault", "other-server-kill", "--traffic", "chats"], "needs the traffic federation"),
+        (&["chaos", "--minutes", "1e9"], "lower --minutes"),
+        (&["chaos", "--schedule", "/none.txt"], "/none.txt"),
+        (&["chaos", "--program", "/none"], "/none"),
+        (&[&["chaos", "--insecure", "--fault", "kill"], &connect[..]].concat(), "cannot be used with"),
+        (&[&["chaos", "--insecure", "--traffic", "web"], &connect[..]].concat(), "needs --web"),
     ] {
         let output = run(arguments);
         let told = String::from_utf8_lossy(&output.stderr);

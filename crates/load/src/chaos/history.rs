@@ -160,13 +160,17 @@ pub(crate) struct Message {
     pub(crate) acknowledged: Option<Millis>,
     pub(crate) errors: Vec<Refusal>,
     pub(crate) arrivals: Vec<Arrival>,
+    /// When a client got it in a page of its archive during the traffic, and on which stream. That delivers a message
+    /// which was still waiting.
+    pub(crate) pages: Vec<(Millis, usize)>,
 }
 
 /// An error that answered a message.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
     pub(crate) at: Millis,
-    pub(crate) stream: usize,
+    /// `None` if the client found it in a page of its archive.
+    pub(crate) stream: Option<usize>,
     pub(crate) condition: String,
 }
 
@@ -283,8 +287,17 @@ impl History {
 
     /// Records a message, and returns its number.
     pub(crate) fn send(&mut self, stream: usize, to: Address, sent: Millis) -> usize {
-        let (repeated, errors, arrivals) = Default::default();
-        self.messages.push(Message { stream, to, sent, repeated, acknowledged: None, errors, arrivals });
+        let (repeated, errors, arrivals, pages) = Default::default();
+        self.messages.push(Message {
+            stream,
+            to,
+            sent,
+            repeated,
+            acknowledged: None,
+            errors,
+            arrivals,
+            pages,
+        });
         self.messages.len() - 1
     }
 

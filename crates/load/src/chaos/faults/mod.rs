@@ -36,7 +36,11 @@ pub(crate) async fn carry_out(
             result.map_err(|error| error.to_string())??;
         }
         if clock.now() >= end {
-            break;
+            testbed.remark(format!(
+                "{} was left out, because the faults before it took longer than planned",
+                entry.name()
+            ));
+            continue;
         }
         let (fault, lasts) = watch::channel(());
         earlier.push((entry.at + entry.duration, fault));

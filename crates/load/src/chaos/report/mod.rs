@@ -12,7 +12,7 @@ use serde::Serialize;
 
 pub(super) use self::live::show_live;
 use self::timeline::Second;
-use super::history::{History, seconds};
+use super::history::{History, Site, seconds};
 use super::verdict::Verdict;
 
 /// The result of a run. Its fields are the keys of the JSON.
@@ -45,7 +45,12 @@ impl Report {
             seed,
             repeat,
             seconds: seconds(history.traffic.end - history.traffic.start),
-            clients: history.cast.devices.len(),
+            clients: history
+                .cast
+                .devices
+                .iter()
+                .filter(|device| history.cast.account_site(device.account) != Site::Component)
+                .count(),
             streams: history.streams.len(),
             resumptions: history.resumptions,
             pushes: history.pushes,

@@ -129,19 +129,28 @@ impl Testbed {
     pub(crate) async fn supervise(&self) -> String {
         /// A server that ends more often will not recover.
         const ENDS_MAX: usize = 50;
+        let mut ends = 0;
         loop {
             pause(1_000).await;
             for server in self.servers() {
                 match server.revive() {
-                    Ok(Some(ended)) if self.remarks.borrow().len() >= ENDS_MAX => return ended,
-                    Ok(ended) => self.remarks.borrow_mut().extend(ended),
+                    Ok(None) => {}
+                    Ok(Some(ended)) if ends == ENDS_MAX => return ended,
+                    Ok(Some(ended)) => {
+                        ends += 1;
+                        self.remark(ended);
+                    }
                     Err(error) => return error,
                 }
             }
         }
     }
 
-    /// Servers that ended by themselves, and panics in their logs.
+    pub(crate) fn remark(&self, remark: String) {
+        self.remarks.borrow_mut().push(remark);
+    }
+
+    /// The remarks, servers that ended by themselves, and panics in their logs.
     pub(crate) fn remarks(&self) -> Vec<String> {
         let panics = self.servers().filter_map(|server| {
             let log = std::fs::read_to_string(server.file("log")).ok()?;

@@ -22,6 +22,9 @@ const MOVE_EVERY: std::ops::Range<Millis> = 3_000..15_000;
 /// The time for which it is then away.
 const AWAY: std::ops::Range<Millis> = 300..3_000;
 
+/// The id of a query for the latest messages.
+const RECENT: &str = "recent";
+
 /// Why a client is without a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Absence {
@@ -143,6 +146,9 @@ impl Client {
     fn take(&mut self, text: &str) {
         let traffic = &*self.traffic;
         match (element::name(text), element::descendant(text, "result")) {
+            ("message", Some(result)) if element::attribute(result, "queryid") == Some(RECENT) => {
+                inbox::record_page(traffic, self.stream, result);
+            }
             ("message", Some(result)) => {
                 self.readers.iter_mut().for_each(|reader| reader.take_result(traffic, result))
             }
@@ -299,7 +305,7 @@ impl Client {
             5.. if self.role.is_phone && plan.has(Kind::Sleep) => return Some(Absence::Sleep),
             5.. if plan.has(Kind::Chats) => {
                 self.connection
-                    .send(&stanzas::archive_page(None, "recent", "<max>20</max><before/>").iq("recent"));
+                    .send(&stanzas::archive_page(None, RECENT, "<max>20</max><before/>").iq(RECENT));
             }
             _ => {}
         }

@@ -12,7 +12,11 @@ pub(super) fn record(traffic: &Traffic, stream: usize, text: &str, stay_in: impl
     if element::attribute(stanza, "type") == Some("error") {
         let number = element::attribute(stanza, "id").and_then(|id| stanzas::labelled(traffic, id));
         if let Some(message) = number.and_then(|number| history.messages.get_mut(number)) {
-            message.errors.push(Refusal { at, stream, condition: condition(stanza).to_owned() });
+            message.errors.push(Refusal {
+                at,
+                stream: Some(stream),
+                condition: condition(stanza).to_owned(),
+            });
         }
         return;
     }
@@ -36,6 +40,26 @@ pub(super) fn record(traffic: &Traffic, stream: usize, text: &str, stay_in: impl
         traffic.pacing.borrow_mut().note_read(to, reader, number);
     }
     history.arrive(number, arrival);
+}
+
+/// Records the `<result/>` of a query for the latest messages of the own archive.
+pub(super) fn record_page(traffic: &Traffic, stream: usize, result: &str) {
+    let is_error = element::attribute_of(result, "message", "type") == Some("error");
+    let mut history = traffic.history.borrow_mut();
+    let number = match is_error {
+        true => element::attribute_of(result, "message", "id").and_then(|id| stanzas::labelled(traffic, id)),
+        false => number(traffic, result),
+    };
+    let Some(message) = number.and_then(|number| history.messages.get_mut(number)) else { return };
+    if is_error {
+        message.errors.push(Refusal {
+            at: traffic.now(),
+            stream: None,
+            condition: condition(result).to_owned(),
+        });
+    } else {
+        message.pages.push((traffic.now(), stream));
+    }
 }
 
 /// The number of the message in this stanza, if it is one of this run.

@@ -14,10 +14,14 @@ pub(super) fn of(history: &History, number: usize) -> Vec<String> {
     events.extend(message.repeated.iter().map(|at| (*at, "the client sends it again".to_owned())));
     events.extend(message.acknowledged.map(|at| (at, "the server acknowledges it".to_owned())));
     for error in &message.errors {
-        events.push((error.at, format!("{} gets the error {}", client(error.stream), error.condition)));
+        let who = error.stream.map_or_else(|| "in a page of its archive, the sender".to_owned(), client);
+        events.push((error.at, format!("{who} gets the error {}", error.condition)));
     }
     for arrival in &message.arrivals {
         events.push((arrival.at, format!("{} gets {}", client(arrival.stream), form(arrival))));
+    }
+    for (at, stream) in &message.pages {
+        events.push((*at, format!("{} gets it in a page of its archive", client(*stream))));
     }
     let last = events.iter().map(|(at, _)| *at).max().unwrap_or(message.sent);
     events.extend(surroundings(history, message, message.sent.saturating_sub(NEAR), last + NEAR));
@@ -48,7 +52,7 @@ fn form(arrival: &Arrival) -> String {
     format!("{what}{delayed}{id}")
 }
 
-/// The faults of this time, and the streams of the sender and the recipient that began or ended in it.
+/// The faults of this time, and the streams and stays concerned that began or ended in it.
 fn surroundings(history: &History, message: &Message, from: Millis, until: Millis) -> Vec<(Millis, String)> {
     let mut events = Vec::new();
     for fault in
@@ -56,6 +60,19 @@ fn surroundings(history: &History, message: &Message, from: Millis, until: Milli
     {
         events.push((fault.from, format!("-- fault: {}", fault.name)));
         events.extend(fault.until.map(|end| (end, format!("-- healed: {}", fault.name))));
+    }
+    // The stays of those who did not get a message of a room, or got it more than once.
+    for (number, stay) in
+        history.stays.iter().enumerate().filter(|(_, stay)| message.to == Address::Room(stay.room))
+    {
+        if message.arrivals.iter().filter(|arrival| arrival.stay == Some(number)).count() != 1 {
+            let ending = if stay.removal.is_some() { "is thrown out" } else { "leaves" };
+            for (at, verb) in [(Some(stay.entered), "enters"), (stay.ended, ending)] {
+                let at = at.filter(|at| (from..=until).contains(at));
+                events
+                    .extend(at.map(|at| (at, format!("-- {} {verb}", history.cast.device_jid(stay.device)))));
+            }
+        }
     }
     let recipient = match message.to {
         Address::Chat(to) => Some(to.account),

@@ -54,6 +54,7 @@ fn check_carbons(history: &History, findings: &mut Findings) {
             if has_it {
                 has_later.insert(conversation);
             }
+            let has_it = has_it || message.pages.iter().any(|(_, stream)| stream == index);
             if history.has_lasted(stream.ended) || has_later.contains(&conversation) {
                 let jid = history.cast.device_jid(stream.device);
                 findings.expect(Check::Lost, has_it, Some(number), || {
@@ -108,8 +109,12 @@ fn check_errors(history: &History, number: usize, message: &Message, findings: &
     let holds = !is_delivered(history, message) || (may_repeat && !matches!(message.to, Address::Chat(_)));
     let what = || format!("it was delivered, and its sender got the error {}", last.condition);
     findings.expect(Check::DeliveredAndRefused, holds, Some(number), what);
-    let is_repeat = message.errors.iter().filter(|error| error.stream == last.stream).count()
-        > 1 + message.repeated.len();
+    let on = |stream| message.errors.iter().filter(|error| error.stream == Some(stream)).count();
+    let is_repeat = message
+        .errors
+        .iter()
+        .filter_map(|error| error.stream)
+        .any(|stream| on(stream) > 1 + message.repeated.len());
     findings.expect_once(is_repeat, || may_repeat, number, || "its sender got two errors".to_owned());
 }
 
@@ -152,7 +157,9 @@ pub(super) fn may_repeat(history: &History, message: &Message, end: Site, until:
 }
 
 fn has_reached(history: &History, message: &Message, recipient: Recipient) -> bool {
-    message.arrivals.iter().any(|arrival| history.cast.is_meant(history.device_of(arrival.stream), recipient))
+    let paged = message.pages.iter().map(|(_, stream)| *stream);
+    let mut streams = message.arrivals.iter().map(|arrival| arrival.stream).chain(paged);
+    streams.any(|stream| history.cast.is_meant(history.device_of(stream), recipient))
 }
 
 /// Returns whether a recipient got the message. A chat for a device that is away may go to another one of its account.

@@ -27,7 +27,10 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
                 let has_later =
                     || place.zip(reached.get(index)).is_some_and(|(place, reached)| place <= reached);
                 if history.has_lasted(stay.ended) || has_later() {
-                    let has_it = message.arrivals.iter().any(|arrival| arrival.stay == Some(*index));
+                    let has_it = message
+                        .arrivals
+                        .iter()
+                        .any(|arrival| history.device_of(arrival.stream) == stay.device);
                     let jid = history.cast.device_jid(stay.device);
                     let what = || {
                         format!(

@@ -100,7 +100,7 @@ fn lose(history: &mut History, message: usize) {
 
 fn refuse(history: &mut History, message: usize) {
     let message = &mut history.messages[message];
-    message.errors.push(Refusal { at: 40, stream: message.stream, condition: "gone".to_owned() });
+    message.errors.push(Refusal { at: 40, stream: Some(message.stream), condition: "gone".to_owned() });
 }
 
 fn failed(history: &History, demands: &Demands) -> Vec<Check> {
@@ -157,6 +157,16 @@ fn ended_stream_or_stay_may_lack_only_its_last_messages() {
             miss(history, SAID + offset, BOB_LAPTOP);
         });
     }
+}
+
+#[test]
+fn page_of_the_archive_delivers_a_message() {
+    check(&[], |history| {
+        for stream in [BOB_LAPTOP, BOB_PHONE] {
+            miss(history, CHAT, stream);
+            history.messages[CHAT].pages.push((30, stream));
+        }
+    });
 }
 
 #[test]
@@ -223,7 +233,8 @@ fn wrong_order_is_found() {
 
 #[test]
 fn wrong_recipients_are_found() {
-    for (message, stream) in [(CHAT, ABROAD_LAPTOP), (SAID, BOB_PHONE), (ITEM, BOB_LAPTOP)] {
+    check(&[Check::Misdelivered, Check::Archive], |history| arrive(history, CHAT, ABROAD_LAPTOP));
+    for (message, stream) in [(SAID, BOB_PHONE), (ITEM, BOB_LAPTOP)] {
         check(&[Check::Misdelivered], |history| arrive(history, message, stream));
     }
 }
