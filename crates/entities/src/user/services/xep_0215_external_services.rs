@@ -10,7 +10,7 @@ use hmac::{Hmac, Mac};
 use sha1::Sha1;
 use std::fmt;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, ns};
+use stentor_xmpp::{Condition, is_guest, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -21,6 +21,8 @@ pub(crate) const FEATURE: Feature = Feature {
 
 /// How long a password is valid. A call that begins with it may be long.
 const VALID_FOR_SECONDS: u64 = 7 * 24 * 3_600;
+/// The same for a guest. Anybody can be one, so the password must not be worth taking away.
+const VALID_FOR_GUESTS_SECONDS: u64 = 3_600;
 
 /// A server for calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,7 +92,8 @@ fn answer(user: &User, request: &Request<'_>) -> Answer {
         answer = answer.open("service", ns::EXTERNAL_SERVICES).attr("type", kind).attr("host", host);
         answer = answer.attr("port", port.to_string()).attr("transport", transport);
         if let Some(secret) = all.secret.as_ref().filter(|_| server.has_passwords()) {
-            let expires = request.now.unix / 1_000 + VALID_FOR_SECONDS;
+            let valid_for = if is_guest(&user.jid) { VALID_FOR_GUESTS_SECONDS } else { VALID_FOR_SECONDS };
+            let expires = request.now.unix / 1_000 + valid_for;
             let (name, password) = credentials(secret, expires, user.jid.as_str());
             answer = answer.attr("username", &name).attr("password", &password);
             answer = answer
