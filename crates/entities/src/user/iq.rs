@@ -302,7 +302,8 @@ impl User {
             Ok(Reply::Itself) => None,
             // A request that has its turn was counted already.
             Ok(Reply::Ask(..) | Reply::InTurn(_)) if !has_turn && self.is_full_for(stanza) => {
-                stanza.error_reply(Condition::ResourceConstraint.into())
+                let text = format!("At most {WAITING_MAX} requests, or {WAITING_BYTES_MAX} bytes, can wait.");
+                stanza.error_reply(StanzaError::new(Condition::ResourceConstraint).with_text(text))
             }
             Ok(Reply::InTurn(handler)) => {
                 self.waiting.turns.push_back((origin, stanza.clone(), handler));

@@ -52,7 +52,7 @@ pub use feature::Feature;
 pub(crate) use features::FEATURES;
 pub use foreign::Arrival;
 pub(crate) use messages::{add_stanza_id, strip_own};
-pub(crate) use pep::{KnownHashes, REMEMBERED};
+pub(crate) use pep::KnownHashes;
 pub(crate) use services::server_info;
 pub use services::{CallServer, CallServers, Uploads};
 pub use sessions::RESTING;
@@ -234,7 +234,7 @@ impl Entity for User {
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
         self.give_up_delegated(now, effects);
         self.record_told(now, effects);
-        self.record_answers(now, effects);
+        self.record_answers(effects);
         self.record_resting(now, effects);
         self.write_settled(now, effects);
         self.resend_all(effects);

@@ -53,6 +53,8 @@ const STEPS: &[(Option<Kind>, Take)] = &[
     (MESSAGE, User::hold_behind_missed),
     (ANY, User::watch_remote_rooms),
     (MESSAGE, User::take_domain_return),
+    // Before the guards: the rights of a blocked account also end with it.
+    (MESSAGE, User::take_rights_message),
     // Before the guards: a user who blocks the component still gets its answers in the server's name.
     (IQ, User::take_delegated_answer),
     (ANY, User::apply_guards),

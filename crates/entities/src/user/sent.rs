@@ -302,7 +302,7 @@ impl User {
             Destination::Own => self.client_answered(index, &stanza, effects),
             Destination::Server => {}
             Destination::Entity(target) => {
-                self.asks_node(now, index, &mut stanza);
+                self.asks_node(now, index, &mut stanza, effects);
                 effects.send(self.hosts.named_in(&stanza, target), Event::Relay(stanza));
             }
             Destination::Nobody => self.refuse(index, &stanza, Condition::RemoteServerNotFound, effects),

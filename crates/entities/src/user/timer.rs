@@ -32,6 +32,10 @@ pub(crate) enum Timer {
     Resync,
     /// Removes old entries from the archive.
     Retention,
+    /// Begins the next round of publications at services.
+    Round,
+    /// Removes expired items from the account's nodes.
+    ItemExpiry,
     /// Asks rooms of other servers whether clients are still there.
     SelfPing,
     /// Ends questions to components that have waited too long.
@@ -67,6 +71,8 @@ impl Timer {
             Self::SettleSent => 5,
             Self::Resync => 6,
             Self::Retention => 7,
+            Self::Round => 32,
+            Self::ItemExpiry => 33,
             Self::SelfPing => 8,
             Self::Delegation => 9,
             Self::RoomCatchUp => 10,
@@ -88,6 +94,8 @@ impl Timer {
             5 => Self::SettleSent,
             6 => Self::Resync,
             7 => Self::Retention,
+            32 => Self::Round,
+            33 => Self::ItemExpiry,
             8 => Self::SelfPing,
             9 => Self::Delegation,
             10 => Self::RoomCatchUp,

@@ -1,6 +1,7 @@
 //! Addresses of nodes at a publish-subscribe service. People name a node in their requests (XEP-0060 4.6.2). The
 //! entity of the node has an address that is made from this name: `princely_musings@pubsub.example`.
 
+use super::verb_of;
 use crate::pubsub::service::is_command;
 use crate::stanza::xep_0004_forms::Submitted;
 use std::fmt::Write as _;
@@ -48,7 +49,7 @@ pub(crate) fn named_in(service: &BareJid, stanza: &Stanza) -> Option<BareJid> {
             let payload = stanza.payload()?;
             let name = match payload.namespace() {
                 ns::PUBSUB | ns::PUBSUB_OWNER => {
-                    payload.children().next().filter(|verb| verb.name() != "create")?.attribute("node")
+                    verb_of(&payload).filter(|verb| verb.name() != "create")?.attribute("node")
                 }
                 ns::DISCO_INFO | ns::DISCO_ITEMS => {
                     payload.attribute("node").filter(|name| !is_command(name))

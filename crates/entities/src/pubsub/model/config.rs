@@ -1,17 +1,15 @@
 //! A node's configuration (XEP-0060 8.2): values for the table of [`options`](super::options). Each value has one
 //! normal form, so publishing options (7.1.5) are compared by their meaning.
 
-use super::options::{Home, ITEMS_MAX, Kind, MAX, OPTIONS, PAYLOAD_MAX, Row, Text, Unfit, normalised, row};
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use super::item::Item;
+use super::options::{Home, ITEMS_MAX, MAX, PAYLOAD_MAX, Text, Unfit, asks_for_nothing, normalised, row};
+use crate::stanza::xep_0004_forms::Submitted;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use stentor_xml::Element;
 
-/// The `FORM_TYPE` of a node's configuration.
-pub(crate) const NODE_CONFIG: &str = "http://jabber.org/protocol/pubsub#node_config";
-/// The `FORM_TYPE` of a node's metadata (5.4).
-const META_DATA: &str = "http://jabber.org/protocol/pubsub#meta-data";
+/// The beginnings of node types that name a kind of feed, and not a namespace (XEP-0277, XEP-0472).
+const FEEDS: &[&str] = &["urn:xmpp:microblog:", "urn:xmpp:pubsub-social-feed:"];
 
 /// The people who may read a node (4.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +85,7 @@ impl Config {
         config
     }
 
-    fn values(&self, name: &str) -> Vec<&str> {
+    pub(super) fn values(&self, name: &str) -> Vec<&str> {
         let own: Vec<&str> =
             self.0.iter().filter(|(known, _)| *known == name).map(|(_, value)| &**value).collect();
         let default = row(name).map(|row| row.3).filter(|value| own.is_empty() && !value.is_empty());
@@ -165,12 +163,33 @@ impl Config {
 
     /// The namespace that payloads must have, if one is named.
     pub(crate) fn payload_namespace(&self) -> Option<&str> {
-        Some(self.value("type")).filter(|namespace| !namespace.is_empty())
+        let is_feed = |kind: &str| FEEDS.iter().any(|feed| kind.starts_with(feed));
+        Some(self.value("type")).filter(|kind| !kind.is_empty() && !is_feed(kind))
     }
 
-    /// The largest payload in bytes.
-    pub(crate) fn payload_max(&self) -> usize {
-        self.value("max_payload_size").parse().unwrap_or(PAYLOAD_MAX) as usize
+    /// The largest payload in bytes. By default, an account takes whatever fits into a stanza: pictures need that.
+    pub(crate) fn payload_max(&self, home: Home) -> Option<usize> {
+        let default = (home == Home::Service).then_some(PAYLOAD_MAX as usize);
+        self.value("max_payload_size").parse().ok().or(default)
+    }
+
+    /// The address that an item names as its publisher, if items do that (7.1.2.3).
+    pub(crate) fn publisher_of<'a>(&self, item: &'a Item, owner: &'a str) -> Option<&'a str> {
+        match self.value("itemreply") {
+            "publisher" => Some(item.by.as_deref().unwrap_or(owner)),
+            "owner" => Some(owner),
+            _ => None,
+        }
+    }
+
+    /// True if items name an owner as their publisher.
+    pub(crate) fn names_owner(&self) -> bool {
+        self.value("itemreply") == "owner"
+    }
+
+    /// True if an item's time has run out. `unix` is the current time.
+    pub(crate) fn has_expired(&self, item: &Item, unix: u64) -> bool {
+        self.expiry().is_some_and(|expiry| item.at.saturating_add(expiry) <= unix)
     }
 
     /// Milliseconds after which an item is removed. `None` if it stays.
@@ -222,6 +241,11 @@ impl Config {
         self.notifies() && self.is("notify_config")
     }
 
+    /// True if owners are notified when a subscription begins or ends.
+    pub(crate) fn notifies_owners(&self) -> bool {
+        self.is("notify_sub")
+    }
+
     /// True if the last item is sent to people who come online.
     pub(crate) fn sends_last_on_presence(&self) -> bool {
         self.notifies() && self.value("send_last_published_item") == "on_sub_and_presence"
@@ -229,7 +253,9 @@ impl Config {
 
     fn set(&mut self, home: Home, name: &str, values: &[String]) -> Result<(), Unfit> {
         let name = name.strip_prefix("pubsub#").unwrap_or(name);
-        let row = row(name).ok_or(Unfit::Unknown)?;
+        let Some(row) = row(name) else {
+            return if asks_for_nothing(name, values) { Ok(()) } else { Err(Unfit::Unknown) };
+        };
         let values = normalised(row, home, values)?;
         let is_default = match values.as_slice() {
             [] => row.3.is_empty(),
@@ -269,60 +295,13 @@ impl Config {
         }
         Ok(config)
     }
-
-    /// The configuration as a form: to be filled in, or as a result.
-    pub(crate) fn to_form(&self, home: Home, kind: &str) -> Element {
-        let field = |row: &'static Row| (format!("pubsub#{}", row.0), row.kind(home), row.4, row.0);
-        let fields = OPTIONS.iter().map(field).filter(|(_, kind, ..)| !matches!(kind, Kind::Absent));
-        let fields: Vec<_> = fields.collect();
-        let shown = fields.iter().map(|(var, kind, label, name)| {
-            let (kind, options) = match kind {
-                Kind::Boolean => ("boolean", &[][..]),
-                Kind::Absent | Kind::Count(_) | Kind::Text => ("text-single", &[][..]),
-                Kind::OneOf(options) => ("list-single", *options),
-                Kind::Texts => ("text-multi", &[][..]),
-            };
-            Field { name: var, kind, label, options, values: self.values(name) }
-        });
-        forms::write(kind, NODE_CONFIG, shown)
-    }
-
-    /// The metadata for everybody who may read the node (5.4). `more` has the fields that are not in the
-    /// configuration.
-    pub(crate) fn to_meta_data(&self, home: Home, more: &[(&str, Vec<&str>)]) -> Element {
-        let shown = [
-            "title",
-            "description",
-            "type",
-            "language",
-            "contact",
-            "access_model",
-            "publish_model",
-            "max_items",
-            "max_payload_size",
-        ];
-        let is_here = |name: &&&str| row(name).is_some_and(|row| !matches!(row.kind(home), Kind::Absent));
-        let payload_max = self.payload_max().to_string();
-        let values = |name: &str| match name {
-            "max_payload_size" => vec![&*payload_max],
-            _ => self.values(name),
-        };
-        let own = shown.iter().filter(is_here).map(|name| (*name, values(name)));
-        let all = own.chain(more.iter().map(|(name, values)| (*name, values.clone())));
-        let all = all.filter(|(_, values)| !values.is_empty());
-        let all: Vec<_> = all.map(|(name, values)| (format!("pubsub#{name}"), values)).collect();
-        let fields = all.iter().map(|(name, values)| {
-            let is_of_many = matches!(name.as_str(), "pubsub#owner" | "pubsub#publisher" | "pubsub#contact");
-            let kind = if is_of_many { "jid-multi" } else { "text-single" };
-            Field { name, kind, values: values.clone(), ..Field::default() }
-        });
-        forms::write("result", META_DATA, fields)
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::form::NODE_CONFIG;
     use super::*;
+    use crate::stanza::xep_0004_forms::{self as forms, Field};
 
     fn submitted(fields: &[(&str, &str)]) -> Submitted {
         let fields =
@@ -343,6 +322,8 @@ mod tests {
             (&[("max_items", "max")], &[("pubsub#max_items", "4294967295")], true),
             (&[("max_items", "10")], &[("pubsub#max_items", "max")], false),
             (&[], &[("pubsub#purge_offline", "false")], true),
+            (&[], &[("pubsub#tempsub", "false"), ("pubsub#node_type", "leaf")], true),
+            (&[], &[("pubsub#itemreply", "none")], true),
         ];
         for (has, asked, is_same) in cases {
             let config = Config::with(has);
@@ -355,8 +336,8 @@ mod tests {
     fn invalid_option_is_named() {
         let cases = [
             ("pubsub#access_model", "authorize", Unfit::AccessModel),
-            ("pubsub#max_items", "-1", Unfit::Value),
-            ("pubsub#persist_items", "maybe", Unfit::Value),
+            ("pubsub#max_items", "-1", Unfit::Value("max_items", Home::Account)),
+            ("pubsub#persist_items", "maybe", Unfit::Value("persist_items", Home::Account)),
             ("pubsub#no_such_option", "1", Unfit::Unknown),
         ];
         for (name, value, unfit) in cases {
@@ -386,7 +367,7 @@ mod tests {
     #[test]
     fn returned_form_changes_nothing() {
         let config = Config::with(&[("access_model", "roster"), ("roster_groups_allowed", "Friends")]);
-        let form = Submitted::read(config.to_form(Home::Account, "form").root()).unwrap();
+        let form = Submitted::read(config.to_form(Home::Account, "form", &[]).root()).unwrap();
         assert_eq!(config.changed_by(Home::Account, &form), Ok(config));
     }
 }

@@ -1,6 +1,7 @@
 //! Notifications to the subscribers of a node (XEP-0060 7.1.2, 7.2.2, 8.2, 8.4, 8.5).
 
-use super::item::Item;
+use super::Config;
+use super::item::{self, Item};
 use crate::mail::Mark;
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::ns::PUBSUB_EVENT;
@@ -10,12 +11,13 @@ pub(crate) fn id_start(node: &str) -> String {
     format!("{}-", Mark::of_texts([node]))
 }
 
-/// An item was published. `item` is given if the node sends payloads.
-pub(crate) fn published(node: &str, id: &str, item: Option<&Item>) -> Element {
+/// An item was published at a node with this configuration and this owner.
+pub(crate) fn published(node: &str, id: &str, item: &Item, config: &Config, owner: &str) -> Element {
     let items = ElementBuilder::new("event", PUBSUB_EVENT).open("items", PUBSUB_EVENT).attr("node", node);
-    match item {
-        Some(item) => item.write(id, PUBSUB_EVENT, items).build(),
-        None => items.open("item", PUBSUB_EVENT).attr("id", id).build(),
+    let publisher = config.publisher_of(item, owner);
+    match config.sends_payloads() {
+        true => item.write(id, publisher, PUBSUB_EVENT, items).build(),
+        false => item::open(id, publisher, PUBSUB_EVENT, items).build(),
     }
 }
 
@@ -66,4 +68,9 @@ pub(crate) fn subscription(node: &str, subscriber: &str, state: &str) -> Element
 /// The node that an event is about.
 pub(crate) fn node_of(event: &Element) -> Option<&str> {
     event.children().next()?.attribute("node")
+}
+
+/// True if the event is about a published item.
+pub(crate) fn has_item(event: &Element) -> bool {
+    event.children().next().is_some_and(|items| items.child("item", PUBSUB_EVENT).is_some())
 }

@@ -1,6 +1,6 @@
 //! Items as records of the store. The key of a record is made of the names of the node and the item.
 
-use super::NAME_MAX;
+use super::{NAME_MAX, Refusal};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Query, Record, Rows};
@@ -32,12 +32,15 @@ pub(crate) struct Item {
     /// recognised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<Box<str>>,
+    /// The round in which the publisher's account sent that request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round: Option<u64>,
 }
 
 impl Item {
     /// An item.
     pub(crate) fn new(position: u64, at: u64, xml: Box<str>) -> Self {
-        Self { v: 1, position, at, xml, by: None, request: None }
+        Self { v: 1, position, at, xml, by: None, request: None, round: None }
     }
 
     /// Reads what [`Item::to_json`] wrote; `None` if it cannot be read.
@@ -56,13 +59,30 @@ impl Item {
     }
 
     /// Appends `<item/>` to a list of items.
-    pub(crate) fn write(&self, id: &str, namespace: &str, list: ElementBuilder) -> ElementBuilder {
-        let item = list.open("item", namespace).attr("id", id);
+    pub(crate) fn write(
+        &self,
+        id: &str,
+        publisher: Option<&str>,
+        namespace: &str,
+        list: ElementBuilder,
+    ) -> ElementBuilder {
+        let item = open(id, publisher, namespace, list);
         match self.payload() {
             Some(payload) => item.child(payload.root()).close(),
             None => item.close(),
         }
     }
+}
+
+/// Opens an `<item/>` in a list of items.
+pub(super) fn open(
+    id: &str,
+    publisher: Option<&str>,
+    namespace: &str,
+    list: ElementBuilder,
+) -> ElementBuilder {
+    let item = list.open("item", namespace).attr("id", id);
+    publisher.into_iter().fold(item, |item, publisher| item.attr("publisher", publisher))
 }
 
 /// A payload as it is stored: with all namespaces that it needs.
@@ -72,9 +92,9 @@ pub(crate) fn text_of(payload: Node<'_>) -> Box<str> {
     text.into()
 }
 
-/// True if the text can be the name of a node or the id of an item.
-pub(crate) fn is_name(name: &str) -> bool {
-    !name.is_empty() && name.len() <= NAME_MAX
+/// Checks the length of an item's id.
+pub(crate) fn check_id(id: &str) -> Result<(), Refusal> {
+    if id.len() <= NAME_MAX { Ok(()) } else { Err(Refusal::TooBig("The id of an item", NAME_MAX)) }
 }
 
 /// The key of an item's record.

@@ -8,24 +8,39 @@
 pub(crate) mod address;
 pub(crate) mod config;
 pub(crate) mod event;
+mod form;
 pub(crate) mod item;
 pub(crate) mod options;
+pub(crate) mod page;
 mod refusal;
 
 pub(crate) use config::{Access, Config, Publishers};
+pub(crate) use form::{named_groups, own_groups};
 pub(crate) use options::Home;
 pub(crate) use refusal::Refusal;
 
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use stentor_xml::{Element, Node as Xml};
+use stentor_xmpp::ns;
 
 /// Bytes of a node's name, and of an item's id: both are part of a key of the store.
 pub(crate) const NAME_MAX: usize = 512;
 /// Bytes of all items of one node.
 pub(crate) const BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// Subscriptions of a node. Affiliations have the same limit.
-const ENTITIES_MAX: usize = 1_000;
+/// Affiliations of a node, and subscriptions of a node in an account. They are part of the node's record.
+const ENTITIES_MAX: usize = 5_000;
+
+/// The child of `<pubsub/>` that says what is requested. Clients write it before or after the elements that go with it,
+/// such as `<set/>` and `<publish-options/>`.
+pub(crate) fn verb_of(payload: &Element) -> Option<Xml<'_>> {
+    let own = || payload.children().filter(|child| child.namespace() == payload.namespace());
+    let is_companion = |child: &Xml<'_>| {
+        child.namespace() == ns::PUBSUB && matches!(child.name(), "publish-options" | "configure" | "options")
+    };
+    own().find(|child| !is_companion(child)).or_else(|| own().next())
+}
 
 /// A node as it is stored. The record has the node's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -174,12 +189,12 @@ impl Node {
         let count = self.count + u32::from(replaced.is_none());
         let removes = count.saturating_sub(self.config.items_max());
         if removes > 0 && self.config.refuses_when_full() {
-            return Err(Refusal::Full);
+            return Err(Refusal::Full(self.config.items_max().into(), "items"));
         }
         let bytes = self.bytes.saturating_sub(before) + size;
         // If other items have to be removed, their sizes are not known yet, so this limit is not checked.
         if bytes > BYTES_MAX && removes == 0 {
-            return Err(Refusal::Full);
+            return Err(Refusal::Full(BYTES_MAX, "bytes"));
         }
         (self.count, self.bytes) = (count, bytes);
         self.published += 1;
@@ -212,7 +227,7 @@ impl Node {
             return Ok(());
         }
         if self.subscribers.len() >= ENTITIES_MAX {
-            return Err(Refusal::NoRoom);
+            return Err(Refusal::TooManySubscriptions("This node", ENTITIES_MAX));
         }
         self.subscribers.push(who.into());
         Ok(())
@@ -223,6 +238,13 @@ impl Node {
         let place = self.subscribers.iter().position(|subscriber| **subscriber == *who);
         self.subscribers.remove(place.ok_or(Refusal::NotSubscribed)?);
         Ok(())
+    }
+
+    /// Ends the affiliation and all subscriptions of a bare JID. Returns whether it had any.
+    pub(crate) fn forget(&mut self, who: &str) -> bool {
+        let before = self.subscribers.len();
+        self.subscribers.retain(|subscriber| subscriber.split('/').next() != Some(who));
+        self.affiliations.remove(who).is_some() || self.subscribers.len() < before
     }
 
     /// People with an affiliation, and which one they have.
@@ -237,7 +259,7 @@ impl Node {
                 self.affiliations.remove(who);
             }
             Some(_) if self.affiliations.len() >= ENTITIES_MAX && !self.affiliations.contains_key(who) => {
-                return Err(Refusal::NoRoom);
+                return Err(Refusal::NoRoom("A node", ENTITIES_MAX as u64, "affiliations"));
             }
             Some(affiliation) => {
                 self.affiliations.insert(who.into(), affiliation);
@@ -310,7 +332,7 @@ mod tests {
         for number in 0..options::ITEMS_MAX {
             keeps_all.publish(&number.to_string(), 1, None).unwrap();
         }
-        assert_eq!(keeps_all.publish("one more", 1, None), Err(Refusal::Full));
+        assert_eq!(keeps_all.publish("one more", 1, None), Err(Refusal::Full(10_000, "items")));
         assert!(keeps_all.publish("7", 1, Some(1)).is_ok(), "one that is there can change");
     }
 

@@ -1,6 +1,6 @@
 //! Why a node refuses a request (XEP-0060 11.2), and the stanza error for each reason.
 
-use super::options::Unfit;
+use super::options::{self, Home, Unfit};
 use stentor_xmpp::{Condition, ErrorType, StanzaError};
 
 const ERRORS: &str = "http://jabber.org/protocol/pubsub#errors";
@@ -18,20 +18,26 @@ pub(crate) enum Refusal {
     PayloadRequired,
     /// An item has more than one payload.
     InvalidPayload,
-    /// An item, or its id, or the node's name, is too long.
-    TooBig,
+    /// Something is too long: what it is, and its limit in bytes.
+    TooBig(&'static str, usize),
     /// There is a node of this name.
     Exists,
-    /// The node is full, and removes no items silently.
-    Full,
-    /// The account has no room for more.
-    NoRoom,
+    /// The node is full, and removes no items silently. The fields are the limit and its unit.
+    Full(u64, &'static str),
+    /// There is no room for more: who has the limit, the limit, and its unit.
+    NoRoom(&'static str, u64, &'static str),
+    /// So many requests wait already.
+    Busy(usize),
+    /// A request names more items than this.
+    TooManyNamed(usize),
     /// The node is not configured as the publisher expects (7.1.5).
     PreconditionNotMet,
     /// The access model does not exist.
     UnsupportedAccessModel,
     /// A form has an invalid value.
     BadForm,
+    /// This option cannot have the value in a form.
+    BadOption(&'static str, Home),
     /// Only people who see the owner's presence may do this.
     PresenceRequired,
     /// Only people in certain groups of the owner's roster may do this.
@@ -50,8 +56,8 @@ pub(crate) enum Refusal {
     SubscriptionRequired,
     /// No owner has answered yet whether the subscription is approved.
     PendingSubscription,
-    /// The node has as many subscriptions as it may have, or the subscriber has.
-    TooManySubscriptions,
+    /// The node has as many subscriptions as it may have, or the subscriber has: which of them, and the limit.
+    TooManySubscriptions(&'static str, usize),
     /// This node has no items. It only sends notifications.
     ItemForbidden,
     /// The request names no subscriber.
@@ -60,10 +66,34 @@ pub(crate) enum Refusal {
     InvalidOptions,
     /// The account has created as many nodes as it may.
     TooManyNodes(u32),
-    /// Somebody has published too many items in a minute. The number is the seconds to wait.
-    TooOften(u64),
-    /// Many notifications have not arrived yet.
-    Behind,
+    /// Somebody has published too many items in a minute: the limit, its unit, and the seconds to wait.
+    TooOften(u64, &'static str, u64),
+    /// So many notifications, or so many bytes of them, have not arrived yet.
+    Behind(usize, usize),
+}
+
+impl Refusal {
+    /// The text for people. Each limit has one that names it.
+    fn text(self) -> Option<String> {
+        Some(match self {
+            Self::TooBig(what, max) => format!("{what} can have at most {max} bytes."),
+            Self::Full(max, unit) => format!("This node can hold {max} {unit}. Delete some items first."),
+            Self::NoRoom(who, max, unit) => format!("{who} can have at most {max} {unit}."),
+            Self::Busy(max) => format!("{max} requests are waiting already. Try again in a few seconds."),
+            Self::TooManyNamed(max) => format!("A request can name at most {max} items."),
+            Self::BadOption(name, home) => options::rule(name, home)?,
+            Self::TooManySubscriptions(who, max) => format!("{who} can have at most {max} subscriptions."),
+            Self::TooManyNodes(max) => format!("An account can have {max} nodes here. Delete one first."),
+            Self::TooOften(max, unit, seconds) => {
+                format!("A node takes {max} {unit} in a minute. Try again in {seconds} seconds.")
+            }
+            Self::Behind(max, bytes) => format!(
+                "At most {max} notifications, or {bytes} bytes of them, can be under way. Try again in a few \
+                 seconds."
+            ),
+            _ => return None,
+        })
+    }
 }
 
 impl From<Refusal> for StanzaError {
@@ -75,15 +105,19 @@ impl From<Refusal> for StanzaError {
             R::ItemRequired => (Condition::BadRequest, ErrorType::Modify, "item-required"),
             R::PayloadRequired => (Condition::BadRequest, ErrorType::Modify, "payload-required"),
             R::InvalidPayload => (Condition::BadRequest, ErrorType::Modify, "invalid-payload"),
-            R::TooBig => (Condition::NotAcceptable, ErrorType::Modify, "payload-too-big"),
+            R::TooBig(..) => (Condition::NotAcceptable, ErrorType::Modify, "payload-too-big"),
             R::Exists => (Condition::Conflict, ErrorType::Cancel, ""),
-            R::Full => (Condition::Conflict, ErrorType::Cancel, "node-full"),
-            R::NoRoom => (Condition::ResourceConstraint, ErrorType::Wait, ""),
+            R::Full(..) => (Condition::Conflict, ErrorType::Cancel, "node-full"),
+            R::NoRoom(..) | R::Busy(_) | R::Behind(..) => {
+                (Condition::ResourceConstraint, ErrorType::Wait, "")
+            }
             R::PreconditionNotMet => (Condition::Conflict, ErrorType::Cancel, "precondition-not-met"),
             R::UnsupportedAccessModel => {
                 (Condition::NotAcceptable, ErrorType::Modify, "unsupported-access-model")
             }
-            R::BadForm => (Condition::NotAcceptable, ErrorType::Modify, ""),
+            R::BadForm | R::BadOption(..) | R::TooManyNamed(_) => {
+                (Condition::NotAcceptable, ErrorType::Modify, "")
+            }
             R::PresenceRequired => {
                 (Condition::NotAuthorized, ErrorType::Auth, "presence-subscription-required")
             }
@@ -94,30 +128,19 @@ impl From<Refusal> for StanzaError {
             R::NotSubscribed => (Condition::UnexpectedRequest, ErrorType::Cancel, "not-subscribed"),
             R::SubscriptionRequired => (Condition::NotAuthorized, ErrorType::Auth, "not-subscribed"),
             R::PendingSubscription => (Condition::NotAuthorized, ErrorType::Auth, "pending-subscription"),
-            R::TooManySubscriptions => {
+            R::TooManySubscriptions(..) => {
                 (Condition::PolicyViolation, ErrorType::Wait, "too-many-subscriptions")
             }
             R::ItemForbidden => (Condition::BadRequest, ErrorType::Modify, "item-forbidden"),
             R::JidRequired => (Condition::BadRequest, ErrorType::Modify, "jid-required"),
             R::InvalidOptions => (Condition::BadRequest, ErrorType::Modify, "invalid-options"),
-            R::TooManyNodes(max) => {
-                let text = format!("An account can have {max} nodes here. Delete one first.");
-                return Self::new(Condition::PolicyViolation).with_type(ErrorType::Wait).with_text(text);
-            }
-            R::TooOften(seconds) => {
-                let text = format!("Too many items in a minute. Try again in {seconds} seconds.");
-                return Self::new(Condition::PolicyViolation).with_type(ErrorType::Wait).with_text(text);
-            }
-            R::Behind => {
-                let text = "Notifications of earlier items have not arrived yet. Try again in a few seconds.";
-                return Self::new(Condition::ResourceConstraint).with_type(ErrorType::Wait).with_text(text);
-            }
+            R::TooManyNodes(_) | R::TooOften(..) => (Condition::PolicyViolation, ErrorType::Wait, ""),
             R::Unsupported(feature) => {
                 let element = format!("<unsupported xmlns='{ERRORS}' feature='{feature}'/>");
                 return Self::new(Condition::FeatureNotImplemented).with_application(element);
             }
         };
-        let error = Self::new(condition).with_type(kind);
+        let error = Self { text: refusal.text(), ..Self::new(condition).with_type(kind) };
         match name {
             "" => error,
             name => error.with_application(format!("<{name} xmlns='{ERRORS}'/>")),
@@ -130,7 +153,9 @@ impl From<Unfit> for Refusal {
         match unfit {
             Unfit::AccessModel => Self::UnsupportedAccessModel,
             Unfit::Collection => Self::Unsupported("collections"),
-            Unfit::Unknown | Unfit::Value => Self::BadForm,
+            // Only publishing options are refused for this reason (7.1.5).
+            Unfit::Unknown => Self::PreconditionNotMet,
+            Unfit::Value(name, home) => Self::BadOption(name, home),
         }
     }
 }

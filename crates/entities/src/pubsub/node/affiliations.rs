@@ -7,7 +7,7 @@ use crate::pubsub::model::{Access, Affiliation, Node, Refusal};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder, Node as Xml};
-use stentor_xmpp::{BareJid, Condition, Jid, ns};
+use stentor_xmpp::{BareJid, Condition, Jid, StanzaError, ns};
 
 impl ServiceNode {
     /// The people with an affiliation (8.9.1).
@@ -54,15 +54,19 @@ impl ServiceNode {
             }
             changes.push((who, affiliation));
         }
-        let (mut refused, deciding) = (Vec::new(), self.roster_owner());
+        let (mut refused, mut limit, deciding) = (Vec::new(), None, self.roster_owner());
         for (who, affiliation) in changes {
             let before = self.node.affiliation(who.as_str());
-            let owners = self.node.affiliations().filter(|(_, what)| *what == Affiliation::Owner).count();
             // 8.9.2.4: a node needs an owner.
-            let is_last = before == Some(Affiliation::Owner) && affiliation != before && owners == 1;
+            let is_last =
+                before == Some(Affiliation::Owner) && affiliation != before && self.owners().count() == 1;
             if is_last
                 || !can_become(before, affiliation)
-                || self.node.affiliate(who.as_str(), affiliation).is_err()
+                || self
+                    .node
+                    .affiliate(who.as_str(), affiliation)
+                    .inspect_err(|full| limit = Some(*full))
+                    .is_err()
             {
                 refused.push((who.as_str().to_owned(), before.map_or("none", Affiliation::name)));
             } else if affiliation != before {
@@ -71,7 +75,7 @@ impl ServiceNode {
         }
         self.put_node(effects);
         self.check_deciding_owner(request.now, deciding, effects);
-        self.outcome(request, ("affiliations", "affiliation"), &refused, effects)
+        self.outcome(request, ("affiliations", "affiliation"), &refused, limit, effects)
     }
 
     /// Adapts a person's subscriptions to their affiliation (8.7, note).
@@ -101,6 +105,7 @@ impl ServiceNode {
         let own: Vec<Jid> = self.subscribers.of(who).map(|(jid, _)| jid.clone()).collect();
         for jid in &own {
             self.subscribers.remove(jid, effects);
+            self.notify_owners(now, jid, "none", effects);
         }
         let has_owner = |node: &Node| node.affiliations().any(|(_, what)| what == Affiliation::Owner);
         let (had_owner, deciding) = (has_owner(&self.node), self.roster_owner());
@@ -125,11 +130,11 @@ impl ServiceNode {
             let Some(state) = entity.attribute("subscription") else { continue };
             changes.push((jid, state));
         }
-        let mut refused = Vec::new();
+        let (mut refused, mut limit) = (Vec::new(), None);
         for (jid, state) in changes {
             let before = self.subscribers.get(&jid).map(|subscription| subscription.state());
             let is_outcast = self.node.affiliation(jid.bare()) == Some(Affiliation::Outcast);
-            let has_room = before.is_some() || self.subscribers.has_room(&jid);
+            let has_room = self.subscribers.check_room(&jid).inspect_err(|full| limit = Some(*full)).is_ok();
             match state {
                 "subscribed" if before == Some("subscribed") => {}
                 "subscribed" if has_room && !is_outcast => self.decide(request.now, &jid, true, effects),
@@ -138,21 +143,25 @@ impl ServiceNode {
                 _ => refused.push((jid.as_str().to_owned(), before.unwrap_or("none"))),
             }
         }
-        self.outcome(request, ("subscriptions", "subscription"), &refused, effects)
+        self.outcome(request, ("subscriptions", "subscription"), &refused, limit, effects)
     }
 
-    /// Answers with an empty result, or with an error that lists unchanged entries and their states.
+    /// Answers with an empty result, or with an error that lists unchanged entries and their states. `limit` is
+    /// the limit that a change has met, if one has.
     fn outcome(
         &self,
         request: &Request<'_>,
         names: (&str, &str),
         refused: &[(String, &str)],
+        limit: Option<Refusal>,
         effects: &mut Effects,
     ) -> Answered {
         if refused.is_empty() {
             return Ok(Answer::Done);
         }
-        if let Some(mut reply) = request.stanza.error_reply(Condition::NotAcceptable.into()) {
+        let text = limit.and_then(|limit| StanzaError::from(limit).text);
+        let error = StanzaError { text, ..Condition::NotAcceptable.into() };
+        if let Some(mut reply) = request.stanza.error_reply(error) {
             reply.push(&self.list_of(names, refused.iter().map(|(jid, state)| (jid.as_str(), *state))));
             self.hosts.send(reply, effects);
         }

@@ -14,15 +14,15 @@ pub(super) struct Head {
     pub size: usize,
     /// The bare JID of its publisher.
     pub by: Box<str>,
-    /// The mark of the request that published it.
-    pub request: Option<Mark>,
+    /// The mark and the round of the request that published it.
+    pub request: Option<(Mark, u64)>,
 }
 
 impl Head {
     /// The head of this item.
     pub(super) fn of(id: &str, item: &Item) -> Self {
         let by = item.by.clone().unwrap_or_default();
-        let request = item.request.as_deref().and_then(Mark::parse);
+        let request = item.request.as_deref().and_then(Mark::parse).zip(item.round);
         Self { id: id.into(), at: item.at, size: item.xml.len(), by, request }
     }
 }
@@ -33,6 +33,8 @@ pub(super) struct Items {
     /// In boxes, because an empty map keeps room for eleven values.
     heads: BTreeMap<u64, Box<Head>>,
     places: HashMap<Box<str>, u64>,
+    /// The place of the last item of each request.
+    requests: HashMap<Mark, u64>,
     bytes: u64,
 }
 
@@ -41,12 +43,20 @@ impl Items {
     pub(super) fn insert(&mut self, place: u64, head: Head) {
         self.bytes += head.size as u64;
         self.places.insert(head.id.clone(), place);
+        if let Some((mark, _)) = head.request {
+            let last = self.requests.entry(mark).or_default();
+            *last = place.max(*last);
+        }
         self.heads.insert(place, Box::new(head));
     }
 
     /// Removes an item.
     pub(super) fn remove(&mut self, id: &str) -> Option<Head> {
-        let head = self.heads.remove(&self.places.remove(id)?)?;
+        let place = self.places.remove(id)?;
+        let head = self.heads.remove(&place)?;
+        if let Some((mark, _)) = head.request.filter(|(mark, _)| self.requests.get(mark) == Some(&place)) {
+            self.requests.remove(&mark);
+        }
         self.bytes = self.bytes.saturating_sub(head.size as u64);
         Some(*head)
     }
@@ -56,13 +66,18 @@ impl Items {
         self.heads.get(self.places.get(id)?).map(AsRef::as_ref)
     }
 
+    /// The last item that a request with this mark has published.
+    pub(super) fn published_by(&self, mark: Mark) -> Option<&Head> {
+        self.heads.get(self.requests.get(&mark)?).map(AsRef::as_ref)
+    }
+
     /// The place of an item.
     pub(super) fn place(&self, id: &str) -> Option<u64> {
         self.places.get(id).copied()
     }
 
     /// All of them, the oldest first.
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, &Head)> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, &Head)> + ExactSizeIterator {
         self.heads.iter().map(|(place, head)| (*place, &**head))
     }
 

@@ -1,11 +1,10 @@
 //! Creating, loading and deleting a node.
 
 use super::items::{Head, Items};
-use super::repeats::{Repeats, is_recent};
 use super::subscribers::{SUBSCRIBERS_MAX, Subscribers};
 use super::{NODE, SUBSCRIBERS, ServiceNode};
 use crate::mail::entry::{Entry, Way};
-use crate::mail::{Letter, Mark, SEEN};
+use crate::mail::{Letter, SEEN};
 use crate::pubsub::model::item::{self, ITEMS, Item};
 use crate::pubsub::model::options::ITEMS_MAX;
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
@@ -59,6 +58,12 @@ pub(super) fn queries() -> Vec<Query> {
     ]
 }
 
+/// The head and the position of the item in a record.
+fn head_of(node: &str, record: &Record) -> Option<(Head, u64)> {
+    let item = Item::parse(&record.value)?;
+    Some((Head::of(item::id_of(node, &record.key)?, &item), item.position))
+}
+
 impl ServiceNode {
     /// Restores the state from the store's answers, in the order of [`queries`]. `None` if an answer cannot be read.
     pub(super) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) -> Option<()> {
@@ -75,9 +80,9 @@ impl ServiceNode {
         if let Some(node) = record("node").and_then(|record| Node::parse(&record.value)) {
             self.node = node;
         }
-        let mut recent: Vec<_> = items.iter().filter_map(|record| self.load_item(now, record)).collect();
-        recent.sort_by_key(|(at, ..)| *at);
-        recent.into_iter().for_each(|(at, mark, id)| self.repeats.add(at, mark, Some(&id)));
+        for (head, position) in items.iter().filter_map(|record| head_of(&self.name, record)) {
+            self.items.insert(position, head);
+        }
         self.node.recount(self.items.len(), self.items.bytes(), self.items.last_place());
         self.subscribers = Subscribers::recover(&subscribers, &self.hosts);
         for record in &seen {
@@ -95,17 +100,6 @@ impl ServiceNode {
         self.mail.repeat(now, None, effects);
         self.expire(now, effects);
         Some(())
-    }
-
-    /// Loads an item from its record. If its publication may be repeated, returns the time, the mark of the request,
-    /// and the item's id.
-    fn load_item(&mut self, now: Now, record: &Record) -> Option<(u64, Mark, Box<str>)> {
-        let id = item::id_of(&self.name, &record.key)?;
-        let item = Item::parse(&record.value)?;
-        let head = Head::of(id, &item);
-        let request = head.request.filter(|_| is_recent(now, item.at));
-        self.items.insert(item.position, head);
-        request.map(|mark| (item.at, mark, id.into()))
     }
 
     /// Creates the node. The sender of the request becomes its owner (8.1).
@@ -169,7 +163,6 @@ impl ServiceNode {
         for (_, head) in std::mem::take::<Items>(&mut self.items).into_heads() {
             effects.delete(ITEMS, item::key(&self.name, &head.id));
         }
-        self.repeats = Repeats::default();
         self.node.purge();
     }
 }

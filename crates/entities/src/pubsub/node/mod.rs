@@ -25,7 +25,7 @@ mod requests;
 mod subscribe;
 mod subscribers;
 
-use super::model::{Node, address};
+use super::model::{Affiliation, Node, address};
 use crate::Hosts;
 use crate::mail::{Mail, REPEAT};
 use items::Items;
@@ -33,7 +33,7 @@ use load::Founded;
 use rates::Rates;
 use read::Reads;
 use relation::Relations;
-use repeats::Repeats;
+use repeats::Signals;
 use std::sync::Arc;
 use stentor_engine::{
     Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply,
@@ -44,6 +44,7 @@ use subscribers::Subscribers;
 
 pub(crate) use load::defaults;
 pub(crate) use people::People;
+pub(crate) use repeats::Stamp;
 pub(crate) use subscribers::default_options;
 
 /// Single records: the creation of the node, and the node itself.
@@ -74,7 +75,7 @@ pub struct ServiceNode {
     subscribers: Subscribers,
     mail: Mail,
     rates: Rates,
-    repeats: Repeats,
+    signals: Signals,
     reads: Reads,
     relations: Relations,
     /// The number of notifications since it was loaded.
@@ -100,7 +101,7 @@ impl Entity for ServiceNode {
             subscribers: Subscribers::default(),
             mail: Mail::new(key.clone(), hosts.planted),
             rates: Rates::default(),
-            repeats: Repeats::default(),
+            signals: Signals::default(),
             reads: Reads::default(),
             relations: Relations::default(),
             events: 0,
@@ -221,6 +222,17 @@ impl ServiceNode {
     /// True if a person is subscribed to this node.
     fn is_subscribed(&self, who: &BareJid) -> bool {
         self.subscribers.of(who).any(|(_, subscription)| subscription.is_approved)
+    }
+
+    /// The bare JIDs of the owners.
+    fn owners(&self) -> impl Iterator<Item = &str> {
+        self.node.affiliations().filter(|(_, what)| *what == Affiliation::Owner).map(|(owner, _)| owner)
+    }
+
+    /// The owner whom items name as their publisher, if they name an owner.
+    fn first_owner(&self) -> &str {
+        let is_named = self.node.config.names_owner();
+        is_named.then(|| self.owners().next()).flatten().unwrap_or(self.service.as_str())
     }
 
     /// The address from which the node sends: that of the service.

@@ -5,7 +5,7 @@ use super::load::OUTBOX_MAX;
 use super::subscribers::Subscription;
 use super::{ServiceNode, timer};
 use crate::UserLimits;
-use crate::pubsub::model::{Access, event};
+use crate::pubsub::model::{Access, Refusal, event};
 use crate::pubsub::service::reports::{self, Person};
 use stentor_engine::{Confirm, Effects, Event, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
@@ -19,14 +19,34 @@ const SETTLE_AFTER: u64 = 2_000;
 /// People in one report to the service.
 const PEOPLE_MAX: usize = 500;
 
+/// The body of the first notification behind a gap.
+const GAP: &str = "Earlier notifications of this node were left out, because too many were waiting for you. Read the \
+                   node's items to get them.";
+
 fn outbox() -> UserLimits {
     UserLimits { outbox_max: OUTBOX_MAX, outbox_bytes_max: OUTBOX_BYTES_MAX, ..UserLimits::default() }
 }
 
 impl ServiceNode {
-    /// True if so many notifications are under way that the node accepts no items at the moment.
-    pub(super) fn is_behind(&self) -> bool {
-        self.node.config.is_durable() && self.mail.is_full(&outbox(), &self.key)
+    /// Checks that there is room for the notifications of one more item.
+    pub(super) fn check_outbox(&self) -> Result<(), Refusal> {
+        let is_behind = self.node.config.is_durable() && self.mail.is_full(&outbox(), &self.key);
+        if is_behind { Err(Refusal::Behind(OUTBOX_MAX, OUTBOX_BYTES_MAX)) } else { Ok(()) }
+    }
+
+    /// Notifies the owners of a changed subscription, if they want that (`pubsub#notify_sub`).
+    pub(super) fn notify_owners(&mut self, now: Now, subscriber: &Jid, state: &str, effects: &mut Effects) {
+        if !self.node.config.notifies_owners() {
+            return;
+        }
+        let mut stanza = Stanza::message(MessageType::Headline);
+        stanza.set_from(Some(self.address()));
+        stanza.set_id(Some(&self.next_id(now)));
+        stanza.push(&event::subscription(&self.name, subscriber.as_str(), state));
+        for owner in self.owners().filter(|owner| *owner != subscriber.bare()) {
+            stanza.set_to(Jid::parse(owner).ok());
+            self.hosts.send(stanza.clone(), effects);
+        }
     }
 
     /// Notifies all subscribers who want notifications.
@@ -74,7 +94,7 @@ impl ServiceNode {
         let stanza = self.notification(now, event);
         // The publisher also gets an answer.
         effects.make_room(self.subscribers.len() + 1);
-        let mut kept = Vec::new();
+        let (mut kept, mut gaps) = (Vec::new(), Vec::new());
         for (jid, subscription) in self.subscribers.iter().filter(|(_, subscription)| is_meant(subscription))
         {
             let Some(target) = subscription.key.clone() else { continue };
@@ -82,10 +102,22 @@ impl ServiceNode {
             stanza.set_to(Some(jid.clone()));
             if !is_durable {
                 effects.send(target, Event::Relay(stanza));
-            } else if !matches!(target, Key::Domain(_)) || !self.mail.is_full(&outbox, &target) {
+                continue;
+            }
+            // An account of this server decides itself whether it has room. A server that is away must not stop the node.
+            let is_remote = matches!(target, Key::Domain(_));
+            let is_left_out = is_remote && self.mail.is_full(&outbox, &target);
+            if is_remote && is_left_out != subscription.has_gap {
+                gaps.push((jid.clone(), is_left_out));
+            }
+            if subscription.has_gap {
+                stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(GAP).build());
+            }
+            if !is_left_out {
                 kept.push((target, stanza));
             }
         }
+        gaps.iter().for_each(|(jid, has_gap)| self.subscribers.set_gap(jid, *has_gap, effects));
         if !kept.is_empty() {
             self.mail.post_all(now, kept, effects);
         }
@@ -116,10 +148,14 @@ impl ServiceNode {
 
     /// Handles the answer to a message that must not be lost.
     pub(super) fn confirmed(&mut self, now: Now, confirm: Confirm, effects: &mut Effects) {
+        let is_local = matches!(confirm.target, Key::User(_));
         if let Some(stanza) = self.mail.confirmed(now, confirm, effects)
             && let Some(to) = stanza.to()
         {
             self.subscribers.note(to, true);
+            if is_local && stanza.has_child("body", ns::CLIENT) {
+                self.subscribers.set_gap(to, false, effects);
+            }
         }
         self.remove_refused(now, effects);
         match self.mail.settled() {
@@ -138,11 +174,16 @@ impl ServiceNode {
     pub(super) fn bounced(&mut self, now: Now, to: &Jid, error: &StanzaError, effects: &mut Effects) {
         let Some(subscription) = self.subscribers.get(to) else { return };
         let is_temporary = error.kind == ErrorType::Wait;
-        if is_temporary && matches!(subscription.key, Some(Key::User(_))) {
+        let is_local = matches!(subscription.key, Some(Key::User(_)));
+        if is_temporary && self.node.config.is_durable() {
+            self.subscribers.set_gap(to, true, effects);
+        }
+        if is_temporary && is_local {
             return;
         }
         if !is_temporary && matches!(error.condition, Condition::Gone | Condition::ItemNotFound) {
             self.subscribers.remove(to, effects);
+            self.notify_owners(now, to, "none", effects);
             self.index(now, [to.to_bare()], effects);
         } else if self.subscribers.note(to, false) {
             self.decide(now, to, false, effects);

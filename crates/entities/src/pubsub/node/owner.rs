@@ -2,7 +2,7 @@
 
 use super::ServiceNode;
 use super::requests::{Answer, Answered, Request};
-use crate::pubsub::model::{Config, Home, Refusal, event};
+use crate::pubsub::model::{Config, Home, Refusal, event, named_groups};
 use crate::stanza::xep_0004_forms::Submitted;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
@@ -17,7 +17,7 @@ impl ServiceNode {
             ("configure", true) => {
                 let answer =
                     ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open("configure", ns::PUBSUB_OWNER);
-                let form = self.node.config.to_form(Home::Service, "form");
+                let form = self.node.config.to_form(Home::Service, "form", &named_groups(request.stanza));
                 Ok(Answer::With(answer.attr("node", &*self.name).child(form.root()).build()))
             }
             ("configure", false) => self.configure(request, verb, effects),
@@ -70,7 +70,9 @@ impl ServiceNode {
         self.shrink(request.now, effects);
         if self.node.config.notifies_config() {
             let event = match self.node.config.sends_payloads() {
-                true => event::configured(&self.name, &self.node.config.to_form(Home::Service, "result")),
+                true => {
+                    event::configured(&self.name, &self.node.config.to_form(Home::Service, "result", &[]))
+                }
                 false => event::of_node(&self.name, "configuration"),
             };
             self.notify(request.now, &event, effects);

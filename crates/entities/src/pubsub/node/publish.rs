@@ -1,14 +1,14 @@
 //! Publishing, retracting and expiry of items (XEP-0060 7, 8.5).
 
 use super::items::Head;
-use super::repeats::is_recent;
+use super::repeats::Stamp;
 use super::requests::{Answer, Answered, Request};
 use super::{ServiceNode, timer};
 use crate::mail::Mark;
-use crate::pubsub::model::item::{self, ITEMS, Item, is_name, text_of};
+use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
 use crate::pubsub::model::{Affiliation, BYTES_MAX, Home, Refusal, event};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
-use stentor_engine::{Effects, Key, Now};
+use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, Node as Xml};
 use stentor_xmpp::ns;
 
@@ -17,8 +17,6 @@ const PUBLISH_OPTIONS: &str = "http://jabber.org/protocol/pubsub#publish-options
 const EXPIRE_EVERY: (u64, u64) = (1_000, 3_600_000);
 /// The milliseconds by which clocks and timers may differ.
 const EXPIRE_EARLY: u64 = 100;
-/// The milliseconds by which the clocks of two members may differ. An account that has moved compares their times.
-const CLOCKS: u64 = 1_000;
 /// An item in a publication: its id, if the publisher gave one, and its payload.
 type Given = (Option<Box<str>>, Box<str>);
 
@@ -34,54 +32,26 @@ impl ServiceNode {
         self.node.takes_from(who.as_str(), || self.is_subscribed(who))?;
         let given = self.read_item(verb)?;
         let mark = mark_of(request, given.as_ref());
-        let answered = self.answered_until(request);
-        // A device may use the same ids for each of its requests. If the item has another value by now, or was
-        // deleted, this is a new publication.
-        let is_there = |id: &str| {
-            let is_it = |head: &Head| head.request == Some(mark) && is_recent(now, head.at);
-            self.items.get(id).is_some_and(|head| is_it(head) && head.at > answered)
-        };
-        let known = match given.as_ref().and_then(|(id, _)| id.clone()) {
-            Some(id) => is_there(&id).then_some(Some(id)),
-            None => {
-                self.repeats.find(now, mark, answered).filter(|item| item.as_deref().is_none_or(is_there))
-            }
-        };
-        if let Some(item) = known {
-            return Ok(self.published(item.as_deref()));
+        let stamp = Stamp::of(request.stanza);
+        if let Some(item) = stamp.and_then(|stamp| self.repeated(mark, stamp)) {
+            return Ok(self.published(item));
         }
         self.rates.take(now, who, self.hosts.nodes.items_per_minute_max)?;
         self.check_options(request)?;
-        if self.is_behind() {
-            return Err(Refusal::Behind.into());
-        }
+        self.check_outbox()?;
         let Some((id, xml)) = given else {
-            self.repeats.add(now.unix, mark, None);
+            stamp.into_iter().for_each(|stamp| self.signals.add(mark, stamp.round));
             if self.node.config.notifies() {
                 self.notify(now, &event::happened(&self.name), effects);
             }
             return Ok(self.published(None));
         };
-        let (is_named, id) = (id.is_some(), id.unwrap_or_else(|| self.node.next_id(now.unix)));
+        let id = id.unwrap_or_else(|| self.node.next_id(now.unix));
         let mut item = Item::new(0, now.unix, xml);
-        (item.by, item.request) = (Some(who.as_str().into()), Some(mark.to_string().into()));
+        item.by = Some(who.as_str().into());
+        (item.request, item.round) = stamp.map(|stamp| (mark.to_string().into(), stamp.round)).unzip();
         self.take_item(now, &id, item, effects)?;
-        if !is_named {
-            self.repeats.add(now.unix, mark, Some(&id));
-        }
         Ok(self.published(Some(&id)))
-    }
-
-    /// The publisher has the answers to all requests until this time, in milliseconds since 1970 UTC. Accounts of this
-    /// server know it ([`asks_node`](crate::user::User::asks_node)). For publishers on other servers nobody does, so each
-    /// request is a new publication. An item that comes twice is better than a lost one.
-    fn answered_until(&self, request: &Request<'_>) -> u64 {
-        if !matches!(self.hosts.entity_of(&request.who.to_jid()), Some(Key::User(_))) {
-            return u64::MAX;
-        }
-        let answered = request.stanza.child("answered", ns::STENTOR_NODES);
-        let ago = answered.and_then(|answered| answered.attribute("ago")?.parse().ok());
-        ago.map_or(0, |ago| (request.now.unix + CLOCKS).saturating_sub(ago))
     }
 
     /// 7.1.2: the answer to the publisher of this item.
@@ -118,9 +88,7 @@ impl ServiceNode {
             _ => return Err(Refusal::ItemRequired),
         };
         let id = item.attribute("id").filter(|id| !id.is_empty());
-        if id.is_some_and(|id| !is_name(id)) {
-            return Err(Refusal::TooBig);
-        }
+        id.map_or(Ok(()), check_id)?;
         let mut payloads = item.children();
         let xml = match (payloads.next(), payloads.next()) {
             (Some(payload), None) => {
@@ -134,8 +102,8 @@ impl ServiceNode {
             (None, _) => Box::default(),
             _ => return Err(Refusal::InvalidPayload),
         };
-        if xml.len() > config.payload_max() {
-            return Err(Refusal::TooBig);
+        if let Some(max) = config.payload_max(Home::Service).filter(|max| xml.len() > *max) {
+            return Err(Refusal::TooBig("An item of this node", max));
         }
         Ok(Some((id.map(Into::into), xml)))
     }
@@ -167,8 +135,8 @@ impl ServiceNode {
         self.items.insert(place.position, Head::of(id, &item));
         self.settle(now, effects);
         if self.node.config.notifies() {
-            let sent = Some(&item).filter(|_| self.node.config.sends_payloads());
-            self.notify(now, &event::published(&self.name, id, sent), effects);
+            let event = event::published(&self.name, id, &item, &self.node.config, self.first_owner());
+            self.notify(now, &event, effects);
         }
         if !dropped.is_empty() && self.node.config.retracts_oldest() {
             self.notify(now, &event::retracted(&self.name, dropped.iter().map(AsRef::as_ref)), effects);

@@ -25,13 +25,13 @@ impl Rates {
             self.minute = minute;
             self.counts.clear();
         }
-        let too_often = Refusal::TooOften((MINUTE - now.monotonic % MINUTE).div_ceil(1_000));
+        let seconds = (MINUTE - now.monotonic % MINUTE).div_ceil(1_000);
         if self.counts.len() >= PUBLISHERS_MAX && !self.counts.contains_key(who) {
-            return Err(too_often);
+            return Err(Refusal::TooOften(PUBLISHERS_MAX as u64, "publishers", seconds));
         }
         let count = self.counts.entry(who.clone()).or_default();
         if *count >= max {
-            return Err(too_often);
+            return Err(Refusal::TooOften(max.into(), "items of each publisher", seconds));
         }
         *count += 1;
         Ok(())
@@ -47,7 +47,7 @@ mod tests {
         let (mut rates, who) = (Rates::default(), BareJid::parse("sensor@a.example").unwrap());
         let mut take = |monotonic| rates.take(Now { monotonic, unix: 0 }, &who, 2);
         assert_eq!((take(60_000), take(70_000)), (Ok(()), Ok(())));
-        assert_eq!(take(75_500), Err(Refusal::TooOften(45)));
+        assert_eq!(take(75_500), Err(Refusal::TooOften(2, "items of each publisher", 45)));
         assert_eq!(take(120_000), Ok(()));
     }
 }

@@ -5,20 +5,17 @@ use super::ServiceNode;
 use super::items::Head;
 use super::requests::{Answer, Answered, Request};
 use crate::pubsub::model::item::{self, Item};
+use crate::pubsub::model::page::{self, Wanted};
 use crate::pubsub::model::{Refusal, event};
-use crate::stanza::xep_0059_paging::{self as paging, Page};
 use crate::stanza::xep_0203_delay;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{Effects, Now, Query, Rows};
 use stentor_xml::{Element, ElementBuilder, Node as Xml};
-use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, Jid, Stanza, ns};
 
 /// Items in one answer.
 const PAGE_MAX: usize = 1_000;
-/// Bytes of payloads in one answer. This is limited because a client with too many unacknowledged bytes loses its
-/// stream.
-const ANSWER_BYTES_MAX: usize = 512 * 1024;
-/// Questions to the store that one node may have under way.
+/// Requests for items that may wait for the store at one node.
 const READS_MAX: usize = 1_000;
 
 /// The purpose of a question to the store.
@@ -26,8 +23,8 @@ const READS_MAX: usize = 1_000;
 enum Read {
     /// These items, for the sender of this request.
     Items { request: Stanza, ids: Vec<Box<str>>, set: Option<Element> },
-    /// The last item, for a subscriber.
-    Last { id: Box<str>, to: Jid },
+    /// The last item, for these subscribers.
+    Last { id: Box<str>, to: BTreeSet<Jid> },
 }
 
 /// Questions to the store, by their tokens.
@@ -62,71 +59,38 @@ impl ServiceNode {
         if !self.admit(request, effects)? {
             return Ok(Answer::Later);
         }
-        let named: Vec<&str> = verb.children().filter_map(|item| item.attribute("id")).collect();
-        let (ids, set) = match named.as_slice() {
-            [] => {
-                let newest = verb.attribute("max_items").and_then(|max| max.parse().ok());
-                self.page(newest, request.payload.child("set", ns::RESULT_SETS), |head| head.size)?
-            }
-            named => {
-                let found = named.iter().take(PAGE_MAX).filter(|id| self.items.get(id).is_some());
-                (found.map(|id| (*id).into()).collect(), None)
-            }
+        let mut named = page::named(verb)?;
+        let (ids, set) = if named.is_empty() {
+            let newest = verb.attribute("max_items").and_then(|max| max.parse().ok());
+            self.page(newest, request.payload.child("set", ns::RESULT_SETS), |head| head.size)?
+        } else {
+            named.retain(|id| self.items.get(id).is_some());
+            (named, None)
         };
         if ids.is_empty() {
             return Ok(Answer::With(self.written(&[], &HashMap::new(), set.as_ref())));
         }
+        if self.reads.waiting.len() >= READS_MAX {
+            return Err(Refusal::Busy(READS_MAX).into());
+        }
         let read = Read::Items { request: request.stanza.clone(), ids: ids.clone(), set };
-        self.read(&ids, read, effects)?;
+        self.read(&ids, read, effects);
         Ok(Answer::Later)
     }
 
-    /// The ids of the items on the requested page, oldest first, and the description of the page. Without a requested
-    /// page, these are the last items, and the description is there if it lacks some. `size` says how many bytes of an
-    /// item are in the answer.
+    /// Selects the items of an answer. `size` says how many bytes of an item are in it.
     pub(super) fn page(
         &self,
         newest: Option<usize>,
         set: Option<Xml<'_>>,
         size: fn(&Head) -> usize,
-    ) -> Result<(Vec<Box<str>>, Option<Element>), StanzaError> {
-        let known = |id: &str| self.items.place(id).ok_or(Condition::ItemNotFound);
-        let page = Page::parse(set, PAGE_MAX, known)?;
-        let newest = newest.filter(|max| *max > 0);
-        let most = newest.unwrap_or(PAGE_MAX).min(page.max);
-        let mut bytes = 0;
-        let mut fits = |size: usize| {
-            let is_first = bytes == 0;
-            bytes += size.max(1);
-            is_first || bytes <= ANSWER_BYTES_MAX
-        };
-        let is_within = |place: u64| {
-            page.after.is_none_or(|after| place > after) && page.before.is_none_or(|before| place < before)
-        };
-        let all = self.items.iter().filter(|(place, _)| is_within(*place));
-        let mut ids: Vec<Box<str>> = if set.is_none() || page.is_backward {
-            let ids = all.rev().take(most).take_while(|(_, head)| fits(size(head)));
-            ids.map(|(_, head)| head.id.clone()).collect()
-        } else {
-            let ids = all.take(most).take_while(|(_, head)| fits(size(head)));
-            ids.map(|(_, head)| head.id.clone()).collect()
-        };
-        if set.is_none() || page.is_backward {
-            ids.reverse();
-        }
-        let is_whole = ids.len() == self.items.len() as usize || newest.is_some_and(|max| ids.len() == max);
-        if set.is_none() && is_whole {
-            return Ok((ids, None));
-        }
-        let edges = ids.first().zip(ids.last()).map(|(first, last)| (first.to_string(), last.to_string()));
-        Ok((ids, Some(paging::set(edges, Some(self.items.len() as usize)))))
+    ) -> Result<(Vec<Box<str>>, Option<Element>), Condition> {
+        let all = self.items.iter().map(|(place, head)| (place, &*head.id, size(head)));
+        page::select(Wanted { newest, set, max: PAGE_MAX }, all, |id| self.items.place(id))
     }
 
     /// Asks the store for these items.
-    fn read(&mut self, ids: &[Box<str>], read: Read, effects: &mut Effects) -> Result<(), Condition> {
-        if self.reads.waiting.len() >= READS_MAX {
-            return Err(Condition::ResourceConstraint);
-        }
+    fn read(&mut self, ids: &[Box<str>], read: Read, effects: &mut Effects) {
         let count = self.items.len();
         // If most of the items are needed, a single question for all of them is cheaper.
         let queries: Vec<Query> = if ids.len() > 1 && ids.len() * 4 > count as usize {
@@ -137,7 +101,6 @@ impl ServiceNode {
         self.reads.last += 1;
         self.reads.waiting.insert(self.reads.last, read);
         effects.query(self.reads.last, queries);
-        Ok(())
     }
 
     /// Continues with the items that the store has read.
@@ -160,11 +123,14 @@ impl ServiceNode {
                 let is_there = self.items.get(&id).is_some();
                 let item = rows.first().and_then(|rows| item::read(Some(rows)));
                 if let Some(item) = item.filter(|_| is_there) {
-                    let sent = Some(&item).filter(|_| self.node.config.sends_payloads());
-                    let mut stanza = self.notification(now, &event::published(&self.name, &id, sent));
-                    stanza.set_to(Some(to));
+                    let event =
+                        event::published(&self.name, &id, &item, &self.node.config, self.first_owner());
+                    let mut stanza = self.notification(now, &event);
                     xep_0203_delay::stamp(&mut stanza, self.service.as_str(), item.at);
-                    self.hosts.send(stanza, effects);
+                    for to in to {
+                        stanza.set_to(Some(to));
+                        self.hosts.send(stanza.clone(), effects);
+                    }
                 }
             }
         }
@@ -186,7 +152,11 @@ impl ServiceNode {
         let list =
             ElementBuilder::new("pubsub", ns::PUBSUB).open("items", ns::PUBSUB).attr("node", &*self.name);
         let found = ids.iter().filter_map(|id| Some((id, items.get(id)?)));
-        let list = found.fold(list, |list, (id, item)| item.write(id, ns::PUBSUB, list)).close();
+        let (config, owner) = (&self.node.config, self.first_owner());
+        let list = found.fold(list, |list, (id, item)| {
+            item.write(id, config.publisher_of(item, owner), ns::PUBSUB, list)
+        });
+        let list = list.close();
         match set {
             Some(set) => list.child(set.root()).build(),
             None => list.build(),
@@ -196,10 +166,18 @@ impl ServiceNode {
     /// Sends the last item to a person who has subscribed, if the node is configured to do so.
     pub(super) fn send_last(&mut self, to: &Jid, effects: &mut Effects) {
         let last = self.items.newest().filter(|_| self.node.config.sends_last_on_subscription());
-        if let Some(id) = last.map(|head| head.id.clone()) {
-            let read = Read::Last { id: id.clone(), to: to.clone() };
-            // If too many questions are under way, this is skipped.
-            let _ = self.read(&[id], read, effects);
+        let Some(id) = last.map(|head| head.id.clone()) else { return };
+        // After an outage, all subscribers come at once. They share one question.
+        let waiting = self.reads.waiting.values_mut().find_map(|read| match read {
+            Read::Last { id: read, to } if *read == id => Some(to),
+            _ => None,
+        });
+        match waiting {
+            Some(waiting) => waiting.extend([to.clone()]),
+            None => {
+                let read = Read::Last { id: id.clone(), to: BTreeSet::from([to.clone()]) };
+                self.read(&[id], read, effects);
+            }
         }
     }
 

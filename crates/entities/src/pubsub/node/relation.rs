@@ -81,8 +81,7 @@ impl ServiceNode {
         self.relations.waiting.push_back((self.relations.last, request.stanza.clone()));
         if self.relations.waiting.len() > WAITING_MAX {
             let oldest = self.relations.waiting.pop_front();
-            let reply =
-                oldest.and_then(|(_, stanza)| stanza.error_reply(Condition::ResourceConstraint.into()));
+            let reply = oldest.and_then(|(_, stanza)| stanza.error_reply(Refusal::Busy(WAITING_MAX).into()));
             if let Some(reply) = reply {
                 self.hosts.send(reply, effects);
             }

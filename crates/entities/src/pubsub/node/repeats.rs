@@ -1,77 +1,67 @@
-//! Recognises repeated publications of the last minutes. A publisher gets no answer if its server dies, and then
-//! sends its request again. Items are stored with the marks of their requests, so this also works if the node itself
-//! was lost. If the publisher has chosen the item's id, the item is found by it, and nothing is remembered here.
+//! Recognises repeated publications. A publisher gets no answer if a server dies, and then sends its request again.
+//!
+//! The node reads no clock for this. The publisher's account stamps each publication with its current round, and with the
+//! first round from which an answer can be missing ([`crate::user::User::asks_node`]). A request is a repeat if an
+//! equal one from these rounds has published an item that the node still has. Items are stored with the mark and the
+//! round of their request, so this also works if the node itself was lost.
+//!
+//! Requests from other servers have no stamp, so each is a new publication. An item that comes twice is better than a
+//! lost one.
 
+use super::ServiceNode;
 use crate::mail::Mark;
-use crate::user::REMEMBERED;
-use std::collections::{HashMap, VecDeque};
-use stentor_engine::Now;
+use std::collections::VecDeque;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Stanza, ns};
 
-/// The number of publications that are remembered. The oldest are removed first.
-const MARKS_MAX: usize = 10_000;
+/// Publications without an item that are remembered. They are only in memory.
+const SIGNALS_MAX: usize = 256;
 
-/// See the module.
+/// The stamp of a publication.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stamp {
+    /// The round in which the account has sent the request.
+    pub round: u64,
+    /// Equal requests from this round on can be without an answer.
+    pub since: u64,
+}
+
+impl Stamp {
+    /// As a child of the request.
+    pub(crate) fn to_element(self) -> Element {
+        let stamp = ElementBuilder::new("round", ns::STENTOR_NODES).attr("is", self.round.to_string());
+        stamp.attr("since", self.since.to_string()).build()
+    }
+
+    /// The stamp of a request, if it has one.
+    pub(super) fn of(request: &Stanza) -> Option<Self> {
+        let stamp = request.child("round", ns::STENTOR_NODES)?;
+        let number = |name| stamp.attribute(name)?.parse().ok();
+        Some(Self { round: number("is")?, since: number("since")? })
+    }
+}
+
+/// The marks and rounds of the last publications without an item, the oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Repeats {
-    /// The times and ids of published items, by the marks of their requests. The id is `None` if a request published no
-    /// item.
-    items: HashMap<Mark, (u64, Option<Box<str>>)>,
-    /// The times of the publications, in milliseconds since 1970 UTC, the oldest first.
-    order: VecDeque<(u64, Mark)>,
-}
+pub(super) struct Signals(VecDeque<(Mark, u64)>);
 
-impl Repeats {
-    /// Remembers a publication: its time, the mark of its request, and the item, if there was one.
-    pub(super) fn add(&mut self, at: u64, mark: Mark, item: Option<&str>) {
-        self.items.insert(mark, (at, item.map(Into::into)));
-        self.order.push_back((at, mark));
-        if self.order.len() > MARKS_MAX {
-            self.drop_oldest();
+impl Signals {
+    /// Remembers a publication.
+    pub(super) fn add(&mut self, mark: Mark, round: u64) {
+        if self.0.len() >= SIGNALS_MAX {
+            self.0.pop_front();
         }
-    }
-
-    /// The result of an earlier request with the same mark, if it is still remembered and came after `answered`.
-    pub(super) fn find(&mut self, now: Now, mark: Mark, answered: u64) -> Option<Option<Box<str>>> {
-        while self.order.front().is_some_and(|(at, _)| !is_recent(now, *at)) {
-            self.drop_oldest();
-        }
-        self.items.get(&mark).filter(|(at, _)| *at > answered).map(|(_, item)| item.clone())
-    }
-
-    fn drop_oldest(&mut self) {
-        // A later request may have the same mark.
-        if let Some((at, mark)) = self.order.pop_front()
-            && self.items.get(&mark).is_some_and(|(last, _)| *last <= at)
-        {
-            self.items.remove(&mark);
-        }
+        self.0.push_back((mark, round));
     }
 }
 
-/// True if a publication at this time is still remembered.
-pub(super) fn is_recent(now: Now, at: u64) -> bool {
-    at + REMEMBERED > now.unix
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn publications_are_remembered_for_minutes() {
-        let (mut repeats, now) = (Repeats::default(), |unix| Now { monotonic: 0, unix });
-        let [a, b] = ["a", "b"].map(|text| Mark::of_texts([text]));
-        repeats.add(1_000, a, Some("item"));
-        repeats.add(2_000, b, None);
-        assert_eq!(repeats.find(now(3_000), a, 0), Some(Some("item".into())));
-        assert_eq!(repeats.find(now(3_000), a, 1_000), None, "its answer has arrived");
-        assert_eq!((repeats.find(now(121_000), a, 0), repeats.find(now(121_000), b, 0)), (None, Some(None)));
-        // A new publication with the same mark is remembered for its own time.
-        repeats.add(121_500, b, Some("new"));
-        assert_eq!(repeats.find(now(123_000), b, 2_000), Some(Some("new".into())));
-        for number in 0..2 * MARKS_MAX {
-            repeats.add(130_000, Mark::of_texts([number.to_string().as_str()]), None);
+impl ServiceNode {
+    /// The result of the publication that a request repeats: the id of its item, if it had one.
+    pub(super) fn repeated(&self, mark: Mark, stamp: Stamp) -> Option<Option<&str>> {
+        let is_it = |(known, round): &(Mark, u64)| *known == mark && *round >= stamp.since;
+        match self.items.published_by(mark) {
+            Some(head) => head.request.as_ref().is_some_and(is_it).then_some(Some(&*head.id)),
+            None => self.signals.0.iter().any(is_it).then_some(None),
         }
-        assert_eq!((repeats.order.len(), repeats.items.len()), (MARKS_MAX, MARKS_MAX));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::ServiceNode;
 use super::relation::Known;
-use crate::pubsub::model::{Access, Affiliation, Home, Refusal};
+use crate::pubsub::model::{Access, Affiliation, Home, Refusal, verb_of};
 use crate::pubsub::service::names_node;
 use crate::stanza::xep_0004_forms::Submitted;
 use crate::stanza::xep_0203_delay::timestamp;
@@ -67,7 +67,7 @@ impl ServiceNode {
             return Err(Condition::ServiceUnavailable.into());
         }
         let is_get = request.stanza.iq_type() == IqType::Get;
-        let verb = request.payload.children().next();
+        let verb = verb_of(request.payload);
         let name = verb.map_or("", |verb| verb.name());
         // A request to create a node comes by the service, which has checked the sender and the limits.
         if let (ns::PUBSUB, false, "create", Some(verb)) = (request.payload.namespace(), is_get, name, verb) {
@@ -141,11 +141,11 @@ impl ServiceNode {
         let form = self.node.config.to_meta_data(
             Home::Service,
             &[
-                ("creator", vec![creator]),
-                ("creation_date", vec![&created]),
-                ("owner", named(Affiliation::Owner)),
-                ("publisher", named(Affiliation::Publisher)),
-                ("num_subscribers", vec![&subscribers]),
+                ("creator", "jid-single", vec![creator]),
+                ("creation_date", "text-single", vec![&created]),
+                ("owner", "jid-multi", named(Affiliation::Owner)),
+                ("publisher", "jid-multi", named(Affiliation::Publisher)),
+                ("num_subscribers", "text-single", vec![&subscribers]),
             ],
         );
         let info = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", &*self.name);

@@ -55,15 +55,14 @@ impl ServiceNode {
         if !needs_approval && !self.admit(request, effects)? {
             return Ok(Answer::Later);
         }
-        if self.subscribers.get(&jid).is_none() && !self.subscribers.has_room(&jid) {
-            return Err(Refusal::TooManySubscriptions.into());
-        }
+        self.subscribers.check_room(&jid)?;
         let subscription = Subscription::new(!needs_approval, options.as_ref())?;
         self.subscribers.put(&self.hosts, &jid, subscription.clone(), effects);
         self.index(request.now, [request.who.clone()], effects);
         if needs_approval {
             self.ask_for_approval(request.now, &jid, effects);
         } else {
+            self.notify_owners(request.now, &jid, "subscribed", effects);
             self.send_last(&jid, effects);
         }
         Ok(self.subscribed(&jid, &subscription, options.is_some()))
@@ -88,6 +87,7 @@ impl ServiceNode {
     ) -> Answered {
         let jid = Self::subscriber(request, verb, Refusal::Forbidden)?;
         self.subscribers.remove(&jid, effects).ok_or(Refusal::NotSubscribed)?;
+        self.notify_owners(request.now, &jid, "none", effects);
         self.index(request.now, [request.who.clone()], effects);
         let answer = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
         let answer = answer.attr("node", &*self.name).attr("jid", jid.as_str()).attr("subscription", "none");
@@ -146,8 +146,7 @@ impl ServiceNode {
 
     /// 8.6: asks every owner. The first answer counts.
     fn ask_for_approval(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
-        let owners = self.node.affiliations().filter(|(_, what)| *what == Affiliation::Owner);
-        let owners: Vec<Jid> = owners.filter_map(|(owner, _)| Jid::parse(owner).ok()).collect();
+        let owners: Vec<Jid> = self.owners().filter_map(|owner| Jid::parse(owner).ok()).collect();
         let form = self.approval(jid);
         owners.iter().for_each(|owner| self.write_to(now, owner, &form, effects));
     }
@@ -155,10 +154,15 @@ impl ServiceNode {
     /// 8.7: an owner asks for open requests. Sends him all of them again.
     pub(super) fn ask_again(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
         let owner = request.stanza.from().ok_or(Condition::BadRequest)?;
-        let pending = self.subscribers.iter().filter(|(_, subscription)| !subscription.is_approved);
-        let forms: Vec<Element> = pending.take(PENDING_MAX).map(|(jid, _)| self.approval(jid)).collect();
+        let mut pending = self.subscribers.iter().filter(|(_, subscription)| !subscription.is_approved);
+        let forms: Vec<Element> =
+            pending.by_ref().take(PENDING_MAX).map(|(jid, _)| self.approval(jid)).collect();
+        let note = pending.last().map(|_| {
+            let text = format!("Only {PENDING_MAX} requests are sent at once. Answer them, and ask again.");
+            ElementBuilder::new("note", ns::COMMANDS).attr("type", "warn").text(&text).build()
+        });
         forms.iter().for_each(|form| self.write_to(request.now, owner, form, effects));
-        Ok(Answer::With(stage("completed", None)))
+        Ok(Answer::With(stage("completed", note.as_ref())))
     }
 
     /// The form with which an owner approves or denies a request.
@@ -220,6 +224,7 @@ impl ServiceNode {
         }
         self.index(now, [jid.to_bare()], effects);
         self.write_to(now, jid, &event::subscription(&self.name, jid.as_str(), state), effects);
+        self.notify_owners(now, jid, state, effects);
         if is_allowed {
             self.send_last(jid, effects);
         }

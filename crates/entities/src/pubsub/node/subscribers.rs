@@ -14,7 +14,7 @@ use stentor_xmpp::{BareJid, Jid};
 /// Subscriptions of one node.
 pub(super) const SUBSCRIBERS_MAX: usize = 10_000;
 /// Subscriptions of one person, each by another client.
-const OF_PERSON_MAX: usize = 20;
+const OF_PERSON_MAX: usize = 200;
 /// Notifications in a row that a subscriber may refuse before the subscription ends (12.4).
 const REFUSED_MAX: u32 = 1_000;
 const OPTIONS: &str = "http://jabber.org/protocol/pubsub#subscribe_options";
@@ -28,6 +28,9 @@ pub(super) struct Subscription {
     pub is_approved: bool,
     /// True if the subscriber wants notifications.
     pub delivers: bool,
+    /// True if a durable notification was left out, and the subscriber does not know yet.
+    #[serde(default, rename = "gap", skip_serializing_if = "core::ops::Not::not")]
+    pub has_gap: bool,
     /// The entity that receives the notifications.
     #[serde(skip)]
     pub key: Option<Key>,
@@ -39,7 +42,8 @@ pub(super) struct Subscription {
 impl Subscription {
     /// A subscription with these options.
     pub(super) fn new(is_approved: bool, options: Option<&Submitted>) -> Result<Self, Refusal> {
-        let mut subscription = Self { v: 1, is_approved, delivers: true, key: None, refused: 0 };
+        let mut subscription =
+            Self { v: 1, is_approved, delivers: true, has_gap: false, key: None, refused: 0 };
         if let Some(options) = options {
             subscription.submit(options)?;
         }
@@ -135,9 +139,25 @@ impl Subscribers {
         self.0.keys().map(Jid::to_bare)
     }
 
-    /// True if there is room for one more subscription, also for this person.
-    pub(super) fn has_room(&self, jid: &Jid) -> bool {
-        self.0.len() < SUBSCRIBERS_MAX && self.of(&jid.to_bare()).count() < OF_PERSON_MAX
+    /// Checks that this address has a subscription, or that there is room for one.
+    pub(super) fn check_room(&self, jid: &Jid) -> Result<(), Refusal> {
+        if self.0.contains_key(jid) {
+            Ok(())
+        } else if self.0.len() >= SUBSCRIBERS_MAX {
+            Err(Refusal::TooManySubscriptions("This node", SUBSCRIBERS_MAX))
+        } else if self.of(&jid.to_bare()).count() >= OF_PERSON_MAX {
+            Err(Refusal::TooManySubscriptions("At one node, an account", OF_PERSON_MAX))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Stores whether a subscriber has missed a notification without knowing it.
+    pub(super) fn set_gap(&mut self, jid: &Jid, has_gap: bool, effects: &mut Effects) {
+        if let Some(subscription) = self.0.get_mut(jid).filter(|it| it.has_gap != has_gap) {
+            subscription.has_gap = has_gap;
+            effects.put(SUBSCRIBERS, jid.as_str(), serde_json::json!(subscription).to_string());
+        }
     }
 
     /// Sets a subscription, and stores it.

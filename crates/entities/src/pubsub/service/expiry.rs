@@ -50,13 +50,17 @@ impl NodeService {
         if self.sweeping.due.is_some() || !self.nodes.values().any(|listing| listing.expires) {
             return;
         }
+        self.load_with_slot(now, effects);
+        let wait = (self.sweeping.done + DAY).saturating_sub(now.unix).clamp(PAUSE, DAY);
+        self.set_timer(now, wait, effects);
+    }
+
+    /// Makes sure that a member loads the service when it gets its slot. It does that for entities with a log entry.
+    pub(super) fn load_with_slot(&mut self, now: Now, effects: &mut Effects) {
         if self.mail.tail() == LogId(0) {
-            // When a member gets a slot, it loads the entities that have entries in their logs.
             let id = self.mail.next_id(now.unix);
             effects.append(Append { id, contact: None, value: "{\"v\":1}".into() });
         }
-        let wait = (self.sweeping.done + DAY).saturating_sub(now.unix).clamp(PAUSE, DAY);
-        self.set_timer(now, wait, effects);
     }
 
     fn set_timer(&mut self, now: Now, wait: u64, effects: &mut Effects) {

@@ -1,5 +1,5 @@
 //! A publish-subscribe service (XEP-0060). This entity knows which nodes exist, and the affiliations and
-//! subscriptions of each person. Nodes report both by reliable mail ([`telling`]). Requests to a node go directly to
+//! subscriptions of each person. Nodes report both by reliable mail ([`reports`]). Requests to a node go directly to
 //! that node ([`super::model::address`]), so publications never pass through the service.
 
 mod expiry;
@@ -14,7 +14,7 @@ use crate::Hosts;
 use crate::mail::{Mail, SEEN};
 use crate::stored;
 use expiry::{SWEPT, Sweeping};
-use leaving::Leaving;
+use leaving::{LEAVING, Leaving};
 pub(crate) use pending::{AUTHORIZATION, is_command, stage};
 use people::Reads;
 use reports::{Listing, Person};
@@ -26,7 +26,7 @@ use stentor_engine::{
     Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply,
     Retirement, Rows,
 };
-use stentor_xmpp::{BareJid, Condition};
+use stentor_xmpp::{BareJid, Condition, Jid};
 
 /// One record for each node, by its name.
 const LISTED: Collection = Collection("listed");
@@ -76,12 +76,13 @@ impl Entity for NodeService {
             is_unreadable: false,
         };
         let all = |collection| Query::Records { collection, after: None, limit: NODES_MAX };
-        (service, vec![all(LISTED), all(SEEN), all(SWEPT), Query::Tail])
+        let leaving = Query::Records { collection: LEAVING, after: None, limit: u32::MAX };
+        (service, vec![all(LISTED), all(SEEN), all(SWEPT), leaving, Query::Tail])
     }
 
     fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let Ok([Rows::Records(listed), Rows::Records(seen), swept, Rows::Tail(tail)]) =
-            <[Rows; 4]>::try_from(rows)
+        let Ok([Rows::Records(listed), Rows::Records(seen), swept, Rows::Records(leaving), Rows::Tail(tail)]) =
+            <[Rows; 5]>::try_from(rows)
         else {
             return self.is_unreadable = true;
         };
@@ -93,21 +94,24 @@ impl Entity for NodeService {
             }
         }
         for record in &seen {
-            if let Ok(node) = BareJid::parse(&record.key) {
-                self.mail.recover_seen(Key::Node(node), &record.value);
+            if let Some(sender) =
+                Jid::parse(&record.key).ok().and_then(|sender| self.hosts.entity_of(&sender))
+            {
+                self.mail.recover_seen(sender, &record.value);
             }
         }
+        self.recover_removals(leaving, effects);
         self.sweep_later(now, effects);
     }
 
     fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
         match event {
             Event::Forward(forward) if !self.is_unreadable => self.forwarded(now, forward, effects),
-            Event::Relay(stanza) if !self.is_unreadable && self.take_removal(&stanza, effects) => {}
             Event::Relay(stanza) => self.relayed(now, &stanza, effects),
-            Event::Rows(token, rows) if self.take_found_nodes(token, &rows, effects) => {}
+            Event::Rows(token, rows) if self.take_found_nodes(now, token, &rows, effects) => {}
             Event::Rows(token, rows) => self.found(token, rows, effects),
             Event::Timer(expiry::TIMER) if !self.is_unreadable => self.sweep(now, effects),
+            Event::Timer(leaving::TIMER) => self.continue_removals(effects),
             Event::Command(ask, Command::Deliver(stanza)) => {
                 self.relayed(now, &stanza, effects);
                 effects.reply(ask, Reply::Done);
@@ -140,9 +144,12 @@ impl Entity for NodeService {
 }
 
 impl NodeService {
-    /// Handles mail. Nodes report how they are listed, and people's affiliations and subscriptions. Messages from
-    /// people are refused.
+    /// Handles mail. Nodes report how they are listed, and people's affiliations and subscriptions. Accounts report
+    /// their removal. Messages from people are refused.
     fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
+        if leaving::is_removal(&forward.stanza) {
+            return self.take_removal(forward, effects);
+        }
         let Forward { name, previous, stanza } = forward;
         let node = match &name.sender {
             Key::Node(node) => address::name_of(node),
@@ -161,9 +168,11 @@ impl NodeService {
         }
         for person in Person::all_of(&stanza) {
             let key = people::key(&person.jid, &node);
-            match person.is_somebody() {
-                true => effects.put(PEOPLE, key, person.to_json()),
-                false => effects.delete(PEOPLE, key),
+            if person.is_somebody() {
+                effects.put(PEOPLE, key, person.to_json());
+            } else {
+                self.leaving.ended(&key, effects);
+                effects.delete(PEOPLE, key);
             }
         }
         if let Some(listing) = Listing::of(&stanza) {

@@ -41,7 +41,7 @@ pub(super) fn discovered(payload: &Element, service: &str) -> Option<Element> {
     Some(features.fold(about, write).build())
 }
 
-/// One stage of the command, with the form to fill in, if there is one.
+/// One stage of the command, with a form to fill in or a note, if there is one.
 pub(crate) fn stage(status: &str, form: Option<&Element>) -> Element {
     let command = ElementBuilder::new("command", ns::COMMANDS).attr("node", GET_PENDING);
     let command = command.attr("sessionid", "pending").attr("status", status);

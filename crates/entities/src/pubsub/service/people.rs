@@ -3,6 +3,7 @@
 
 use super::reports::Record;
 use super::{NodeService, PEOPLE, pending};
+use crate::pubsub::model::{Refusal, verb_of};
 use crate::stanza::xep_0059_paging::{self as paging, Page};
 use crate::stored;
 use std::collections::BTreeMap;
@@ -41,6 +42,11 @@ pub(super) fn key(person: &BareJid, node: &str) -> Box<str> {
     format!("{person}{SEPARATOR}{node}").into()
 }
 
+/// The person and the node in a key.
+pub(super) fn split(key: &str) -> Option<(&str, &str)> {
+    key.split_once(SEPARATOR)
+}
+
 impl NodeService {
     /// Answers `<subscriptions/>` and `<affiliations/>` without a node.
     pub(super) fn look_up(
@@ -56,7 +62,7 @@ impl NodeService {
             return Err(Condition::FeatureNotImplemented.into());
         }
         if self.reads.waiting.len() >= READS_MAX {
-            return Err(Condition::ResourceConstraint.into());
+            return Err(Refusal::Busy(READS_MAX).into());
         }
         self.reads.last += 1;
         self.reads.waiting.insert(self.reads.last, (stanza.clone(), page.max));
@@ -78,7 +84,7 @@ impl NodeService {
                     .map_while(|record| Some((record.key.strip_prefix(&*who)?, stored::read(&record.value))));
                 let own: Vec<(&str, Option<Record>)> = own.collect();
                 let payload = stanza.payload();
-                let answer = match payload.as_ref().and_then(|payload| payload.children().next()) {
+                let answer = match payload.as_ref().and_then(verb_of) {
                     Some(verb) => Ok(written(verb.name(), &own, max)),
                     // An ad-hoc command has no child element that names an action.
                     None => pending::form(&own),

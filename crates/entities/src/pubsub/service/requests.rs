@@ -2,7 +2,7 @@
 
 use super::pending::{discovered, is_command};
 use super::{COMING_TIME, NODES_MAX, NodeService};
-use crate::pubsub::model::{Home, Refusal, address};
+use crate::pubsub::model::{Home, Refusal, address, named_groups, verb_of};
 use crate::pubsub::node::{default_options, defaults};
 use crate::stanza::xep_0004_forms::Submitted;
 use crate::stanza::xep_0059_paging::{self as paging, Page};
@@ -12,6 +12,8 @@ use stentor_xmpp::{Condition, IqType, Kind, Stanza, StanzaError, ns};
 
 /// Nodes in one answer.
 const PAGE_MAX: usize = 200;
+/// Bytes of a name that is sure to fit into the address of a node. Names of small letters and digits can be longer.
+const NAME_BYTES_MAX: usize = 341;
 /// The features of the service, besides those of XEP-0060.
 const FEATURES: &[&str] =
     &[ns::COMMANDS, ns::DISCO_INFO, ns::DISCO_ITEMS, ns::PING, ns::PUBSUB, ns::RESULT_SETS];
@@ -90,7 +92,7 @@ impl NodeService {
         effects: &mut Effects,
     ) -> Result<Answer, StanzaError> {
         let is_get = stanza.iq_type() == IqType::Get;
-        let verb = payload.children().next();
+        let verb = verb_of(payload);
         match (payload.namespace(), is_get, verb.map_or("", |verb| verb.name())) {
             (ns::PING, true, _) => Ok(Answer::Done),
             (ns::DISCO_INFO | ns::DISCO_ITEMS, true, _)
@@ -115,10 +117,14 @@ impl NodeService {
                 Ok(Answer::Later)
             }
             (ns::PUBSUB, true, "default") => Ok(default(ns::PUBSUB, &default_options())),
-            (ns::PUBSUB_OWNER, true, "default") => {
-                Ok(default(ns::PUBSUB_OWNER, &defaults().to_form(Home::Service, "form")))
-            }
+            (ns::PUBSUB_OWNER, true, "default") => Ok(default(
+                ns::PUBSUB_OWNER,
+                &defaults().to_form(Home::Service, "form", &named_groups(stanza)),
+            )),
             (ns::PUBSUB | ns::PUBSUB_OWNER, _, "") => Err(Condition::BadRequest.into()),
+            (ns::PUBSUB | ns::PUBSUB_OWNER, ..) if verb.is_some_and(names_node) => {
+                Err(Refusal::NoNode.into())
+            }
             (ns::PUBSUB | ns::PUBSUB_OWNER, ..) => Err(Refusal::NodeRequired.into()),
             _ => Err(Condition::ServiceUnavailable.into()),
         }
@@ -140,7 +146,7 @@ impl NodeService {
         if stentor_xmpp::is_guest(&who) {
             return Err(Refusal::Forbidden.into());
         }
-        let name = payload.children().next().filter(|verb| names_node(*verb));
+        let name = verb_of(payload).filter(|verb| names_node(*verb));
         let name = name.and_then(|verb| verb.attribute("node"));
         let name: Box<str> = match name {
             Some(name) => name.into(),
@@ -149,7 +155,8 @@ impl NodeService {
                 format!("{:x}-{:x}", now.unix, self.named).into()
             }
         };
-        let node = address::of(&self.service, &name).ok_or(Refusal::TooBig)?;
+        let node =
+            address::of(&self.service, &name).ok_or(Refusal::TooBig("The name of a node", NAME_BYTES_MAX))?;
         if self.nodes.contains_key(&name) {
             // The node may have been deleted a moment ago, so the node itself answers.
             effects.send(Key::Node(node), Event::Relay(stanza.clone()));
@@ -166,7 +173,7 @@ impl NodeService {
             return Err(Refusal::TooManyNodes(max).into());
         }
         if self.nodes.len() + self.coming.len() >= NODES_MAX as usize {
-            return Err(Refusal::NoRoom.into());
+            return Err(Refusal::NoRoom("This service", NODES_MAX.into(), "nodes").into());
         }
         self.coming.insert(name, (who, now.monotonic));
         effects.send(Key::Node(node), Event::Relay(stanza.clone()));
@@ -177,12 +184,17 @@ impl NodeService {
     fn items(&self, payload: &Element) -> Result<Element, StanzaError> {
         let set = payload.child("set", ns::RESULT_SETS);
         let page = Page::parse(set, PAGE_MAX, |node| Ok(Box::<str>::from(node)))?;
-        if page.is_backward {
-            return Err(Condition::FeatureNotImplemented.into());
-        }
         let public = || self.nodes.iter().filter(|(_, listing)| listing.is_public);
-        let is_behind = |name: &str| page.after.as_deref().is_none_or(|after| name > after);
-        let shown: Vec<_> = public().filter(|(name, _)| is_behind(name)).take(page.max).collect();
+        let within = public().filter(|(name, _)| {
+            page.after.as_ref().is_none_or(|after| *name > after)
+                && page.before.as_ref().is_none_or(|before| *name < before)
+        });
+        let mut shown: Vec<_> = if page.is_backward {
+            within.rev().take(page.max).collect()
+        } else {
+            within.take(page.max).collect()
+        };
+        shown.sort_by_key(|(name, _)| *name);
         let mut query = ElementBuilder::new("query", ns::DISCO_ITEMS);
         for (name, listing) in &shown {
             query = query.open("item", ns::DISCO_ITEMS).attr("jid", self.service.as_str()).attr("node", name);

@@ -1,127 +1,263 @@
-//! Which answers of publish-subscribe nodes have reached the account's clients.
+//! Which publications at publish-subscribe services can be without an answer.
 //!
-//! If a connection breaks before the answer comes, a program sends its publication again. The node recognises that by
-//! the id and the content of the request. But a device that connects for each reading may use the same id each time, and
-//! two readings can be equal. So the account tells the node since when answers can be missing. An equal publication from
-//! before that time was answered, and the next one is new.
+//! A program that gets no answer sends its publication again, with the same id and content. But a device may also use the
+//! same id for each reading, and two readings can be equal. Only the account sees the difference. It counts *rounds*, and
+//! stamps each publication with the current round, and with the first one whose answers can be missing. The node compares
+//! nothing but these numbers. So a request may wait anywhere for any time, and the clocks of members may differ.
+//!
+//! A publication is finished, and the next equal one is new, if its client
+//!
+//! - closes its stream, or has acknowledged everything when it loses the connection (XEP-0198);
+//! - uses the id for another publication after the answer;
+//! - does none of this, and the answer has left two minutes ago. Otherwise a device that never acknowledges anything
+//!   would lose all its equal readings. This timer runs only behind an answer, and only while the account is served.
 
+use crate::mail::Mark;
+use crate::pubsub::model::own_groups;
+use crate::pubsub::node::Stamp;
+use crate::stored;
 use crate::user::User;
+use crate::user::collection::STATE;
 use crate::user::received::{Received, Step};
 use crate::user::sessions::Resource;
+use crate::user::timer::Timer;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};
-use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
-/// The milliseconds for which a node remembers a publication.
-pub(crate) const REMEMBERED: u64 = 120_000;
-/// Clients whose requests are counted. With more, the first is forgotten, and its repeated publications are new ones.
-const CLIENTS_MAX: usize = 64;
+/// The name of the record, in the collection `state`.
+pub(super) const ROUNDS: &str = "rounds";
+/// Milliseconds after which a round ends, while publications are not finished.
+const TICK: u64 = 30_000;
+/// The ticks after which an answer counts as read. The first may come at once, so these are at least two minutes.
+const TICKS: u8 = 5;
+/// Publications that are remembered one by one, and how many of them may have their answers. Others are recognised as
+/// long as no client of the account finishes a publication.
+const OPEN_MAX: usize = 512;
+const ANSWERED_MAX: usize = 32;
 
 /// See the module.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Answers {
-    /// When a client had all its answers at the end of its connection, in milliseconds since 1970 UTC.
-    all_at: u64,
-    #[serde(skip)]
-    clients: Vec<Client>,
-}
-
-/// A client that has sent requests to nodes.
-#[derive(Debug)]
-struct Client {
-    resource: Box<str>,
-    /// When the resource was bound. A later client may have the same resource.
+#[derive(Debug, Default)]
+pub(super) struct Answers {
+    round: u64,
+    /// The first round whose answers can be missing, except for those in `open`.
     since: u64,
-    /// Its requests without an answer.
-    open: u32,
-    /// True if it has closed its stream, and did not wait for these answers.
-    is_gone: bool,
+    /// Publications that are not finished, the oldest first.
+    open: Vec<Publication>,
+    /// True if `open` lacks some, because there were too many.
+    has_forgotten: bool,
+    /// True if the record lacks the current round.
+    is_changed: bool,
+    /// The ticks until all answers count as read.
+    ticks: u8,
+    /// When the next tick is due, on the monotonic clock. A timer of an earlier user runs out at another time.
+    tick_due: Option<u64>,
 }
 
-impl Client {
-    fn is(&self, resource: &Resource) -> bool {
-        !self.is_gone && self.since == resource.since && *self.resource == *resource.name()
+#[derive(Debug)]
+struct Publication {
+    /// The marks of the whole request, and of its id.
+    mark: Mark,
+    id: Mark,
+    /// The client that sent it last. `None` if it comes from the record.
+    client: Option<Client>,
+    /// The first round whose answers could be missing when it was first sent.
+    since: u64,
+    /// The ticks until its answer counts as read. `None` while it has no answer.
+    ticks: Option<u8>,
+}
+
+/// The mark of a resource's name, and when it was bound. A later client may have the same name.
+type Client = (Mark, u64);
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    round: u64,
+    since: u64,
+    /// The fields of each publication, without its client.
+    open: Vec<(String, String, u64, Option<u8>)>,
+}
+
+fn client_of(resource: &Resource) -> Client {
+    (Mark::of_texts([resource.name()]), resource.since)
+}
+
+impl Answers {
+    /// Restores the record.
+    pub(super) fn recover(value: &[u8]) -> Option<Box<Self>> {
+        let Stored { round, since, open, .. } = stored::read(value)?;
+        let read = |(mark, id, since, ticks): (String, String, _, _)| {
+            Some(Publication { mark: Mark::parse(&mark)?, id: Mark::parse(&id)?, client: None, since, ticks })
+        };
+        Some(Box::new(Self {
+            round,
+            since,
+            open: open.into_iter().filter_map(read).collect(),
+            ..Self::default()
+        }))
+    }
+
+    /// True if no answer has to grow old.
+    pub(super) fn is_idle(&self) -> bool {
+        self.ticks == 0
+    }
+
+    fn store(&mut self, effects: &mut Effects) {
+        self.is_changed = false;
+        let open = self.open.iter().map(|it| (it.mark.to_string(), it.id.to_string(), it.since, it.ticks));
+        let record = Stored { v: 1, round: self.round, since: self.since, open: open.collect() };
+        effects.put(STATE, ROUNDS, serde_json::to_vec(&record).unwrap_or_default());
+    }
+
+    /// Finishes these publications, and all that are not remembered. This is stored at once: otherwise the next user
+    /// would take a new reading for a repeat.
+    fn finish(&mut self, is_finished: impl Fn(&Publication) -> bool, effects: &mut Effects) {
+        self.open.retain(|it| !is_finished(it));
+        self.round += 1;
+        (self.since, self.has_forgotten) = (self.round, false);
+        if self.open.is_empty() {
+            self.ticks = 0;
+        }
+        self.store(effects);
+    }
+
+    /// Notes a publication, and returns its stamp.
+    fn stamp(&mut self, mark: Mark, id: Mark, client: Client, effects: &mut Effects) -> Stamp {
+        let is_replaced = |it: &Publication| it.id == id && it.mark != mark && it.ticks.is_some();
+        if self.open.iter().any(is_replaced) {
+            self.finish(is_replaced, effects);
+        } else if self.is_changed {
+            self.store(effects);
+        }
+        if let Some(first) = self.open.iter_mut().find(|it| it.mark == mark) {
+            first.client = Some(client);
+            return Stamp { round: self.round, since: first.since };
+        }
+        if self.open.len() >= OPEN_MAX {
+            self.forget(0);
+        }
+        self.open.push(Publication { mark, id, client: Some(client), since: self.since, ticks: None });
+        Stamp { round: self.round, since: self.since }
+    }
+
+    /// Notes the answer to a request with this id, for the resource with this name. Returns whether it was awaited.
+    fn answered(&mut self, id: Mark, name: Mark) -> bool {
+        let is_it = |it: &&mut Publication| {
+            it.id == id && it.ticks.is_none() && it.client.is_none_or(|(client, _)| client == name)
+        };
+        let Some(publication) = self.open.iter_mut().find(is_it) else { return false };
+        publication.ticks = Some(TICKS);
+        let mut answered =
+            self.open.iter().enumerate().filter(|(_, it)| it.ticks.is_some()).map(|(at, _)| at);
+        if let Some(oldest) = answered.next().filter(|_| answered.count() >= ANSWERED_MAX) {
+            self.forget(oldest);
+        }
+        true
+    }
+
+    fn forget(&mut self, at: usize) {
+        self.open.remove(at);
+        self.has_forgotten = true;
+    }
+
+    /// Lets the timer run for so many more ticks.
+    fn keep_ticking(&mut self, now: Now, ticks: u8, effects: &mut Effects) {
+        self.ticks = ticks;
+        if self.tick_due.is_none() {
+            self.tick_due = Some(now.monotonic + TICK);
+            Timer::Round.set(TICK, effects);
+        }
+    }
+
+    /// The timer has run out, and the next round begins.
+    pub(super) fn tick(&mut self, now: Now, effects: &mut Effects) {
+        if self.tick_due.take_if(|due| *due <= now.monotonic + TICK / 10).is_none() || self.ticks == 0 {
+            return;
+        }
+        self.round += 1;
+        self.since = self.since.max((self.round + 1).saturating_sub(TICKS.into()));
+        self.open.iter_mut().for_each(|it| it.ticks = it.ticks.map(|ticks| ticks.saturating_sub(1)));
+        self.open.retain(|it| it.ticks != Some(0));
+        self.is_changed = true;
+        if self.ticks > 1 {
+            return self.keep_ticking(now, self.ticks - 1, effects);
+        }
+        (self.ticks, self.has_forgotten) = (0, false);
+        self.store(effects);
     }
 }
 
 impl User {
-    /// Counts a request to a node, and tells the node since when answers can be missing.
-    pub(crate) fn asks_node(&mut self, now: Now, index: usize, stanza: &mut Stanza) {
-        if !stanza.to().is_some_and(|to| self.hosts.has_nodes(to.domain())) {
+    /// Adds to a request what a node needs from the account: a stamp to a publication, and the roster's groups to a
+    /// request for a form.
+    pub(crate) fn asks_node(&mut self, now: Now, index: usize, stanza: &mut Stanza, effects: &mut Effects) {
+        let Some(to) = stanza.to().filter(|to| self.hosts.has_nodes(to.domain())) else { return };
+        let (Some(resource), Some(payload)) = (self.resources.get(index), stanza.children().next()) else {
             return;
-        }
-        let Some(resource) = self.resources.get(index) else { return };
-        let answers = self.pep.followed.answers.get_or_insert_default();
-        if let Some(client) = answers.clients.iter_mut().find(|client| client.is(resource)) {
-            client.open = client.open.saturating_add(1);
-        } else {
-            let resources = &self.resources;
-            let is_here = |client: &Client| resources.iter().any(|resource| client.is(resource));
-            answers.clients.retain(|client| client.is_gone || is_here(client));
-            if answers.clients.len() >= CLIENTS_MAX {
-                answers.clients.remove(0);
+        };
+        // The payload is not parsed here. It does no harm if other requests have these words too.
+        let has = |word| payload.bytes.contains(word);
+        let added = match stanza.iq_type() {
+            IqType::Get if payload.namespace == ns::PUBSUB_OWNER && (has("configure") || has("default")) => {
+                own_groups(&self.groups())
             }
-            let (name, since) = (resource.name().into(), resource.since);
-            answers.clients.push(Client { resource: name, since, open: 1, is_gone: false });
-        }
-        let ago = now.unix.saturating_sub(answers.all_at);
-        if stanza.iq_type() == IqType::Set && ago < REMEMBERED {
-            let answered = ElementBuilder::new("answered", ns::STENTOR_NODES);
-            stanza.push(&answered.attr("ago", ago.to_string()).build());
-        }
+            IqType::Set if payload.namespace == ns::PUBSUB && has("publish") => {
+                let id = stanza.id().unwrap_or_default();
+                let mark = Mark::of_texts([to.as_str(), id, payload.bytes]);
+                // The log's ids are above those of an earlier account with this name, and grow faster than its rounds.
+                let first = self.mail.tail().0;
+                let new = || {
+                    Box::new(Answers { round: first, since: first, is_changed: true, ..Answers::default() })
+                };
+                let answers = self.pep.answers.get_or_insert_with(new);
+                let stamp = answers.stamp(mark, Mark::of_texts([id]), client_of(resource), effects);
+                answers.keep_ticking(now, TICKS, effects);
+                stamp.to_element()
+            }
+            _ => return,
+        };
+        stanza.push(&added);
     }
 
-    /// Counts the answer to such a request.
-    pub(crate) fn count_node_answer(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
-        if matches!(received.stanza.iq_type(), IqType::Result | IqType::Error) {
-            self.node_answered(received.now, received.stanza);
+    /// Notes the answer to a publication.
+    pub(crate) fn count_node_answer(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza, .. } = received;
+        let Some(answers) = &mut self.pep.answers else { return Step::Continue };
+        let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
+        if matches!(stanza.iq_type(), IqType::Result | IqType::Error)
+            && stanza.from().is_some_and(|from| self.hosts.has_nodes(from.domain()))
+            && answers.answered(Mark::of_texts([stanza.id().unwrap_or_default()]), Mark::of_texts([name]))
+        {
+            answers.keep_ticking(now, TICKS, effects);
         }
         Step::Continue
     }
 
-    fn node_answered(&mut self, now: Now, stanza: &Stanza) {
-        let Some(answers) = &mut self.pep.followed.answers else { return };
-        let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
-        let is_it = |client: &Client| *client.resource == *name && client.open > 0;
-        let Some(at) = answers.clients.iter().position(is_it) else { return };
-        if !stanza.from().is_some_and(|from| self.hosts.has_nodes(from.domain())) {
-            return;
-        }
-        let Some(client) = answers.clients.get_mut(at) else { return };
-        client.open -= 1;
-        if client.is_gone && client.open == 0 {
-            answers.all_at = now.unix;
-            answers.clients.remove(at);
-        }
-    }
-
     /// The connection of a client has ended. With `is_closed`, the client has closed its stream, and needs no more
     /// answers. If it only lost the connection, it may still have acknowledged all of them.
-    pub(crate) fn stops_asking(&mut self, now: Now, index: usize, is_closed: bool) {
-        let (Some(answers), Some(resource)) = (&mut self.pep.followed.answers, self.resources.get(index))
-        else {
+    pub(crate) fn stops_asking(&mut self, index: usize, is_closed: bool, effects: &mut Effects) {
+        let (Some(answers), Some(resource)) = (&mut self.pep.answers, self.resources.get(index)) else {
             return;
         };
-        let Some(at) = answers.clients.iter().position(|client| client.is(resource)) else { return };
-        let Some(client) = answers.clients.get_mut(at) else { return };
-        let has_acknowledged = || resource.management.as_ref().is_some_and(|it| it.queue.is_empty());
-        if is_closed || client.open == 0 && has_acknowledged() {
-            answers.all_at = now.unix;
-        }
-        if is_closed {
-            client.is_gone = true;
-            if client.open == 0 {
-                answers.clients.remove(at);
-            }
+        // This user does not know what the client has sent to the one before.
+        let is_inherited = resource.origin != resource.attachment;
+        let is_own =
+            |it: &Publication| it.client.map_or(is_inherited, |client| client == client_of(resource));
+        let own = || answers.open.iter().filter(|it| is_own(it));
+        let has_acknowledged = own().next().is_some()
+            && own().all(|it| it.ticks.is_some())
+            && resource.management.as_ref().is_some_and(|it| it.queue.is_empty());
+        let may_have_published = is_inherited || answers.has_forgotten || own().next().is_some();
+        if has_acknowledged || is_closed && may_have_published {
+            answers.finish(is_own, effects);
         }
     }
 
-    /// Stores the time for the next user, if a node may still need it.
-    pub(crate) fn record_answers(&mut self, now: Now, effects: &mut Effects) {
-        let answers = self.pep.followed.answers.as_ref();
-        if answers.is_some_and(|answers| now.unix < answers.all_at.saturating_add(REMEMBERED)) {
-            self.put_followed(effects);
+    /// Stores the publications that are not finished, for the next user.
+    pub(crate) fn record_answers(&mut self, effects: &mut Effects) {
+        if let Some(answers) = self.pep.answers.as_mut().filter(|answers| !answers.is_idle()) {
+            answers.store(effects);
         }
     }
 }

@@ -3,7 +3,6 @@
 //! informed account becomes available, the account sends the client's presence to the node. So nodes need not know who is
 //! online.
 
-use super::answers::Answers;
 use super::relation::Readers;
 use crate::stored;
 use crate::user::User;
@@ -17,7 +16,7 @@ use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 /// The name of their record, in the collection `state`.
 pub(super) const FOLLOWED: &str = "followed";
 /// The number of nodes that an account remembers. Further nodes are not told when a client comes online.
-const NODES_MAX: usize = 1_000;
+const NODES_MAX: usize = 10_000;
 
 /// The addresses of the nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -27,9 +26,6 @@ pub(super) struct Followed {
     /// Nodes whose readers depend on the account's roster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) readers: Option<Box<Readers>>,
-    /// Answers of nodes to the account's clients.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) answers: Option<Box<Answers>>,
 }
 
 impl Followed {
@@ -54,7 +50,14 @@ impl User {
         let Some(follows) = stanza.child("follows", ns::STENTOR_NODES) else { return Step::Continue };
         let nodes = &mut self.pep.followed.nodes;
         let is_changed = match follows.attribute("is") {
-            Some("1") => nodes.len() < NODES_MAX && nodes.insert(node.as_str().into()),
+            Some("1") if nodes.len() >= NODES_MAX && !nodes.contains(node.as_str()) => {
+                self.tell_of_limit(
+                    &format!("Only {NODES_MAX} nodes can send you their last item when you come online."),
+                    effects,
+                );
+                false
+            }
+            Some("1") => nodes.insert(node.as_str().into()),
             _ => nodes.remove(node.as_str()),
         };
         if is_changed {

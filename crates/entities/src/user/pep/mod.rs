@@ -5,13 +5,14 @@ mod answers;
 mod durable;
 mod followed;
 mod last;
-mod leaving;
 mod notify;
 mod owner;
 mod publish;
 mod read;
 mod relation;
+mod rights;
 mod subscribe;
+mod upkeep;
 mod xep_0049_private_storage;
 mod xep_0054_vcard;
 mod xep_0115_contacts;
@@ -25,16 +26,18 @@ mod xep_0490_displayed;
 use super::User;
 use super::collection::STATE;
 use super::iq::{Answer, Reply, Request};
-use crate::pubsub::model::item::{NODES, is_name};
-use crate::pubsub::model::{Config, Node, Refusal, Relation};
+use crate::pubsub::model::item::NODES;
+use crate::pubsub::model::{Config, NAME_MAX, Node, Refusal, Relation};
+use answers::Answers;
 use followed::Followed;
+use rights::Rights;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, Query, Rows};
-use stentor_xml::Node as Xml;
-use stentor_xmpp::{Condition, Jid, StanzaError};
+use stentor_xml::{ElementBuilder, Node as Xml};
+use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, ns};
 use xep_0115_contacts::ContactClients;
 
-pub(crate) use answers::REMEMBERED;
 pub(crate) use xep_0049_private_storage::FEATURE as PRIVATE_STORAGE;
 pub(crate) use xep_0054_vcard::FEATURE as VCARD;
 pub(crate) use xep_0115_interests::{Capabilities, KnownHashes};
@@ -45,7 +48,7 @@ pub(crate) use xep_0402_bookmarks::FEATURE as BOOKMARKS;
 pub(crate) use xep_0490_displayed::FEATURE as DISPLAYED;
 
 /// Nodes of one account. Each client that encrypts needs one.
-const NODES_MAX: u32 = 500;
+const NODES_MAX: u32 = 2_000;
 /// Bytes of all items of one account.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The name of the record of [`Usage`].
@@ -60,6 +63,9 @@ pub(crate) struct Pep {
     /// The hash of the user's picture.
     avatar: Option<Box<str>>,
     followed: Followed,
+    /// Set once a client has published at a service.
+    answers: Option<Box<Answers>>,
+    rights: Option<Box<Rights>>,
     /// Clients of contacts on other servers.
     contact_clients: ContactClients,
 }
@@ -76,6 +82,29 @@ impl Pep {
 struct Usage {
     nodes: u32,
     bytes: u64,
+    /// True if the accounts with rights at these nodes know of them. Earlier versions did not tell them.
+    #[serde(default, rename = "announced")]
+    is_announced: bool,
+    /// No item expires before this time, in milliseconds since 1970 UTC.
+    #[serde(default)]
+    expires: Option<u64>,
+}
+
+impl Usage {
+    /// Checks that there is room for one more node.
+    fn check_nodes(self) -> Result<(), Refusal> {
+        if self.nodes < NODES_MAX {
+            Ok(())
+        } else {
+            Err(Refusal::NoRoom("An account", NODES_MAX.into(), "nodes"))
+        }
+    }
+
+    /// Checks that a node may grow from one size to another.
+    fn check_bytes(self, before: u64, after: u64) -> Result<(), Refusal> {
+        let has_room = after <= before || self.bytes + after - before <= BYTES_MAX;
+        if has_room { Ok(()) } else { Err(Refusal::NoRoom("An account", BYTES_MAX, "bytes in its nodes")) }
+    }
 }
 
 /// The default configuration of nodes, by name. A name that ends in `*` is a prefix. Private data stay private, even
@@ -136,7 +165,7 @@ fn read_all(rows: Option<Rows>) -> Vec<(Box<str>, Node)> {
 /// The node that an element of a request names.
 fn name_of(element: Xml<'_>) -> Result<&str, Refusal> {
     let name = element.attribute("node").filter(|name| !name.is_empty()).ok_or(Refusal::NodeRequired)?;
-    if is_name(name) { Ok(name) } else { Err(Refusal::TooBig) }
+    if name.len() <= NAME_MAX { Ok(name) } else { Err(Refusal::TooBig("The name of a node", NAME_MAX)) }
 }
 
 /// Reads a node, which must exist, and continues with it.
@@ -164,8 +193,29 @@ impl User {
 
     /// Checks that this person may read the node.
     pub(crate) fn admits(&self, node: &Node, who: &Jid) -> Result<(), StanzaError> {
-        let admitted = node.admits(who.to_bare().as_str(), &self.relation(who));
-        admitted.map_err(|refusal| self.refused(who, refusal))
+        self.check_reader(node, &who.to_bare()).map_err(|refusal| self.refused(who, refusal))
+    }
+
+    fn check_reader(&self, node: &Node, who: &BareJid) -> Result<(), Refusal> {
+        if self.pep.rights.as_ref().is_some_and(|rights| rights.is_revoked(who.as_str())) {
+            return Err(Refusal::Forbidden);
+        }
+        node.admits(who.as_str(), &self.relation(&who.to_jid()))
+    }
+
+    /// The groups of the account's roster.
+    fn groups(&self) -> Vec<String> {
+        let groups: BTreeSet<&str> =
+            self.roster.iter().flat_map(|item| &item.more.groups).map(AsRef::as_ref).collect();
+        groups.into_iter().map(Into::into).collect()
+    }
+
+    /// Tells the account's available clients of a limit that was reached, if there is no request to refuse.
+    fn tell_of_limit(&self, text: &str, effects: &mut Effects) {
+        let mut stanza = Stanza::message(MessageType::Headline);
+        stanza.set_from(Some(self.jid.to_domain().to_jid()));
+        stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
+        self.send_copy(&stanza, self.jid.to_jid(), effects);
     }
 
     /// The error for the sender. For a stranger, it is the same as for an account that does not exist (XEP-0030 8).
@@ -181,13 +231,15 @@ impl User {
         effects.put(NODES, name, node.to_json());
         let nodes = self.pep.usage.nodes + u32::from(before.is_none());
         let bytes = self.pep.usage.bytes.saturating_sub(before.unwrap_or(0)) + node.bytes;
-        self.use_nodes(Usage { nodes, bytes }, effects);
+        let is_announced = self.pep.usage.is_announced || self.pep.usage.nodes == 0;
+        self.use_nodes(Usage { nodes, bytes, is_announced, ..self.pep.usage }, effects);
     }
 
     fn use_nodes(&mut self, usage: Usage, effects: &mut Effects) {
         if self.pep.usage != usage {
             self.pep.usage = usage;
-            let record = serde_json::json!({ "v": 1, "nodes": usage.nodes, "bytes": usage.bytes });
+            let Usage { nodes, bytes, is_announced, expires } = usage;
+            let record = serde_json::json!({ "v": 1, "nodes": nodes, "bytes": bytes, "announced": is_announced, "expires": expires });
             effects.put(STATE, USAGE, record.to_string());
         }
     }

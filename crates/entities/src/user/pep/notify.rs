@@ -15,6 +15,7 @@ use crate::pubsub::model::{Node, event};
 use crate::user::User;
 use crate::user::received::{Received, Step};
 use crate::user::sessions::Source;
+use std::collections::HashMap;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
@@ -40,15 +41,15 @@ impl User {
         effects: &mut Effects,
     ) {
         let subscribed: Vec<Jid> = node.subscribers().filter_map(|jid| Jid::parse(jid).ok()).collect();
-        let of = |who: &BareJid| -> Vec<Jid> {
-            subscribed.iter().filter(|jid| jid.bare() == who.as_str()).cloned().collect()
-        };
+        let mut by_person = HashMap::<&str, Vec<Jid>>::new();
+        subscribed.iter().for_each(|jid| by_person.entry(jid.bare()).or_default().push(jid.clone()));
+        let of = |who: &BareJid| by_person.get(who.as_str()).map_or(&[][..], Vec::as_slice);
         let stanza = self.notification(now, event);
         let own = of(&self.jid);
-        self.hand_to_clients(name, &stanza, Takers { subscribed: &own, is_last: false }, effects);
-        let admitted = |who: &BareJid| node.admits(who.as_str(), &self.relation(&who.to_jid())).is_ok();
+        self.hand_to_clients(name, &stanza, Takers { subscribed: own, is_last: false }, effects);
+        let admitted = |who: &BareJid| self.check_reader(node, who).is_ok();
         for contact in self.roster.subscribers().filter(|contact| admitted(contact)) {
-            let own = if subscribed.is_empty() { Vec::new() } else { of(contact) };
+            let own = of(contact);
             match self.pep.contact_clients.interested(contact, name) {
                 Some(clients) => {
                     let clients: Vec<&Jid> = clients.collect();
@@ -58,7 +59,7 @@ impl User {
                     let all = clients.iter().copied().chain(own.iter().filter(is_missed));
                     all.for_each(|jid| self.send_copy(&stanza, jid.clone(), effects));
                 }
-                None => self.send_to_contact(&stanza, contact, &own, false, effects),
+                None => self.send_to_contact(&stanza, contact, own, false, effects),
             }
         }
         for subscriber in subscribed {
@@ -138,8 +139,23 @@ impl User {
         self.hand_to_clients(name, &stanza, Takers { subscribed: &[], is_last: false }, effects);
     }
 
+    /// Notifies all available clients of the user.
+    pub(super) fn tell_owner(&mut self, now: Now, event: &Element, effects: &mut Effects) {
+        let stanza = self.notification(now, event);
+        self.send_copy(&stanza, self.jid.to_jid(), effects);
+    }
+
+    /// True if one of the user's own clients is interested in the node, or is being asked for its interests.
+    pub(super) fn any_client_may_want(&mut self, node: &str, effects: &mut Effects) -> bool {
+        self.any_client_wants(node, effects)
+            || self
+                .resources
+                .iter()
+                .any(|resource| resource.capabilities.as_ref().is_some_and(|it| it.is_asked()))
+    }
+
     /// True if one of the user's own clients is interested in the node.
-    pub(crate) fn any_client_wants(&mut self, node: &str, effects: &mut Effects) -> bool {
+    fn any_client_wants(&mut self, node: &str, effects: &mut Effects) -> bool {
         (0..self.resources.len())
             .any(|index| self.interests(index, effects).is_some_and(|all| wants(&all, node)))
     }
@@ -197,6 +213,11 @@ impl User {
                 stanza.set_to(to);
                 resource.deliver(stanza.to_bytes(), Source::Passing, effects);
                 self.check_queue(index, effects);
+            } else if let Some(capabilities) = &mut resource.capabilities
+                && resource.presence.is_some()
+                && !is_last
+            {
+                capabilities.hold(node, stanza);
             }
         }
     }

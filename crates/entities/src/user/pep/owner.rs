@@ -1,11 +1,12 @@
 //! Requests of a node's owner (XEP-0060 8): to create, configure, empty and delete nodes, and to change affiliations.
 
-use super::{NODES_MAX, Usage, defaults, name_of, query, read, with_node, xep_0402_bookmarks};
+use super::{Usage, defaults, name_of, query, read, with_node, xep_0402_bookmarks};
 use crate::pubsub::model::item::{self, ITEMS, NODES};
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
 use crate::stanza::xep_0004_forms::Submitted;
 use crate::user::User;
 use crate::user::iq::{Answer, Reply, Request};
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, Rows};
 use stentor_xml::{ElementBuilder, Node as Xml};
 use stentor_xmpp::ns::{PUBSUB, PUBSUB_OWNER};
@@ -25,9 +26,7 @@ pub(crate) fn create(request: &Request<'_>, verb: Xml<'_>) -> Answer {
         if read(rows.first()).is_some() {
             return Err(Refusal::Exists.into());
         }
-        if user.pep.usage.nodes >= NODES_MAX {
-            return Err(Refusal::NoRoom.into());
-        }
+        user.pep.usage.check_nodes()?;
         let config = defaults(&name);
         let config = form
             .map_or(Ok(config.clone()), |form| config.submit(Home::Account, &form))
@@ -40,8 +39,8 @@ pub(crate) fn create(request: &Request<'_>, verb: Xml<'_>) -> Answer {
 }
 
 /// The default configuration of a node (8.3).
-pub(crate) fn default() -> Answer {
-    let form = Config::default().to_form(Home::Account, "form");
+pub(crate) fn default(user: &User) -> Answer {
+    let form = Config::default().to_form(Home::Account, "form", &user.groups());
     let answer = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("default", PUBSUB_OWNER).child(form.root());
     Ok(Reply::With(answer.build()))
 }
@@ -53,7 +52,9 @@ pub(crate) fn configure(verb: Xml<'_>) -> Answer {
     with_node(&name.clone(), move |user, request, mut node, effects| {
         let Some(form) = form else {
             let answer = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("configure", PUBSUB_OWNER);
-            let answer = answer.attr("node", &*name).child(node.config.to_form(Home::Account, "form").root());
+            let answer = answer
+                .attr("node", &*name)
+                .child(node.config.to_form(Home::Account, "form", &user.groups()).root());
             return Ok(Reply::With(answer.build()));
         };
         if form.is_cancelled() {
@@ -63,10 +64,13 @@ pub(crate) fn configure(verb: Xml<'_>) -> Answer {
         // If the node has too many items for it, the next publication removes the oldest.
         node.config = config;
         user.put_node(&name, Some(node.bytes), &node, effects);
+        if node.count > 0 && node.config.expiry().is_some() {
+            user.expire_at(request.now, request.now.unix, effects);
+        }
         if node.config.notifies_config() {
             // 8.2.5.3: the event contains the configuration if the node sends payloads.
             let event = match node.config.sends_payloads() {
-                true => event::configured(&name, &node.config.to_form(Home::Account, "result")),
+                true => event::configured(&name, &node.config.to_form(Home::Account, "result", &[])),
                 false => event::of_node(&name, "configuration"),
             };
             user.notify(request.now, &name, &node, &event, effects);
@@ -90,8 +94,12 @@ pub(crate) fn empty(verb: Xml<'_>) -> Answer {
             node.purge();
             if is_deleted {
                 effects.delete(NODES, name.clone());
-                let Usage { nodes, bytes } = user.pep.usage;
-                let usage = Usage { nodes: nodes.saturating_sub(1), bytes: bytes.saturating_sub(before) };
+                let Usage { nodes, bytes, .. } = user.pep.usage;
+                let usage = Usage {
+                    nodes: nodes.saturating_sub(1),
+                    bytes: bytes.saturating_sub(before),
+                    ..user.pep.usage
+                };
                 user.use_nodes(usage, effects);
             } else {
                 user.put_node(&name, Some(before), &node, effects);
@@ -133,7 +141,7 @@ pub(crate) fn affiliations(request: &Request<'_>, verb: Xml<'_>) -> Answer {
             affiliation => changes.push((who, affiliation)),
         }
     }
-    with_node(&name.clone(), move |user, _, mut node, effects| {
+    with_node(&name.clone(), move |user, request, mut node, effects| {
         if is_get {
             let list = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("affiliations", PUBSUB_OWNER);
             let write = |list: ElementBuilder, who: &str, affiliation: &str| {
@@ -146,9 +154,15 @@ pub(crate) fn affiliations(request: &Request<'_>, verb: Xml<'_>) -> Answer {
             let named = node.affiliations().fold(list, |list, (who, what)| write(list, who, what.name()));
             return Ok(Reply::With(named.build()));
         }
+        let mut new = BTreeSet::new();
         for (who, affiliation) in changes {
+            if affiliation.is_some() && node.affiliation(who.as_str()).is_none() {
+                user.check_outbox()?;
+                new.insert(who.clone());
+            }
             node.affiliate(who.as_str(), affiliation)?;
         }
+        user.announce_rights(request.now, &new, effects);
         user.put_node(&name, Some(node.bytes), &node, effects);
         Ok(Reply::Done)
     })

@@ -1,8 +1,8 @@
 //! Publishing and retracting items (XEP-0060 7).
 
-use super::{BYTES_MAX, NODES_MAX, defaults, name_of, query, read, with_node, xep_0402_bookmarks};
-use crate::pubsub::model::item::{self, ITEMS, Item, is_name, text_of};
-use crate::pubsub::model::{Home, Node, Refusal, event};
+use super::{defaults, name_of, query, read, with_node, xep_0402_bookmarks};
+use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
+use crate::pubsub::model::{Home, Node, Refusal, event, page};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
 use crate::user::User;
 use crate::user::iq::{Answer, Reply, Request};
@@ -50,9 +50,7 @@ fn read_publication(request: &Request<'_>, verb: Xml<'_>) -> Result<Publication,
         return Err(Refusal::InvalidPayload);
     }
     let id = item.attribute("id").filter(|id| !id.is_empty());
-    if id.is_some_and(|id| !is_name(id)) {
-        return Err(Refusal::TooBig);
-    }
+    id.map_or(Ok(()), check_id)?;
     let options = request.payload.child("publish-options", PUBSUB).and_then(Submitted::within);
     if options.as_ref().is_some_and(|options| options.form_type() != Some(PUBLISH_OPTIONS)) {
         return Err(Refusal::BadForm);
@@ -102,15 +100,18 @@ impl User {
                 return Err(Refusal::PreconditionNotMet.into());
             }
             (Some(node), _) => node,
-            (None, _) if self.pep.usage.nodes >= NODES_MAX => return Err(Refusal::NoRoom.into()),
             // 7.1.5, 3: the node is created with these options.
             (None, Some(options)) => {
                 Node::new(defaults(&name).changed_by(Home::Account, options).map_err(Refusal::from)?)
             }
             (None, None) => Node::new(defaults(&name)),
         };
-        if self.pep.usage.bytes + xml.len() as u64 > BYTES_MAX {
-            return Err(Refusal::NoRoom.into());
+        if before.is_none() {
+            self.pep.usage.check_nodes()?;
+        }
+        self.pep.usage.check_bytes(replaced.unwrap_or(0), xml.len() as u64)?;
+        if let Some(max) = node.config.payload_max(Home::Account).filter(|max| xml.len() > *max) {
+            return Err(Refusal::TooBig("An item of this node", max).into());
         }
         let (count, bytes, last) = (node.count, node.bytes, node.last.clone());
         let id = id.unwrap_or_else(|| node.next_id(request.now.unix));
@@ -152,8 +153,15 @@ impl User {
         effects.put(ITEMS, item::key(&name, &id), item.to_json());
         self.put_node(&name, before, &node, effects);
         if node.config.notifies() {
-            let event = event::published(&name, &id, Some(&item).filter(|_| node.config.sends_payloads()));
+            let event = event::published(&name, &id, &item, &node.config, self.jid.as_str());
             self.notify(request.now, &name, &node, &event, effects);
+        }
+        if !removed.is_empty() && node.config.retracts_oldest() {
+            let event = event::retracted(&name, removed.iter().map(|(id, _)| &**id));
+            self.notify(request.now, &name, &node, &event, effects);
+        }
+        if let Some(expiry) = node.config.expiry() {
+            self.expire_at(request.now, item.at + expiry, effects);
         }
         self.item_changed(&name, Some(&item), effects);
         then(self, request, &id, effects)
@@ -184,6 +192,7 @@ impl User {
             let old = items.iter().find(|(other, _)| *other == id).map(|(_, item)| item.xml.len() as u64);
             let item = match xml {
                 Some(xml) => {
+                    check_id(&id)?;
                     let place = node.publish(&id, xml.len(), old)?;
                     Some(Item::new(place.position, request.now.unix, xml))
                 }
@@ -194,10 +203,11 @@ impl User {
             };
             changed.push((id, item));
         }
+        self.pep.usage.check_bytes(before.unwrap_or(0), node.bytes)?;
         self.put_node(name, before, &node, effects);
         for (id, item) in changed {
             let event = match &item {
-                Some(item) => event::published(name, &id, Some(item)),
+                Some(item) => event::published(name, &id, item, &node.config, self.jid.as_str()),
                 None => event::retracted(name, [&*id]),
             };
             match item {
@@ -213,9 +223,9 @@ impl User {
 /// `<retract/>` by the owner (7.2).
 pub(crate) fn retract(verb: Xml<'_>) -> Answer {
     let name: Box<str> = name_of(verb)?.into();
-    let ids: Vec<Box<str>> =
-        verb.children().filter_map(|item| item.attribute("id")).map(Into::into).collect();
-    if ids.is_empty() || ids.iter().any(|id| !is_name(id)) {
+    let ids = page::named(verb)?;
+    ids.iter().try_for_each(|id| check_id(id))?;
+    if ids.is_empty() {
         return Err(Refusal::ItemRequired.into());
     }
     let must_notify = verb.attribute("notify").and_then(forms::boolean).unwrap_or(false);

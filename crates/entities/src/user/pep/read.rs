@@ -1,65 +1,75 @@
 //! Reading nodes: their items (XEP-0060 6.5), and their service discovery (5.2 to 5.5).
 
 use super::{name_of, query_all, read_all, with_node};
-use crate::pubsub::model::item::{self, Item, is_name};
-use crate::pubsub::model::{Home, Refusal, options};
+use crate::pubsub::model::item::{self, Item};
+use crate::pubsub::model::page::{self, Wanted};
+use crate::pubsub::model::{Home, Node, options};
 use crate::user::User;
 use crate::user::iq::{Answer, Reply, Request, only_get};
 use stentor_engine::{Effects, Rows};
-use stentor_xml::{ElementBuilder, Node as Xml};
-use stentor_xmpp::ns::{DISCO_INFO, DISCO_ITEMS, PUBSUB};
+use stentor_xml::{Element, ElementBuilder, Node as Xml};
+use stentor_xmpp::Condition;
+use stentor_xmpp::ns::{DISCO_INFO, DISCO_ITEMS, PUBSUB, RESULT_SETS};
 
-/// Bytes of payloads in one answer. If there are more, it has the last items (6.5.4). This is limited because a
-/// client with too many unacknowledged bytes loses its stream.
-const ANSWER_BYTES_MAX: usize = 512 * 1024;
+/// Items with their ids, the oldest first.
+type Items = Vec<(Box<str>, Item)>;
 
 /// `<items/>` by anybody (6.5).
 pub(crate) fn items(verb: Xml<'_>) -> Answer {
-    let name = name_of(verb)?;
-    let ids: Vec<Box<str>> =
-        verb.children().filter_map(|item| item.attribute("id")).map(Into::into).collect();
-    if ids.iter().any(|id| !is_name(id)) {
-        return Err(Refusal::TooBig.into());
-    }
-    let max = verb.attribute("max_items").and_then(|max| max.parse().ok()).unwrap_or(options::ITEMS_MAX);
-    let name: Box<str> = name.into();
-    with_node(&name.clone(), move |user, request, node, _| {
+    let name: Box<str> = name_of(verb)?.into();
+    let ids = page::named(verb)?;
+    ids.iter().try_for_each(|id| item::check_id(id))?;
+    let newest = verb.attribute("max_items").and_then(|max| max.parse().ok());
+    with_node(&name.clone(), move |user, request, node, effects| {
         user.admits(&node, request.from)?;
+        user.remind_of_right(&node, &request.from.to_bare(), effects);
         let queries = match ids.as_slice() {
-            [] if node.count == 0 || max == 0 => return Ok(answer(&name, Vec::new())),
+            [] if node.count == 0 || newest == Some(0) => Vec::new(),
             // Most nodes have one item.
             [] => vec![item::query_all(&name, node.count)],
             ids => ids.iter().map(|id| item::query(&name, id)).collect(),
         };
-        let next = move |_: &mut User, _: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
-            let found = match ids.as_slice() {
-                [] => newest(item::read_all(&name, rows.into_iter().next()), max),
-                _ => ids
-                    .into_iter()
-                    .zip(&rows)
-                    .filter_map(|(id, rows)| Some((id, item::read(Some(rows))?)))
-                    .collect(),
+        let is_empty = queries.is_empty();
+        let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+            let (found, set) = if ids.is_empty() {
+                let all = item::read_all(&name, rows.into_iter().next());
+                select(request, &node, all, newest, |_, item| item.xml.len())?
+            } else {
+                let found =
+                    ids.into_iter().zip(&rows).filter_map(|(id, rows)| Some((id, item::read(Some(rows))?)));
+                (found.filter(|(_, item)| !node.config.has_expired(item, request.now.unix)).collect(), None)
             };
-            Ok(answer(&name, found))
+            let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", &*name);
+            let list = found.iter().fold(list, |list, (id, item)| {
+                item.write(id, node.config.publisher_of(item, user.jid.as_str()), PUBSUB, list)
+            });
+            Ok(Reply::With(set.iter().map(Element::root).fold(list.close(), ElementBuilder::child).build()))
         };
-        Ok(Reply::Ask(queries, Box::new(next)))
+        if is_empty {
+            next(user, request, Vec::new(), effects)
+        } else {
+            Ok(Reply::Ask(queries, Box::new(next)))
+        }
     })
 }
 
-/// The last `max` items, oldest first.
-fn newest(mut items: Vec<(Box<str>, Item)>, max: u32) -> Vec<(Box<str>, Item)> {
-    let mut bytes = 0;
-    let fits = |(_, item): &&(Box<str>, Item)| {
-        bytes += item.xml.len();
-        bytes <= ANSWER_BYTES_MAX
-    };
-    let count = items.iter().rev().take(max as usize).take_while(fits).count().max(1).min(items.len());
-    items.split_off(items.len() - count)
-}
-
-fn answer(name: &str, items: Vec<(Box<str>, Item)>) -> Reply {
-    let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", name);
-    Reply::With(items.iter().fold(list, |list, (id, item)| item.write(id, PUBSUB, list)).build())
+/// The items that a request asks for, and the description of their page. `size` says how many bytes of an item are in the
+/// answer. Clients expect all their bookmarks at once, so only bytes limit a page.
+fn select(
+    request: &Request<'_>,
+    node: &Node,
+    mut all: Items,
+    newest: Option<usize>,
+    size: fn(&str, &Item) -> usize,
+) -> Result<(Items, Option<Element>), Condition> {
+    all.retain(|(_, item)| !node.config.has_expired(item, request.now.unix));
+    let wanted =
+        Wanted { newest, set: request.payload.child("set", RESULT_SETS), max: options::ITEMS_MAX as usize };
+    let place = |id: &str| all.iter().position(|(other, _)| **other == *id);
+    let sizes = all.iter().enumerate().map(|(place, (id, item))| (place as u64, &**id, size(id, item)));
+    let (ids, set) = page::select(wanted, sizes, |id| place(id).map(|place| place as u64))?;
+    let first = ids.first().and_then(|id| place(id)).unwrap_or(0);
+    Ok((all.into_iter().skip(first).take(ids.len()).collect(), set))
 }
 
 impl User {
@@ -71,8 +81,9 @@ impl User {
             return with_node(&name.clone(), move |user, request, node, _| {
                 user.admits(&node, request.from)?;
                 let all = if node.count == 0 { Vec::new() } else { vec![item::query_all(&name, node.count)] };
-                let next = move |user: &mut Self, _: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
-                    let items = item::read_all(&name, rows.into_iter().next());
+                let next = move |user: &mut Self, request: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+                    let all = item::read_all(&name, rows.into_iter().next());
+                    let (items, set) = select(request, &node, all, None, |id, _| id.len())?;
                     let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", &*name);
                     let list = items.iter().fold(list, |list, (id, _)| {
                         list.open("item", DISCO_ITEMS)
@@ -80,7 +91,7 @@ impl User {
                             .attr("name", &**id)
                             .close()
                     });
-                    Ok(Reply::With(list.build()))
+                    Ok(Reply::With(set.iter().map(Element::root).fold(list, ElementBuilder::child).build()))
                 };
                 Ok(Reply::Ask(all, Box::new(next)))
             });
@@ -109,7 +120,8 @@ impl User {
             let info =
                 info.open("identity", DISCO_INFO).attr("category", "pubsub").attr("type", "leaf").close();
             let info = info.open("feature", DISCO_INFO).attr("var", PUBSUB).close();
-            let form = node.config.to_meta_data(Home::Account, &[("owner", vec![user.jid.as_str()])]);
+            let form =
+                node.config.to_meta_data(Home::Account, &[("owner", "jid-multi", vec![user.jid.as_str()])]);
             Ok(Reply::With(info.child(form.root()).build()))
         })
     }

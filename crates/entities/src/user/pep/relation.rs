@@ -47,8 +47,12 @@ impl User {
 
     fn remember_reader(&mut self, node: &Jid, effects: &mut Effects) {
         let nodes = &mut self.pep.followed.readers.get_or_insert_default().nodes;
-        if nodes.len() < NODES_MAX && !nodes.contains(node.as_str()) {
-            nodes.insert(node.as_str().into());
+        if nodes.len() >= NODES_MAX && !nodes.contains(node.as_str()) {
+            self.tell_of_limit(
+                &format!("Only {NODES_MAX} nodes can end subscriptions when your roster changes."),
+                effects,
+            );
+        } else if nodes.insert(node.as_str().into()) {
             self.put_followed(effects);
         }
     }

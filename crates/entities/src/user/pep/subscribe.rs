@@ -5,6 +5,7 @@ use super::{name_of, with_node};
 use crate::pubsub::model::{Refusal, event, item};
 use crate::user::User;
 use crate::user::iq::{Answer, Reply, Request};
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, Rows};
 use stentor_xml::{ElementBuilder, Node as Xml};
 use stentor_xmpp::Jid;
@@ -20,24 +21,36 @@ pub(crate) fn subscribe(request: &Request<'_>, verb: Xml<'_>) -> Answer {
         return Err(if is_new { Refusal::InvalidJid } else { Refusal::Forbidden }.into());
     }
     with_node(&name.clone(), move |user, request, mut node, effects| {
+        let is_changed = is_new != node.subscribers().any(|subscriber| subscriber == who.as_str());
         if is_new {
             user.admits(&node, request.from)?;
+            if !node.config.takes_subscribers() {
+                return Err(Refusal::Unsupported("subscribe").into());
+            }
             node.subscribe(who.as_str())?;
+            if is_changed {
+                user.check_outbox()?;
+                user.announce_rights(request.now, &BTreeSet::from([who.to_bare()]), effects);
+            }
         } else {
             node.unsubscribe(who.as_str()).map_err(|refusal| user.refused(request.from, refusal))?;
         }
         user.put_node(&name, Some(node.bytes), &node, effects);
         let state = if is_new { "subscribed" } else { "none" };
+        if is_changed && node.config.notifies_owners() && who.to_bare() != user.jid {
+            user.tell_owner(request.now, &event::subscription(&name, who.as_str(), state), effects);
+        }
         let answer = ElementBuilder::new("pubsub", PUBSUB).open("subscription", PUBSUB).attr("node", &*name);
         let answer = answer.attr("jid", who.as_str()).attr("subscription", state).build();
         // XEP-0163 4.3.4: a new subscriber gets the last item.
         let is_told = is_new && node.config.sends_last_on_subscription();
         let Some(last) = node.last.clone().filter(|_| is_told) else { return Ok(Reply::With(answer)) };
         let queries = vec![item::query(&name, &last)];
-        let next = move |user: &mut User, _: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
-            if let Some(item) = item::read(rows.first()) {
-                let sent = Some(&item).filter(|_| node.config.sends_payloads());
-                let stanza = user.of_last(&event::published(&name, &last, sent), &item);
+        let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+            let item =
+                item::read(rows.first()).filter(|item| !node.config.has_expired(item, request.now.unix));
+            if let Some(item) = item {
+                let stanza = user.of_last(&name, &node, &last, &item);
                 user.welcome_subscriber(&who, &name, &stanza, effects);
             }
             Ok(Reply::With(answer))

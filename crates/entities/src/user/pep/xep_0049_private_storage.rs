@@ -2,6 +2,7 @@
 //! name and namespace. Others get the same answer as for an account that does not exist.
 
 use super::xep_0402_bookmarks;
+use crate::pubsub::model::Refusal;
 use crate::stored;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
@@ -9,7 +10,7 @@ use crate::user::iq::{Answer, Reply, Request};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Effects, Query, Rows};
 use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{Condition, IqType, ns};
+use stentor_xmpp::{Condition, IqType, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -23,9 +24,11 @@ pub(crate) const NAMESPACE: &str = ns::PRIVATE;
 /// One record for each element.
 const PRIVATE: Collection = Collection("private");
 /// Elements of one account. Clients use only a few.
-const ELEMENTS_MAX: usize = 64;
+const ELEMENTS_MAX: usize = 256;
 /// Bytes of all elements. The store reads all of them before it adds one.
-const BYTES_MAX: usize = 512 * 1024;
+const BYTES_MAX: usize = 1024 * 1024;
+/// Bytes of the name and the namespace of an element. They are a key of the store.
+const KEY_BYTES_MAX: usize = 2_048;
 
 /// An element as it is stored.
 #[derive(Serialize, Deserialize)]
@@ -35,6 +38,11 @@ struct Stored {
 }
 
 fn private(request: &Request<'_>) -> Answer {
+    if request.payload.children().any(|element| key(element).len() > KEY_BYTES_MAX) {
+        let text =
+            format!("The name and the namespace of an element can have at most {KEY_BYTES_MAX} bytes.");
+        return Err(StanzaError::new(Condition::NotAcceptable).with_text(text));
+    }
     match request.kind {
         IqType::Set => set(request),
         _ => get(request),
@@ -102,8 +110,10 @@ fn set(request: &Request<'_>) -> Answer {
         let (count, bytes) =
             kept.fold((given.len(), 0), |(count, bytes), record| (count + 1, bytes + record.value.len()));
         let bytes = bytes + given.iter().map(|(_, json)| json.len()).sum::<usize>();
-        if count > ELEMENTS_MAX || bytes > BYTES_MAX {
-            return Err(Condition::ResourceConstraint.into());
+        for (used, max, unit) in [(count, ELEMENTS_MAX, "elements"), (bytes, BYTES_MAX, "bytes")] {
+            if used > max {
+                return Err(Refusal::NoRoom("Private storage", max as u64, unit).into());
+            }
         }
         given.into_iter().for_each(|(key, json)| effects.put(PRIVATE, key, json));
         Ok(Reply::Done)

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use stentor_engine::{Collection, Effects, Query, Rows};
 use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{Condition, IqType, ns::VCARD};
+use stentor_xmpp::{Condition, IqType, StanzaError, ns::VCARD};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -37,7 +37,7 @@ const CARD: &str = "vcard-temp";
 /// The record that exists if a client has written a vCard4 since. The card then only has what a vCard4 cannot express.
 const REPLACED: &str = "replaced";
 /// Bytes of a card without its picture.
-const BYTES_MAX: usize = 64 * 1024;
+const BYTES_MAX: usize = 192 * 1024;
 
 /// A card as it is stored, without its picture.
 #[derive(Serialize, Deserialize)]
@@ -113,7 +113,9 @@ fn answer(user: &User, request: &Request<'_>, card: Option<&Element>, photo: Opt
         return Err(Condition::ServiceUnavailable.into());
     }
     let answer = ElementBuilder::new("vCard", VCARD);
-    let answer = card.into_iter().flat_map(Element::children).fold(answer, ElementBuilder::child);
+    let fields = card.into_iter().flat_map(Element::children);
+    let answer =
+        fields.filter(|field| photo.is_none() || field.name() != "PHOTO").fold(answer, ElementBuilder::child);
     let answer = photo.into_iter().map(Element::root).fold(answer, ElementBuilder::child);
     Ok(Reply::With(answer.build()))
 }
@@ -148,12 +150,16 @@ fn set(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
 /// Stores the card. `before` is the last vCard4.
 fn store(user: &mut User, request: &Request<'_>, before: Option<&Element>, effects: &mut Effects) -> Answer {
     let card = &request.payload;
-    let others = card.children().filter(|child| child.name() != "PHOTO");
+    // A picture at another address stays in the card.
+    let is_link =
+        |photo: &Node<'_>| photo.child("EXTVAL", VCARD).is_some() && photo.child("BINVAL", VCARD).is_none();
+    let others = card.children().filter(|child| child.name() != "PHOTO" || is_link(child));
     let others = others.fold(ElementBuilder::new("vCard", VCARD), ElementBuilder::child).build();
     let mut xml = String::new();
     others.write_to(VCARD, &mut xml);
     if xml.len() > BYTES_MAX {
-        return Err(Condition::NotAcceptable.into());
+        let text = format!("A vCard can have at most {BYTES_MAX} bytes besides its picture.");
+        return Err(StanzaError::new(Condition::NotAcceptable).with_text(text));
     }
     // New clients get the card too. Its publication marks the record as replaced, so this comes first.
     let publication_of_card = xep_0292_vcard4::publication(&others, before);
@@ -166,7 +172,7 @@ fn store(user: &mut User, request: &Request<'_>, before: Option<&Element>, effec
     let store = move |_: &mut User, _: &Request<'_>, _: &str, _: &mut Effects| {
         publish::put(publication_of_card, Box::new(record))
     };
-    let picture = card.child("PHOTO", VCARD).and_then(Picture::read);
+    let picture = card.child("PHOTO", VCARD).map_or(Ok(None), Picture::read)?;
     if picture.as_ref().map(|picture| picture.hash.as_str()) == user.pep.avatar.as_deref() {
         return store(user, request, "", effects);
     }
@@ -201,10 +207,17 @@ struct Picture {
 }
 
 impl Picture {
-    fn read(photo: Node<'_>) -> Option<Self> {
+    /// `None` if the element has no data.
+    fn read(photo: Node<'_>) -> Result<Option<Self>, StanzaError> {
         // XEP-0153 4.5: white space is ignored.
-        let base64: String = photo.child("BINVAL", VCARD)?.text().split_ascii_whitespace().collect();
-        let data = STANDARD.decode(&base64).ok().filter(|data| !data.is_empty())?;
+        let text = photo.child("BINVAL", VCARD).map(Node::text).unwrap_or_default();
+        let base64: String = text.split_ascii_whitespace().collect();
+        let invalid =
+            |_| StanzaError::new(Condition::NotAcceptable).with_text("The picture is not valid Base64.");
+        let data = STANDARD.decode(&base64).map_err(invalid)?;
+        if data.is_empty() {
+            return Ok(None);
+        }
         let hash = Sha1::digest(&data).iter().map(|byte| format!("{byte:02x}")).collect();
         // XEP-0153 5: the type of the picture comes from its data, not from the card.
         let kind = match data.as_slice() {
@@ -213,6 +226,6 @@ impl Picture {
             [b'R', b'I', b'F', b'F', ..] => "image/webp",
             _ => "image/png",
         };
-        Some(Self { hash, kind, bytes: data.len(), base64 })
+        Ok(Some(Self { hash, kind, bytes: data.len(), base64 }))
     }
 }

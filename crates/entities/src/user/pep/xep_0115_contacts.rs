@@ -6,7 +6,7 @@
 //! client is unavailable. In between it knows all clients of a contact.
 
 use super::Pep;
-use super::xep_0115_interests::{HASH_BYTES_MAX, Interests, hash_of, interests_of, wants};
+use super::xep_0115_interests::{Interests, hash_of, interests_of, wants};
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::timer::Timer;
@@ -15,10 +15,11 @@ use stentor_engine::{Effects, Key, Now};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, Jid, PresenceType, Stanza, ns};
 
-/// Contacts whose clients are remembered, and clients of each. Contacts beyond the limit get all notifications. Clients
-/// beyond it get none, if the contact is remembered.
+/// Contacts whose clients are remembered, and clients of each. A contact beyond either limit gets all notifications.
 const CONTACTS_MAX: usize = 2_000;
 const CLIENTS_MAX: usize = 20;
+/// Bytes of a hash and the name of its program. A client with more is not asked, and gets all notifications.
+const HASH_BYTES_MAX: usize = 512;
 /// Questions without an answer. Other clients wait for their turn, and often need no question then, because another
 /// client with the same hash has answered.
 const QUESTIONS_MAX: usize = 16;
@@ -53,6 +54,8 @@ struct Client {
     interests: Option<Interests>,
     /// True if it gets the last items of nodes once its interests are known.
     is_new: bool,
+    /// The nodes whose last items it has got under an earlier hash.
+    served: Interests,
     /// True if its server was lost, and has not shown it since.
     is_doubted: bool,
 }
@@ -92,7 +95,7 @@ impl ContactClients {
     /// A client whose interests are not known gets the notification too. 4.3.2 demands nothing for this case. Most
     /// clients answer within a moment, and would otherwise miss what happens in it.
     pub(super) fn interested(&self, contact: &BareJid, node: &str) -> Option<impl Iterator<Item = &Jid>> {
-        let clients = self.contacts.as_ref()?.get(contact)?;
+        let clients = self.contacts.as_ref()?.get(contact).filter(|clients| clients.len() < CLIENTS_MAX)?;
         let is_wanted = move |client: &&Client| client.interests.as_ref().is_none_or(|all| wants(all, node));
         Some(clients.iter().filter(is_wanted).map(|client| &client.jid))
     }
@@ -118,18 +121,24 @@ impl ContactClients {
         let attribute = |name| caps.as_ref().and_then(|caps| caps.attribute(name));
         let name = attribute("node").zip(attribute("ver")).map(|(node, hash)| format!("{node}#{hash}"));
         // A client without capabilities has asked for no notifications.
-        let name = name.filter(|name| name.len() <= HASH_BYTES_MAX).unwrap_or_default();
-        let interests = name.is_empty().then(Interests::default);
+        let interests = name.is_none().then(Interests::default);
+        let mut name = name.unwrap_or_default();
+        let is_asked = name.len() > HASH_BYTES_MAX;
+        name.truncate(name.floor_char_boundary(HASH_BYTES_MAX));
         let is_checkable = attribute("hash") == Some("sha-1");
         let is_doubted = false;
         // The answer to a probe goes to the client that sent the probe. This is no initial presence (4.3.3, 2).
         let mut is_new = presence.to().is_none_or(Jid::is_bare);
+        let mut served = Interests::default();
         if let Some(known) = self.find(from) {
             known.is_doubted = false;
             if *known.name == *name {
                 return false;
             }
-            is_new = known.is_new;
+            // It gets the last items of the nodes that it adds.
+            is_new = known.is_new || known.interests.is_some();
+            served =
+                known.interests.clone().filter(|_| !known.is_new).unwrap_or_else(|| known.served.clone());
         }
         self.forget(from);
         let Some(contacts) = &mut self.contacts else { return false };
@@ -140,7 +149,7 @@ impl ContactClients {
         let clients = contacts.entry(contact).or_default();
         if clients.len() < CLIENTS_MAX {
             let (jid, name) = (from.clone(), name.into());
-            clients.push(Client { jid, name, is_checkable, is_asked: false, interests, is_new, is_doubted });
+            clients.push(Client { jid, name, is_checkable, is_asked, interests, is_new, served, is_doubted });
         }
         true
     }
@@ -235,7 +244,10 @@ impl User {
         }
         if let Some(interests) = client.interests.clone() {
             if std::mem::take(&mut client.is_new) {
-                self.offer_last_items(now, jid, &interests, effects);
+                let served = std::mem::take(&mut client.served);
+                let added: Vec<&str> =
+                    interests.iter().map(AsRef::as_ref).filter(|node| !wants(&served, node)).collect();
+                self.offer_last_items(now, jid, &added, effects);
             }
         } else if has_room && !std::mem::replace(&mut client.is_asked, true) {
             let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", &client.name).build();
@@ -261,8 +273,10 @@ impl User {
         let Some(at) = questions.iter().position(is_it) else { return };
         let jid = questions.swap_remove(at).client;
         let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
-        if let (Some(info), Some(client)) = (info, self.pep.contact_clients.find(&jid)) {
-            let interests = interests_of(&info);
+        // A client with too many interests gets all notifications.
+        if let (Some(info), Some(client)) = (info, self.pep.contact_clients.find(&jid))
+            && let (interests, true) = interests_of(&info)
+        {
             if client.is_checkable
                 && let Some(hash) = hash_of(&info).filter(|hash| client.name.ends_with(&format!("#{hash}")))
             {
@@ -280,7 +294,7 @@ impl User {
     pub(crate) fn welcome_contact(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
         let contacts = self.pep.contact_clients.contacts.as_mut();
         let Some(clients) = contacts.and_then(|contacts| contacts.get_mut(contact)) else { return };
-        clients.iter_mut().for_each(|client| client.is_new = true);
+        clients.iter_mut().for_each(|client| (client.is_new, client.served) = (true, Interests::default()));
         for jid in clients.iter().map(|client| client.jid.clone()).collect::<Vec<_>>() {
             self.learn_interests_of(now, &jid, effects);
         }

@@ -3,7 +3,12 @@
 //!
 //! A client is asked once for the meaning of its hash. If the answer matches the hash (5.4), it counts for all
 //! clients with that hash, else only for this one. Not here: hashes other than SHA-1, which are never shared.
+//!
+//! Until a client has answered, its earlier interests hold, and other notifications wait. Then it gets those that it wants,
+//! and the last items of the nodes that it has added. XEP-0163 4.3.4 asks for these only with the first presence. Other
+//! servers also send them later, and clients that load their modules one by one rely on it.
 
+use crate::pubsub::model::event;
 use crate::user::User;
 use crate::user::sessions::Source;
 use crate::xep_0115_caps::{Form, Identity, Info, verification_string};
@@ -11,18 +16,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{IqType, Stanza, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
 /// The names of nodes, sorted.
 pub(crate) type Interests = Arc<[Box<str>]>;
 
 /// Hashes that are remembered, in each of two generations.
 const HASHES_MAX: usize = 1_024;
-/// Nodes in which one client may be interested, and bytes of the name of each.
-const NODES_MAX: usize = 64;
-const NODE_BYTES_MAX: usize = 128;
-/// Bytes of a hash and of the name of a program.
-pub(super) const HASH_BYTES_MAX: usize = 256;
+/// Bytes of the interests of one client, and what each takes besides its name. This is room for about 250 nodes.
+const INTERESTS_BYTES_MAX: usize = 16 * 1024;
+const INTEREST_BYTES: usize = 32;
+/// Notifications that wait for a client's answer, and their bytes. If there are more, the largest goes, and the client gets
+/// the last items of all its nodes after its answer.
+const HELD_MAX: usize = 256;
+const HELD_BYTES_MAX: usize = 256 * 1024;
 
 /// The meaning of hashes, for all users of a process. A few hundred programs have nearly all of them. A lock protects
 /// them. It is held for one look-up, when a client comes online.
@@ -68,14 +75,38 @@ pub(crate) struct Capabilities {
     hash: Box<str>,
     /// True if the hash is SHA-1, so that an answer can be checked against it.
     is_checkable: bool,
-    interests: Learnt,
+    /// Its interests. While it is asked, these are its earlier ones, if they were known.
+    interests: Option<Interests>,
+    question: Option<Box<Question>>,
 }
 
-#[derive(Debug)]
-enum Learnt {
-    /// The client was asked, by a request with this id.
-    Asked(Box<str>),
-    Known(Interests),
+/// An open question to a client.
+#[derive(Debug, Default)]
+struct Question {
+    id: Box<str>,
+    /// Notifications that the client may turn out to want, with the names of their nodes.
+    held: Vec<(Box<str>, Stanza)>,
+    has_overflowed: bool,
+}
+
+impl Capabilities {
+    /// True if the client has not answered yet.
+    pub(super) fn is_asked(&self) -> bool {
+        self.question.is_some()
+    }
+
+    /// Keeps a notification that the client did not get, if it has not answered yet.
+    pub(super) fn hold(&mut self, node: &str, stanza: &Stanza) {
+        let Some(question) = &mut self.question else { return };
+        question.held.push((node.into(), stanza.clone()));
+        let sizes = question.held.iter().map(|(_, stanza)| stanza.size());
+        if (sizes.len() > HELD_MAX || sizes.clone().sum::<usize>() > HELD_BYTES_MAX)
+            && let Some((largest, _)) = sizes.enumerate().rev().max_by_key(|(_, size)| *size)
+        {
+            question.held.remove(largest);
+            question.has_overflowed = true;
+        }
+    }
 }
 
 impl User {
@@ -87,52 +118,88 @@ impl User {
         let Some((hash, node)) =
             caps.as_ref().and_then(|c| Some((c.attribute("ver")?, c.attribute("node")?)))
         else {
-            return resource.capabilities = None;
+            (resource.capabilities, resource.has_last_items) = (None, false);
+            return;
         };
-        let is_same = resource.capabilities.as_ref().is_some_and(|known| *known.hash == *hash);
-        if is_same || hash.len() + node.len() > HASH_BYTES_MAX {
+        if let Some(same) = resource.capabilities.as_ref().filter(|known| *known.hash == *hash) {
+            // The client may have been unavailable meanwhile.
+            if let Some(interests) =
+                same.interests.clone().filter(|_| !same.is_asked() && !resource.has_last_items)
+            {
+                self.adopt_interests(index, interests, effects);
+            }
             return;
         }
         let is_checkable = caps.as_ref().and_then(|c| c.attribute("hash")) == Some("sha-1");
+        let (interests, mut question) =
+            resource.capabilities.take().map_or((None, None), |it| (it.interests, it.question));
         let known = self.hosts.known_hashes.get(hash).filter(|_| is_checkable);
-        let interests = match known {
-            Some(interests) => Learnt::Known(interests),
-            None => {
-                let id = resource.next_iq_id();
-                // 6.2, example 5.
-                let query =
-                    ElementBuilder::new("query", ns::DISCO_INFO).attr("node", format!("{node}#{hash}"));
-                let mut question = Stanza::iq(IqType::Get, &id);
-                question.push(&query.build());
-                question.set_from(Some(self.jid.to_jid()));
-                question.set_to(Some(resource.jid.clone().into()));
-                resource.deliver(question.to_bytes(), Source::Passing, effects);
-                Learnt::Asked(id.into())
-            }
-        };
-        let is_known = matches!(interests, Learnt::Known(_));
-        resource.capabilities = Some(Box::new(Capabilities { hash: hash.into(), is_checkable, interests }));
-        if is_known {
-            self.interests_learnt(index, effects);
+        if known.is_none() {
+            let id = resource.next_iq_id();
+            // 6.2, example 5.
+            let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", format!("{node}#{hash}"));
+            let mut request = Stanza::iq(IqType::Get, &id);
+            request.push(&query.build());
+            request.set_from(Some(self.jid.to_jid()));
+            request.set_to(Some(resource.jid.clone().into()));
+            resource.deliver(request.to_bytes(), Source::Passing, effects);
+            question.get_or_insert_default().id = id.into();
         }
+        resource.capabilities =
+            Some(Box::new(Capabilities { hash: hash.into(), is_checkable, interests, question }));
+        if let Some(known) = known {
+            self.adopt_interests(index, known, effects);
+        }
+    }
+
+    /// The interests of a client are known now. It gets what it has missed.
+    fn adopt_interests(&mut self, index: usize, interests: Interests, effects: &mut Effects) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let Some(capabilities) = &mut resource.capabilities else { return };
+        let before = capabilities.interests.replace(interests.clone());
+        let Question { held, has_overflowed, .. } = *capabilities.question.take().unwrap_or_default();
+        if resource.presence.is_none() {
+            return;
+        }
+        let needs_all = !std::mem::replace(&mut resource.has_last_items, true) || has_overflowed;
+        let mut had = Vec::new();
+        for (node, mut stanza) in held.into_iter().filter(|(node, _)| wants(&interests, node)) {
+            stanza.set_to(Some(resource.jid.clone().into()));
+            resource.deliver(stanza.to_bytes(), Source::Passing, effects);
+            let has_item =
+                stanza.child("event", ns::PUBSUB_EVENT).is_some_and(|event| event::has_item(&event));
+            had.extend(
+                stanza.from().map(Jid::to_bare).filter(|_| has_item && !has_overflowed).zip(Some(node)),
+            );
+        }
+        // Without earlier interests, the client has got its last items from the previous user.
+        let is_new = |node: &&str| needs_all || before.as_ref().is_some_and(|before| !wants(before, node));
+        let added: Vec<&str> = interests.iter().map(AsRef::as_ref).filter(is_new).collect();
+        self.ask_all_for_last_items(index, &added, &had, effects);
+        self.check_queue(index, effects);
     }
 
     /// Handles a client's answer to a request of the server.
     pub(crate) fn client_answered(&mut self, index: usize, answer: &Stanza, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some(capabilities) = &mut resource.capabilities else { return };
-        let Learnt::Asked(id) = &capabilities.interests else { return };
-        if answer.id() != Some(id) {
+        if capabilities.question.as_ref().is_none_or(|question| answer.id() != Some(&question.id)) {
             return;
         }
         let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
-        let interests = info.as_ref().map(interests_of).unwrap_or_default();
-        if capabilities.is_checkable && info.as_ref().and_then(hash_of).as_deref() == Some(&capabilities.hash)
+        let (interests, is_whole) = info.as_ref().map_or((Interests::default(), true), interests_of);
+        if !is_whole {
+            let text = format!(
+                "The client {} asks for notifications of too many nodes. Only {INTERESTS_BYTES_MAX} bytes of names count.",
+                resource.jid
+            );
+            self.tell_of_limit(&text, effects);
+        } else if capabilities.is_checkable
+            && info.as_ref().and_then(hash_of).as_deref() == Some(&capabilities.hash)
         {
             self.hosts.known_hashes.put(&capabilities.hash, interests.clone());
         }
-        capabilities.interests = Learnt::Known(interests);
-        self.interests_learnt(index, effects);
+        self.adopt_interests(index, interests, effects);
     }
 
     /// The nodes in which the client is interested, if they are known. If this user has not asked since it was
@@ -141,10 +208,7 @@ impl User {
         if self.resources.get(index)?.capabilities.is_none() {
             self.learn_interests(index, effects);
         }
-        match &self.resources.get(index)?.capabilities.as_ref()?.interests {
-            Learnt::Known(interests) => Some(interests.clone()),
-            Learnt::Asked(_) => None,
-        }
+        self.resources.get(index)?.capabilities.as_ref()?.interests.clone()
     }
 }
 
@@ -153,12 +217,17 @@ pub(super) fn wants(interests: &Interests, node: &str) -> bool {
     interests.binary_search_by(|interest| (**interest).cmp(node)).is_ok()
 }
 
-/// The nodes with a feature that ends in `+notify`.
-pub(super) fn interests_of(info: &Element) -> Interests {
+/// The nodes with a feature that ends in `+notify`, and whether there was room for all of them.
+pub(super) fn interests_of(info: &Element) -> (Interests, bool) {
     let features = info.children().filter(|child| child.is("feature", ns::DISCO_INFO));
     let nodes = features.filter_map(|feature| feature.attribute("var")?.strip_suffix("+notify"));
-    let nodes = nodes.filter(|node| !node.is_empty() && node.len() <= NODE_BYTES_MAX).take(NODES_MAX);
-    nodes.collect::<BTreeSet<&str>>().into_iter().map(Into::into).collect()
+    let mut bytes = 0;
+    let fits = |node: &&str| {
+        bytes += node.len() + INTEREST_BYTES;
+        bytes <= INTERESTS_BYTES_MAX
+    };
+    let nodes: BTreeSet<&str> = nodes.filter(|node| !node.is_empty()).take_while(fits).collect();
+    (nodes.into_iter().map(Into::into).collect(), bytes <= INTERESTS_BYTES_MAX)
 }
 
 /// The hash of an answer; `None` if the answer is ill-formed (5.4, 3).

@@ -6,11 +6,14 @@
 //! nodes, publishers other than the owner, subscription options, and the address of the client that published (4.3.1,
 //! 3).
 
+use super::answers::{Answers, ROUNDS};
 use super::followed::{FOLLOWED, Followed};
 use super::last::last_items;
 use super::relation::relation;
+use super::rights::{RIGHTS, Rights};
+use super::upkeep::upkeep;
 use super::{USAGE, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
-use crate::pubsub::model::Refusal;
+use crate::pubsub::model::{Refusal, verb_of};
 use crate::stored;
 use crate::user::User;
 use crate::user::feature::{Asked, Decision, Feature};
@@ -20,70 +23,83 @@ use stentor_engine::Effects;
 use stentor_xml::Node;
 use stentor_xmpp::{Condition, IqType, ns};
 
+/// The features of XEP-0060 (10).
+const FEATURES: &[&str] = &[
+    ns::PUBSUB,
+    "http://jabber.org/protocol/pubsub#access-open",
+    "http://jabber.org/protocol/pubsub#access-presence",
+    "http://jabber.org/protocol/pubsub#access-roster",
+    "http://jabber.org/protocol/pubsub#access-whitelist",
+    "http://jabber.org/protocol/pubsub#auto-create",
+    "http://jabber.org/protocol/pubsub#auto-subscribe",
+    "http://jabber.org/protocol/pubsub#config-node",
+    "http://jabber.org/protocol/pubsub#config-node-max",
+    "http://jabber.org/protocol/pubsub#create-and-configure",
+    "http://jabber.org/protocol/pubsub#create-nodes",
+    "http://jabber.org/protocol/pubsub#delete-items",
+    "http://jabber.org/protocol/pubsub#delete-nodes",
+    "http://jabber.org/protocol/pubsub#filtered-notifications",
+    "http://jabber.org/protocol/pubsub#instant-nodes",
+    "http://jabber.org/protocol/pubsub#item-ids",
+    "http://jabber.org/protocol/pubsub#last-published",
+    "http://jabber.org/protocol/pubsub#member-affiliation",
+    "http://jabber.org/protocol/pubsub#meta-data",
+    "http://jabber.org/protocol/pubsub#modify-affiliations",
+    "http://jabber.org/protocol/pubsub#multi-items",
+    "http://jabber.org/protocol/pubsub#outcast-affiliation",
+    "http://jabber.org/protocol/pubsub#persistent-items",
+    "http://jabber.org/protocol/pubsub#presence-subscribe",
+    "http://jabber.org/protocol/pubsub#publish",
+    "http://jabber.org/protocol/pubsub#publish-node-full",
+    "http://jabber.org/protocol/pubsub#publish-options",
+    "http://jabber.org/protocol/pubsub#pubsub-on-a-jid",
+    "http://jabber.org/protocol/pubsub#purge-nodes",
+    "http://jabber.org/protocol/pubsub#retract-items",
+    "http://jabber.org/protocol/pubsub#retrieve-default",
+    "http://jabber.org/protocol/pubsub#retrieve-items",
+    "http://jabber.org/protocol/pubsub#rsm",
+    "http://jabber.org/protocol/pubsub#subscribe",
+];
+
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     account_identities: &[("pubsub", "pep")],
-    account_features: &[
-        ns::PUBSUB,
-        "http://jabber.org/protocol/pubsub#access-open",
-        "http://jabber.org/protocol/pubsub#access-presence",
-        "http://jabber.org/protocol/pubsub#access-roster",
-        "http://jabber.org/protocol/pubsub#access-whitelist",
-        "http://jabber.org/protocol/pubsub#auto-create",
-        "http://jabber.org/protocol/pubsub#auto-subscribe",
-        "http://jabber.org/protocol/pubsub#config-node",
-        "http://jabber.org/protocol/pubsub#config-node-max",
-        "http://jabber.org/protocol/pubsub#create-and-configure",
-        "http://jabber.org/protocol/pubsub#create-nodes",
-        "http://jabber.org/protocol/pubsub#delete-items",
-        "http://jabber.org/protocol/pubsub#delete-nodes",
-        "http://jabber.org/protocol/pubsub#filtered-notifications",
-        "http://jabber.org/protocol/pubsub#instant-nodes",
-        "http://jabber.org/protocol/pubsub#item-ids",
-        "http://jabber.org/protocol/pubsub#last-published",
-        "http://jabber.org/protocol/pubsub#member-affiliation",
-        "http://jabber.org/protocol/pubsub#meta-data",
-        "http://jabber.org/protocol/pubsub#modify-affiliations",
-        "http://jabber.org/protocol/pubsub#multi-items",
-        "http://jabber.org/protocol/pubsub#outcast-affiliation",
-        "http://jabber.org/protocol/pubsub#persistent-items",
-        "http://jabber.org/protocol/pubsub#presence-subscribe",
-        "http://jabber.org/protocol/pubsub#publish",
-        "http://jabber.org/protocol/pubsub#publish-options",
-        "http://jabber.org/protocol/pubsub#pubsub-on-a-jid",
-        "http://jabber.org/protocol/pubsub#purge-nodes",
-        "http://jabber.org/protocol/pubsub#retract-items",
-        "http://jabber.org/protocol/pubsub#retrieve-default",
-        "http://jabber.org/protocol/pubsub#retrieve-items",
-        "http://jabber.org/protocol/pubsub#subscribe",
-    ],
+    account_features: FEATURES,
+    // 6.1 names only the account. Other servers also have them here, and some libraries look nowhere else.
+    server_features: FEATURES,
     on_available: Some(|_, _| Some(Decision::LearnInterests)),
     requests: &[
         (Asked::OwnAccount, ns::PUBSUB, |user, request, effects| by_owner(user, request, effects)),
         (Asked::OwnAccount, ns::PUBSUB_OWNER, |user, request, effects| by_owner(user, request, effects)),
         (Asked::Account, ns::PUBSUB, |user, request, effects| by_others(user, request, effects)),
         (Asked::Account, ns::PUBSUB_OWNER, |user, request, effects| by_others(user, request, effects)),
-        (Asked::Account, ns::LAST_ITEMS, |user, request, _| last_items(user, request)),
+        (Asked::Account, ns::LAST_ITEMS, last_items),
+        (Asked::OwnAccount, ns::STENTOR_NODES, |_, _, _| Ok(Reply::InTurn(upkeep))),
         (Asked::Account, ns::RELATION, relation),
     ],
     records: &[
         (USAGE, |user, record| user.pep.usage = stored::read(record).unwrap_or_default()),
         (FOLLOWED, |user, record| user.pep.followed = Followed::recover(record)),
+        (ROUNDS, |user, record| user.pep.answers = Answers::recover(record)),
+        (RIGHTS, |user, record| user.pep.rights = Rights::recover(record)),
     ],
-    on_timer: |user, now, timer, effects| {
-        if timer == Timer::DoubtedClients {
-            user.end_doubts(now, effects);
-        }
+    on_timer: |user, now, timer, effects| match timer {
+        Timer::DoubtedClients => user.end_doubts(now, effects),
+        Timer::Round => user.pep.answers.iter_mut().for_each(|answers| answers.tick(now, effects)),
+        Timer::ItemExpiry => user.tend_nodes(now, effects),
+        _ => {}
     },
-    on_removed: |user, _, effects| {
-        (user.pep.usage, user.pep.followed) = Default::default();
-        user.leave_nodes(effects);
+    on_removed: |user, now, effects| {
+        (user.pep.usage, user.pep.followed, user.pep.answers) = Default::default();
+        user.leave_nodes(now, effects);
     },
+    is_idle: |user| user.pep.answers.as_ref().is_none_or(|answers| answers.is_idle()),
     ..Feature::named("XEP-0163", "Personal Eventing Protocol", "1.2.2")
 };
 
 /// Handles a request from one of the user's own clients.
 fn by_owner(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    user.tend_nodes(request.now, effects);
     if request.kind == IqType::Get {
         return answer(user, request, effects);
     }
@@ -95,8 +111,9 @@ fn by_others(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> A
     if user.account.is_none() {
         return Err(Condition::ServiceUnavailable.into());
     }
+    user.tend_nodes(request.now, effects);
     let is_owners = request.payload.namespace() == ns::PUBSUB_OWNER;
-    match (request.kind, verb_of(request)) {
+    match (request.kind, verb_of(&request.payload).map_or("", Node::name)) {
         (IqType::Get, "items") if !is_owners => answer(user, request, effects),
         (IqType::Set, "subscribe" | "unsubscribe") if !is_owners => Ok(Reply::InTurn(answer)),
         _ if !user.sees_presence(request.from) => Err(Condition::ServiceUnavailable.into()),
@@ -106,10 +123,6 @@ fn by_others(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> A
         }
         _ => Err(Refusal::Forbidden.into()),
     }
-}
-
-fn verb_of<'a>(request: &'a Request<'_>) -> &'a str {
-    request.payload.children().next().map_or("", |verb| verb.name())
 }
 
 /// True if the request is for the node that has all bookmarks in one list.
@@ -124,7 +137,7 @@ fn publish_old_bookmarks(verb: Node<'_>) -> Answer {
 }
 
 fn answer(user: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
-    let verb = request.payload.children().next().ok_or(Condition::BadRequest)?;
+    let verb = verb_of(&request.payload).ok_or(Condition::BadRequest)?;
     let is_own = request.from.to_bare() == user.jid;
     let is_owners = request.payload.namespace() == ns::PUBSUB_OWNER;
     match (request.kind, is_owners, verb.name()) {
@@ -139,7 +152,7 @@ fn answer(user: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
         (IqType::Set, false, "create") => owner::create(request, verb),
         (IqType::Set, false, "subscribe" | "unsubscribe") => subscribe::subscribe(request, verb),
         (_, true, "configure") => owner::configure(verb),
-        (IqType::Get, true, "default") => owner::default(),
+        (IqType::Get, true, "default") => owner::default(user),
         (IqType::Set, true, "delete" | "purge") => owner::empty(verb),
         (_, true, "affiliations") => owner::affiliations(request, verb),
         (_, false, "subscriptions") => Err(Refusal::Unsupported("retrieve-subscriptions").into()),

@@ -4,7 +4,7 @@
 //! Other content of such a list stays in private storage.
 
 use super::xep_0049_private_storage as private;
-use crate::pubsub::model::{event, item};
+use crate::pubsub::model::{Config, event, item};
 use crate::user::feature::Feature;
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::{User, pep};
@@ -54,7 +54,7 @@ pub(crate) fn as_items() -> Answer {
 /// Notifies the user's old clients if the list has changed, because the node did. Then it answers with `reply`. An old
 /// client that is not told of a removed room brings it back with the next list that it saves.
 pub(crate) fn tell_old_clients(user: &mut User, node: &str, reply: Reply, effects: &mut Effects) -> Answer {
-    if node != BOOKMARKS || !user.any_client_wants(OLD, effects) {
+    if node != BOOKMARKS || !user.any_client_may_want(OLD, effects) {
         return Ok(reply);
     }
     let next = with_list(|user, request, list, effects| {
@@ -177,7 +177,8 @@ impl User {
     /// Sends the notification of the node with the complete list.
     fn tell_list(&mut self, request: &Request<'_>, list: &Element, effects: &mut Effects) {
         let item = item::Item::new(0, request.now.unix, item::text_of(list.root()));
-        self.tell_own_clients(request.now, OLD, &event::published(OLD, CURRENT, Some(&item)), effects);
+        let event = event::published(OLD, CURRENT, &item, &Config::default(), self.jid.as_str());
+        self.tell_own_clients(request.now, OLD, &event, effects);
     }
 }
 

@@ -105,9 +105,13 @@ impl User {
 
 /// The identities, features and contact addresses of a host, without the specifications that are delegated.
 pub(crate) fn server_info(host: &Host, is_delegated: impl Fn(&Feature) -> bool) -> Info<'_> {
-    let identities = vec![Identity { category: "server", kind: "im", lang: "", name: "Stentor" }];
+    let mut identities = vec![Identity { category: "server", kind: "im", lang: "", name: "Stentor" }];
     let of_host = specifications::all().filter(|feature| (feature.is_on)(host) && !is_delegated(feature));
-    let features = of_host.flat_map(|feature| feature.server_features).copied().collect();
+    let of_host: Vec<_> = of_host.collect();
+    // Some libraries look here for the personal nodes of accounts.
+    let of_accounts = of_host.iter().flat_map(|feature| feature.account_identities);
+    identities.extend(of_accounts.map(|&(category, kind)| Identity { category, kind, lang: "", name: "" }));
+    let features = of_host.iter().flat_map(|feature| feature.server_features).copied().collect();
     let contacts = host.contacts.iter().map(|(name, addresses)| (name, addresses.iter().map(String::as_str)));
     let fields = contacts.map(|(name, addresses)| (name.as_str(), addresses.collect())).collect();
     let form = Form { form_type: ns::SERVER_INFO, fields };

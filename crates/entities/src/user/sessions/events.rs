@@ -248,7 +248,7 @@ impl User {
         self.strangers.retain(|stranger| *stranger != session);
         let index = self.resources.iter().position(|resource| resource.session == Some(session));
         let Some(index) = index else { return };
-        self.stops_asking(now, index, !resumable);
+        self.stops_asking(index, !resumable, effects);
         let Some(resource) = self.resources.get_mut(index) else { return };
         let attachment = resource.attachment;
         match &mut resource.management {

@@ -1,0 +1,99 @@
+//! The forms of a node: its configuration (XEP-0060 8.2), and its metadata (5.4). Each field has its registered type
+//! (16.4), even if only one value is possible here. Libraries that know the types reject the whole form otherwise.
+
+use super::Config;
+use super::options::{Home, Kind, OPTIONS, row};
+use crate::stanza::xep_0004_forms::{self as forms, Field};
+use std::collections::BTreeSet;
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{Jid, Stanza, ns};
+
+/// The `FORM_TYPE` of a node's configuration.
+pub(super) const NODE_CONFIG: &str = "http://jabber.org/protocol/pubsub#node_config";
+/// The `FORM_TYPE` of a node's metadata.
+const META_DATA: &str = "http://jabber.org/protocol/pubsub#meta-data";
+/// The options that are part of the metadata, besides the size of payloads.
+const PUBLIC: &[&str] =
+    &["title", "description", "type", "language", "contact", "access_model", "publish_model", "max_items"];
+/// The languages that the form offers. Any other is accepted too.
+const LANGUAGES: &[&str] = &[
+    "ar", "bn", "cs", "de", "en", "es", "fa", "fr", "hi", "id", "it", "ja", "ko", "nl", "pl", "pt", "ru",
+    "sv", "tr", "uk", "vi", "zh",
+];
+
+impl Kind {
+    /// The type of its field (XEP-0004 3.3).
+    fn field_type(self) -> &'static str {
+        match self {
+            Self::Boolean | Self::Off => "boolean",
+            Self::Count(_) | Self::Text(_) => "text-single",
+            Self::OneOf(_) | Self::Language => "list-single",
+            Self::Jids => "jid-multi",
+            Self::Groups => "list-multi",
+        }
+    }
+}
+
+impl Config {
+    /// The values of a field. Earlier versions stored any text as a contact, which a field of addresses cannot have.
+    fn shown(&self, name: &str) -> Vec<&str> {
+        let mut values = self.values(name);
+        values.retain(|value| name != "contact" || Jid::parse(value).is_ok());
+        values
+    }
+
+    /// The configuration as a form: to be filled in, or as a result. `groups` are those of the owner's roster.
+    pub(crate) fn to_form(&self, home: Home, kind: &str, groups: &[String]) -> Element {
+        let choices = |name, kind| -> Vec<&str> {
+            let offered: BTreeSet<&str> = match kind {
+                Kind::OneOf(options) => return options.to_vec(),
+                Kind::Language => LANGUAGES.iter().copied().collect(),
+                Kind::Groups => groups.iter().map(String::as_str).collect(),
+                _ => return Vec::new(),
+            };
+            offered.union(&self.values(name).into_iter().collect()).copied().collect()
+        };
+        let rows =
+            OPTIONS.iter().map(|row| (row, format!("pubsub#{}", row.0), choices(row.0, row.kind(home))));
+        let rows: Vec<_> = rows.collect();
+        let fields = rows.iter().map(|(row, name, options)| Field {
+            name,
+            kind: row.kind(home).field_type(),
+            label: row.4,
+            options,
+            values: self.shown(row.0),
+        });
+        forms::write(kind, NODE_CONFIG, fields)
+    }
+
+    /// The metadata for everybody who may read the node. `more` has the fields that are not in the configuration: their
+    /// names, types and values.
+    pub(crate) fn to_meta_data(&self, home: Home, more: &[(&str, &str, Vec<&str>)]) -> Element {
+        let own = PUBLIC
+            .iter()
+            .filter_map(|name| Some((*name, row(name)?.kind(home).field_type(), self.shown(name))));
+        let payload_max = self.payload_max(home).map(|max| max.to_string());
+        let size = ("max_payload_size", "text-single", payload_max.as_deref().into_iter().collect());
+        let all = own.chain([size]).chain(more.iter().cloned()).filter(|(.., values)| !values.is_empty());
+        let all: Vec<_> = all.map(|(name, kind, values)| (format!("pubsub#{name}"), kind, values)).collect();
+        let fields = all.iter().map(|(name, kind, values)| Field {
+            name,
+            kind,
+            values: values.clone(),
+            ..Field::default()
+        });
+        forms::write("result", META_DATA, fields)
+    }
+}
+
+/// The element by which an account adds the groups of its roster to a request for a form.
+pub(crate) fn own_groups(groups: &[String]) -> Element {
+    let add =
+        |list: ElementBuilder, group: &String| list.open("group", ns::STENTOR_NODES).text(group).close();
+    groups.iter().fold(ElementBuilder::new("groups", ns::STENTOR_NODES), add).build()
+}
+
+/// Reads what [`own_groups`] wrote.
+pub(crate) fn named_groups(request: &Stanza) -> Vec<String> {
+    request.child("groups", ns::STENTOR_NODES).iter().flat_map(Element::children).map(Node::text).collect()
+}

@@ -1,0 +1,157 @@
+//! Ends the rights of a removed account at nodes. Otherwise, the next person who takes the name would have them.
+//!
+//! A publish-subscribe service knows the rights at its nodes. For the nodes of other accounts there is no such list. So an
+//! account that gives somebody here an affiliation or a subscription says so by mail, and that person's account remembers
+//! it. A removed account sends mail to all services, and to these accounts. The write that erases the account also stores
+//! this mail.
+
+use crate::pubsub::model::{Node, Refusal};
+use crate::pubsub::service::leaving::{is_removal, removal};
+use crate::stored;
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::received::{Received, Step};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, Event, Key, Now};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, is_guest, ns};
+
+/// The name of the record, in the collection `state`.
+pub(super) const RIGHTS: &str = "rights";
+/// Accounts that are remembered because they have given this one a right.
+const GRANTORS_MAX: usize = 5_000;
+
+/// See the module.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Rights {
+    v: u8,
+    /// The accounts at whose nodes this one may have rights.
+    grantors: BTreeSet<Box<str>>,
+    /// Removed accounts that the records of this one's nodes may still name. They may read nothing meanwhile.
+    revoked: BTreeSet<Box<str>>,
+}
+
+impl Rights {
+    /// Restores the record.
+    pub(super) fn recover(value: &[u8]) -> Option<Box<Self>> {
+        stored::read(value)
+    }
+
+    /// True if the records of nodes may still name a removed account.
+    pub(super) fn has_revoked(&self) -> bool {
+        !self.revoked.is_empty()
+    }
+
+    /// True if this bare JID is such an account.
+    pub(super) fn is_revoked(&self, who: &str) -> bool {
+        self.revoked.contains(who)
+    }
+
+    /// Returns these accounts. The caller removes them from all nodes, in the same write.
+    pub(super) fn take_revoked(&mut self, effects: &mut Effects) -> BTreeSet<Box<str>> {
+        let revoked = std::mem::take(&mut self.revoked);
+        if !revoked.is_empty() {
+            self.store(effects);
+        }
+        revoked
+    }
+
+    fn store(&mut self, effects: &mut Effects) {
+        self.v = 1;
+        effects.put(STATE, RIGHTS, serde_json::to_vec(self).unwrap_or_default());
+    }
+}
+
+/// The bare JIDs with an affiliation or a subscription at a node.
+pub(super) fn holders(node: &Node) -> impl Iterator<Item = BareJid> {
+    let all = node.affiliations().map(|(who, _)| who).chain(node.subscribers());
+    all.filter_map(|who| Jid::parse(who).ok()).map(|who| who.to_bare())
+}
+
+impl User {
+    /// The message that tells another account of this server that it has a right here. `None` for anybody else.
+    fn grant_to(&self, who: &BareJid) -> Option<(Key, Stanza)> {
+        let account = self
+            .hosts
+            .entity_of(&who.to_jid())
+            .filter(|key| matches!(key, Key::User(_)) && *key != self.key)?;
+        let mut stanza = Stanza::message(MessageType::Normal);
+        stanza.set_from(Some(self.jid.to_jid()));
+        stanza.set_to(Some(who.to_jid()));
+        stanza.push(&ElementBuilder::new("granted", ns::STENTOR_NODES).build());
+        Some((account, stanza))
+    }
+
+    /// Checks that there is room to tell people of new rights.
+    pub(super) fn check_outbox(&self) -> Result<(), Refusal> {
+        let limits = &self.hosts.limits;
+        if self.mail.is_full(limits, &self.key) {
+            Err(Refusal::Behind(limits.outbox_max, limits.outbox_bytes_max))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Tells these people's accounts that they have a right here.
+    pub(super) fn announce_rights(&mut self, now: Now, people: &BTreeSet<BareJid>, effects: &mut Effects) {
+        let grants = people.iter().filter_map(|who| self.grant_to(who)).collect();
+        self.mail.post_all(now, grants, effects);
+    }
+
+    /// Tells an account again of an affiliation that it uses. It may not have existed when the owner gave it.
+    pub(super) fn remind_of_right(&self, node: &Node, who: &BareJid, effects: &mut Effects) {
+        if let Some((account, stanza)) = node.affiliation(who.as_str()).and_then(|_| self.grant_to(who)) {
+            effects.send(account, Event::Relay(stanza));
+        }
+    }
+
+    /// Takes a message in which another account says that it has given this one a right, or that it was removed.
+    pub(crate) fn take_rights_message(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
+        let Received { now, stanza, .. } = received;
+        let Some(from) = stanza.from().filter(|from| from.is_bare() && from.local().is_some()) else {
+            return Step::Continue;
+        };
+        if is_removal(stanza) {
+            if self.pep.has_nodes() {
+                let rights = self.pep.rights.get_or_insert_default();
+                rights.revoked.insert(from.as_str().into());
+                rights.store(effects);
+                self.tend_nodes(now, effects);
+            }
+            return Step::TAKEN;
+        }
+        if !stanza.has_child("granted", ns::STENTOR_NODES) {
+            return Step::Continue;
+        }
+        if self.account.is_some() {
+            let rights = self.pep.rights.get_or_insert_default();
+            if rights.grantors.len() >= GRANTORS_MAX {
+                self.tell_of_limit(
+                    &format!(
+                        "Your rights at the nodes of only {GRANTORS_MAX} accounts end with your account."
+                    ),
+                    effects,
+                );
+            } else if rights.grantors.insert(from.as_str().into()) {
+                rights.store(effects);
+            }
+        }
+        Step::TAKEN
+    }
+
+    /// The account was removed. Notifies all that may have given it a right.
+    pub(super) fn leave_nodes(&mut self, now: Now, effects: &mut Effects) {
+        let rights = self.pep.rights.take().unwrap_or_default();
+        // Guests have no relations with the nodes of services.
+        let services = self.hosts.node_services().filter(|_| !is_guest(&self.jid));
+        let notice = |to: &str| {
+            let to = Jid::parse(to).ok()?;
+            let (target, mut stanza) = (self.hosts.entity_of(&to)?, removal(&self.jid));
+            stanza.set_to(Some(to));
+            Some((target, stanza))
+        };
+        let notices = services.chain(rights.grantors.iter().map(AsRef::as_ref)).filter_map(notice).collect();
+        self.mail.post_all(now, notices, effects);
+    }
+}
