@@ -61,6 +61,7 @@ impl Config {
             kind: row.kind(home).field_type(),
             label: row.4,
             options,
+            is_required: false,
             values: self.shown(row.0),
         });
         forms::write(kind, NODE_CONFIG, fields)

@@ -218,7 +218,7 @@ impl Picture {
         if data.is_empty() {
             return Ok(None);
         }
-        let hash = Sha1::digest(&data).iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash = data_encoding::HEXLOWER.encode(&Sha1::digest(&data));
         // XEP-0153 5: the type of the picture comes from its data, not from the card.
         let kind = match data.as_slice() {
             [0xff, 0xd8, ..] => "image/jpeg",
