@@ -104,3 +104,19 @@ fn vcards_of_others_are_not_changed() {
     assert!(scene.take(ROMEO).concat().contains("forbidden"));
     assert!(card_of(&mut scene, ROMEO, "nobody@a.example").contains("service-unavailable"));
 }
+
+#[test]
+fn picture_of_a_card_is_kept_or_refused() {
+    let mut scene = lovers();
+    let mut sets = |photo: &str| {
+        scene.sends(
+            JULIET,
+            &format!("<iq type='set' id='v'><vCard xmlns='vcard-temp'><PHOTO>{photo}</PHOTO></vCard></iq>"),
+        );
+        scene.take(JULIET).concat()
+    };
+    let link = "<EXTVAL>https://a.example/juliet.png</EXTVAL>";
+    assert!(sets(link).contains("type='result'"));
+    assert!(sets("<BINVAL>not base64!</BINVAL>").contains("not valid Base64"));
+    assert!(card_of(&mut scene, ROMEO, "juliet@a.example").contains(link));
+}

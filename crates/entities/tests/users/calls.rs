@@ -26,3 +26,14 @@ fn turn_server_has_a_temporary_password() {
     assert!(ask(&mut scene, &one.replace("HOST", "turn.a.example")).contains(turn));
     assert!(ask(&mut scene, &one.replace("HOST", "elsewhere.example")).contains("<item-not-found"));
 }
+
+#[test]
+fn password_of_a_guest_lasts_an_hour() {
+    const GUEST: &str = "guest-00112233445566778899aabbccddeeff@a.example/x";
+    let mut scene = Scene::new();
+    scene.lets_in_guests();
+    scene.connects(GUEST);
+    scene.sends(GUEST, "<iq type='get' id='1' to='a.example'><services xmlns='urn:xmpp:extdisco:2'/></iq>");
+    let got = scene.take(GUEST).concat();
+    assert!(got.contains("username='1700003600:"), "{got}");
+}

@@ -160,6 +160,8 @@ fn the_server_describes_itself() {
         "http://jabber.org/protocol/caps",
         "http://jabber.org/protocol/disco#info",
         "http://jabber.org/protocol/disco#items",
+        "http://jabber.org/protocol/pubsub#filtered-notifications",
+        "http://jabber.org/protocol/pubsub#publish-options",
         "jabber:iq:last",
         "jabber:iq:register",
         "jabber:iq:version",
@@ -170,6 +172,7 @@ fn the_server_describes_itself() {
         assert_eq!(features.iter().filter(|other| **other == feature).count(), 1, "{feature}: {got}");
     }
     assert!(got.contains("<identity category='server' type='im' name='Stentor'/>"), "{got}");
+    assert!(got.contains("<identity category='pubsub' type='pep'/>"), "{got}");
     let form = "<x xmlns='jabber:x:data' type='result'>\
                 <field var='FORM_TYPE' type='hidden'><value>http://jabber.org/network/serverinfo</value></field>\
                 <field var='abuse-addresses' type='list-multi'><value>xmpp:abuse@b.example</value></field></x>";

@@ -29,6 +29,7 @@ mod online;
 mod others;
 mod paged;
 mod personal_access;
+mod personal_interests;
 mod personal_nodes;
 mod personal_remote;
 mod personal_subscribers;

@@ -168,3 +168,27 @@ fn remote_client_subscribes_to_a_node() {
     }
     notified(&mut scene, TUNE, &[STREET, ORCHARD]);
 }
+
+#[test]
+fn remote_client_adds_an_interest() {
+    let mut scene = scene(&["romeo@there.example".into()]);
+    notified(&mut scene, TUNE, &["romeo@there.example"]);
+    notified(&mut scene, "other", &["romeo@there.example"]);
+    let both = INFO.replace("</query>", "<feature var='other+notify'/></query>");
+    for (hash, info, added) in [("one", INFO, TUNE), ("two", &both, "other")] {
+        scene.arrives(&presence(ORCHARD, "juliet@a.example", hash));
+        let [question] = questions(&mut scene).try_into().unwrap();
+        answer(&mut scene, &question, info);
+        let [last] = scene.sent_away().try_into().unwrap();
+        assert!(last.contains(&format!("<items node='{added}'>")), "{last}");
+    }
+}
+
+#[test]
+fn contact_with_many_clients_gets_everything() {
+    let mut scene = scene(&["romeo@there.example".into()]);
+    for number in 0..21 {
+        scene.arrives(&format!("<presence from='romeo@there.example/{number}' to='{JULIET}'/>"));
+    }
+    notified(&mut scene, TUNE, &["romeo@there.example"]);
+}

@@ -50,9 +50,10 @@ fn requests_without_one_element_are_refused() {
 #[test]
 fn an_account_stores_a_limited_number_of_elements() {
     let mut scene = Scene::online(&[A]);
-    for number in 0..64 {
+    for number in 0..256 {
         check(&mut scene, "set", &format!("<e xmlns='n{number}'/>"), Ok(""));
     }
-    check(&mut scene, "set", "<e xmlns='n64'/>", Err(("wait", "resource-constraint")));
+    scene.sends(A, "<iq type='set' id='1'><query xmlns='jabber:iq:private'><e xmlns='more'/></query></iq>");
+    scene.gets(A, &["<iq …<resource-constraint …at most 256 elements.…"]);
     check(&mut scene, "set", "<e xmlns='n3'>new</e>", Ok(""));
 }

@@ -47,6 +47,8 @@ pub(crate) struct Scene {
     to_components: Vec<ToSession>,
     /// True if messages between entities are lost.
     pub(crate) loses_forwards: bool,
+    /// If set, events for nodes of services wait here.
+    pub(crate) delayed: Option<Vec<(Key, Event)>>,
     /// The entity whose next commit the store refuses.
     refuses: Option<Key>,
     /// Epochs of users that have moved. All others have epoch 1.
@@ -91,6 +93,7 @@ impl Scene {
             unreadable: Vec::new(),
             to_components: Vec::new(),
             loses_forwards: false,
+            delayed: None,
             refuses: None,
             epochs: BTreeMap::new(),
             serial: 0,
@@ -360,7 +363,10 @@ impl Scene {
     fn deliver(&mut self, key: &Key, sent: Sent) {
         match sent {
             Sent::Event(_, Event::Forward(_)) if self.loses_forwards => {}
-            Sent::Event(to, event) => self.events.push_back((to, event)),
+            Sent::Event(to, event) => match &mut self.delayed {
+                Some(delayed) if matches!(to, Key::Node(_)) => delayed.push((to, event)),
+                _ => self.events.push_back((to, event)),
+            },
             Sent::Session(session, message) => {
                 let client = self.clients.values_mut().find(|client| client.session == session);
                 let Some(client) = client else { return self.to_components.push(message) };

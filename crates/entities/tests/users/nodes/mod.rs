@@ -3,8 +3,11 @@
 mod access;
 mod devices;
 mod kept;
+mod limits;
 mod losing;
+mod options;
 mod people;
+mod removal;
 mod sessions;
 mod verbs;
 
@@ -14,6 +17,8 @@ const HAMLET: &str = "hamlet@a.example/elsinore";
 const FRANCISCO: &str = "francisco@b.example/barracks";
 const HORATIO: &str = "horatio@a.example/castle";
 const SERVICE: &str = "pubsub.a.example";
+/// The two places that have nodes: the service, and Hamlet's account.
+const HOMES: [&str; 2] = [SERVICE, "hamlet@a.example"];
 const NODE: &str = "princely_musings";
 const NS: &str = "http://jabber.org/protocol/pubsub";
 
@@ -49,6 +54,26 @@ fn asks(scene: &mut Scene, client: &str, kind: &str, of: &str, content: &str) ->
     let pubsub = format!("<pubsub xmlns='{NS}{of}'>{content}</pubsub>");
     scene.sends(client, &format!("<iq type='{kind}' id='1' to='{SERVICE}'>{pubsub}</iq>"));
     scene.take(client)
+}
+
+/// Sends a request to this address. Returns all stanzas that have arrived, as one text.
+fn asks_at(scene: &mut Scene, (client, to): (&str, &str), kind: &str, of: &str, content: &str) -> String {
+    let pubsub = format!("<pubsub xmlns='{NS}{of}'>{content}</pubsub>");
+    scene.sends(client, &format!("<iq type='{kind}' id='1' to='{to}'>{pubsub}</iq>"));
+    scene.take(client).concat()
+}
+
+/// Hamlet creates the node in this place. Returns the answer.
+fn creates_at(scene: &mut Scene, home: &str, config: &[(&str, &str)]) -> String {
+    let create = format!("<create node='{NODE}'/><configure>{}</configure>", form("node_config", config));
+    asks_at(scene, (HAMLET, home), "set", "", &create)
+}
+
+/// Hamlet publishes in this place, with these options. Returns the answer.
+fn publishes_at(scene: &mut Scene, home: &str, id: &str, text: &str, options: &[(&str, &str)]) -> String {
+    let options = format!("<publish-options>{}</publish-options>", form("publish-options", options));
+    let publish = format!("<publish node='{NODE}'><item id='{id}'>{}</item></publish>{options}", entry(text));
+    asks_at(scene, (HAMLET, home), "set", "", &publish)
 }
 
 fn get(scene: &mut Scene, client: &str, of: &str, content: &str) -> Vec<String> {

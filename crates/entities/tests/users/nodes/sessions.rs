@@ -87,3 +87,91 @@ fn acknowledged_answer_ends_the_publication() {
         assert_eq!(heard(&mut scene), count, "{h} acknowledged");
     }
 }
+
+/// The request and its repeat wait on their way to the node, or the node's clock is wrong.
+#[test]
+fn repeat_is_recognised_after_any_delay() {
+    for (seconds, skew) in [(6, 0), (3_600, 0), (0, 3_600_000), (0, -3_600_000)] {
+        let mut scene = with_node(&[]);
+        subscribes(&mut scene, FRANCISCO);
+        publishes_reading(&mut scene, "");
+        scene.closes(HAMLET);
+        scene.connects(HAMLET);
+        scene.clear();
+        scene.delayed = Some(Vec::new());
+        for _ in 0..2 {
+            let publish = format!("<publish node='{NODE}'><item>{}</item></publish>", entry("20.5"));
+            assert_eq!(set(&mut scene, HAMLET, "", &publish), [""; 0]);
+            scene.passes(seconds);
+        }
+        for (node, request) in scene.delayed.take().unwrap() {
+            scene.give(node, request);
+            scene.now.unix = scene.now.unix.saturating_add_signed(skew);
+        }
+        let [first, second] = scene.take(HAMLET).try_into().unwrap();
+        assert_eq!((heard(&mut scene), first), (1, second), "{seconds} s, {skew} ms");
+    }
+}
+
+/// The server dies while the answer is under way, and stays away for an hour.
+#[test]
+fn repeat_is_recognised_after_a_long_outage() {
+    let mut scene = with_node(&[]);
+    let first = publishes_reading(&mut scene, "");
+    scene.restarts();
+    scene.passes(3_600);
+    scene.connects(HAMLET);
+    assert_eq!(publishes_reading(&mut scene, ""), first);
+}
+
+#[test]
+fn closed_stream_is_remembered_after_a_crash() {
+    let mut scene = with_node(&[]);
+    let first = publishes_reading(&mut scene, "");
+    scene.closes(HAMLET);
+    scene.restarts();
+    scene.connects(HAMLET);
+    assert_ne!(publishes_reading(&mut scene, ""), first);
+}
+
+#[test]
+fn other_device_does_not_finish_a_publication() {
+    const OTHER: &str = "hamlet@a.example/other";
+    let mut scene = with_node(&[]);
+    let first = publishes_reading(&mut scene, "");
+    scene.drops(HAMLET);
+    scene.connects(OTHER);
+    let publish = format!("<publish node='{NODE}'><item>{}</item></publish>", entry("other"));
+    scene.sends(
+        OTHER,
+        &format!("<iq type='set' id='2' to='{SERVICE}'><pubsub xmlns='{NS}'>{publish}</pubsub></iq>"),
+    );
+    scene.closes(OTHER);
+    scene.restarts();
+    scene.connects(HAMLET);
+    assert_eq!(publishes_reading(&mut scene, ""), first);
+}
+
+/// The device has one id for all requests, and neither closes its stream nor acknowledges anything.
+#[test]
+fn device_without_acknowledgements_keeps_its_readings() {
+    let mut scene = with_node(&[]);
+    subscribes(&mut scene, FRANCISCO);
+    for value in ["on", "off", "on"] {
+        set(
+            &mut scene,
+            HAMLET,
+            "",
+            &format!("<publish node='{NODE}'><item>{}</item></publish>", entry(value)),
+        );
+    }
+    assert_eq!(heard(&mut scene), 3);
+    for _ in 0..3 {
+        publishes_reading(&mut scene, "");
+        scene.drops(HAMLET);
+        scene.passes(150);
+        scene.drops_idle();
+        scene.connects(HAMLET);
+    }
+    assert_eq!(heard(&mut scene), 3);
+}
