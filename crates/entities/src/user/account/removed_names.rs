@@ -44,6 +44,7 @@ impl User {
         let revoke = ElementBuilder::new("revoke", ns::STENTOR_INVITATIONS).attr("contact", account.as_str());
         let mut request = Stanza::iq(IqType::Set, "revoke");
         request.set_from(Some(self.jid.to_jid()));
+        request.set_to(Some(self.jid.to_jid()));
         request.push(&revoke.build());
         self.ask(now, Origin::Server, Asked::Operator, &request, effects);
         Step::TAKEN
