@@ -46,6 +46,8 @@ pub(super) struct Answers {
     open: Vec<Publication>,
     /// True if `open` lacks some, because there were too many.
     has_forgotten: bool,
+    /// True if `open` may lack some that were sent to the previous user.
+    is_recovered: bool,
     /// True if the record lacks the current round.
     is_changed: bool,
     /// The ticks until all answers count as read.
@@ -94,6 +96,7 @@ impl Answers {
             round,
             since,
             open: open.into_iter().filter_map(read).collect(),
+            is_recovered: true,
             ..Self::default()
         }))
     }
@@ -115,7 +118,7 @@ impl Answers {
     fn finish(&mut self, is_finished: impl Fn(&Publication) -> bool, effects: &mut Effects) {
         self.open.retain(|it| !is_finished(it));
         self.round += 1;
-        (self.since, self.has_forgotten) = (self.round, false);
+        (self.since, self.has_forgotten, self.is_recovered) = (self.round, false, false);
         if self.open.is_empty() {
             self.ticks = 0;
         }
@@ -183,7 +186,7 @@ impl Answers {
         if self.ticks > 1 {
             return self.keep_ticking(now, self.ticks - 1, effects);
         }
-        (self.ticks, self.has_forgotten) = (0, false);
+        (self.ticks, self.has_forgotten, self.is_recovered) = (0, false, false);
         self.store(effects);
     }
 }
@@ -248,7 +251,11 @@ impl User {
         let has_acknowledged = own().next().is_some()
             && own().all(|it| it.ticks.is_some())
             && resource.management.as_ref().is_some_and(|it| it.queue.is_empty());
-        let may_have_published = is_inherited || answers.has_forgotten || own().next().is_some();
+        // A stream that was resumed looks like a new one.
+        let may_be_inherited =
+            answers.is_recovered && resource.management.as_ref().is_some_and(|it| it.is_resumable);
+        let may_have_published =
+            is_inherited || may_be_inherited || answers.has_forgotten || own().next().is_some();
         if has_acknowledged || is_closed && may_have_published {
             answers.finish(is_own, effects);
         }
