@@ -1,13 +1,23 @@
 //! fjall: a log-structured merge tree. A batch is one record of its journal, synced by `fdatasync`. Readers have
 //! snapshots. After a failed sync, fjall refuses all further writes. `journal.rs` repairs the journal after a power
 //! failure.
+//!
+//! fjall's worker has a queue of 1,000 requests. While the memtable is above its limit, each commit adds a request to
+//! seal it. The worker itself writes to the queue after sealing, and waits for room there for good. So the store seals
+//! the memtable itself, before fjall asks, and the queue never fills. A second worker would only make the deadlock
+//! rarer.
 
 use super::{Changes, Order, Span, Table, View, journal};
 use crate::backend::Fault;
 use crate::directory::Directory;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
+use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+
+/// The size at which the memtable is sealed. fjall's own limit is 64 MiB.
+const MEMTABLE_BYTES_MAX: u64 = 63 << 20;
+/// With this many sealed memtables that are not flushed, fjall pauses commits.
+const SEALED_MAX: usize = 4;
 
 /// A handle to the open database.
 #[derive(Clone)]
@@ -25,8 +35,21 @@ impl Fjall {
         journal::renew(&directory.files())?;
         let database =
             Database::builder(directory.files()).cache_size(cache_bytes).worker_threads(1).open()?;
+        Self::over(database, directory)
+    }
+
+    fn over(database: Database, directory: Directory) -> Result<Self, Fault> {
         let rows = database.keyspace("rows", KeyspaceCreateOptions::default)?;
         Ok(Self { database, rows, _directory: Arc::new(directory) })
+    }
+
+    /// Passes a full memtable to the worker, which flushes it.
+    fn seal_if_full(&self) -> Result<(), Fault> {
+        let is_full = self.rows.tree.active_memtable().size() > MEMTABLE_BYTES_MAX;
+        if is_full && self.rows.rotate_memtable()? && self.rows.sealed_memtable_count() >= SEALED_MAX {
+            tracing::warn!("the disk is too slow for the store; writes wait until it has caught up");
+        }
+        Ok(())
     }
 }
 
@@ -38,6 +61,7 @@ impl Table for Fjall {
     }
 
     fn apply(&self, changes: Changes) -> Result<(), Fault> {
+        self.seal_if_full()?;
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
         for (key, value) in changes {
             match value {
@@ -76,5 +100,25 @@ impl View for FjallView<'_> {
 impl From<fjall::Error> for Fault {
     fn from(error: fjall::Error) -> Self {
         Self::Engine(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A database without workers stands for one whose worker is busy.
+    #[test]
+    fn full_memtable_is_sealed_without_the_worker() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = Directory::open(folder.path(), "fjall").unwrap();
+        let database = Database::builder(directory.files()).worker_threads_unchecked(0).open().unwrap();
+        let table = Fjall::over(database, directory).unwrap();
+        for key in 0..10 {
+            table.apply(Changes::from([(vec![key], Some(vec![key; 8 << 20]))])).unwrap();
+        }
+        assert_eq!(table.rows.sealed_memtable_count(), 1);
+        assert!(table.rows.tree.active_memtable().size() < MEMTABLE_BYTES_MAX);
+        assert_eq!(table.view().get(&[0]).unwrap().map(|value| value.len()), Some(8 << 20));
     }
 }
