@@ -41,6 +41,9 @@ pub const CONTROL_SHORT: Duration = Duration::from_secs(30);
 /// The time limit for a request whose work grows with the store, or that waits for sessions to end.
 pub const CONTROL_LONG: Duration = Duration::from_secs(4 * 3_600);
 
+/// How long the reader of a backup may read nothing. With sled, all writes wait meanwhile.
+pub const BACKUP_STALL: Duration = Duration::from_secs(60);
+
 /// How long open replies may take after the server has stopped.
 pub const CONTROL_LINGER: Duration = Duration::from_secs(2);
 

@@ -9,8 +9,11 @@ use std::path::{Path, PathBuf};
 const MODE: u32 = 0o700;
 const MARKER: &str = "store.json";
 const LOCK: &str = "lock";
-/// The layout of rows that this program reads and writes.
-const FORMAT: u32 = 2;
+/// The format that this program writes: the layout of rows, and the kinds of values in them.
+const FORMAT: u32 = 3;
+/// The oldest format that it reads. Format 3 only adds records and fields, which older programs would overlook or drop.
+/// So the migration changes nothing but the number.
+const FORMAT_MIN: u32 = 2;
 
 /// Why a directory cannot be used. Nothing in it was changed except its mode.
 #[derive(Debug, thiserror::Error)]
@@ -93,12 +96,19 @@ impl Directory {
         };
         let unreadable = |reason| DirectoryError::Unreadable { path: path.clone(), reason };
         let marker: Marker = serde_json::from_slice(&text).map_err(|error| unreadable(error.to_string()))?;
-        if marker.format != FORMAT {
-            return Err(unreadable(format!("format {}, where {FORMAT} is known", marker.format)));
+        if !(FORMAT_MIN..=FORMAT).contains(&marker.format) {
+            let advice = if marker.format > FORMAT { "; use a later version of this program" } else { "" };
+            let reason =
+                format!("format {}, where {FORMAT_MIN} to {FORMAT} are known{advice}", marker.format);
+            return Err(unreadable(reason));
         }
         if marker.engine != engine {
             let (path, found) = (self.path.clone(), marker.engine);
             return Err(DirectoryError::OtherEngine { path, found, asked: engine });
+        }
+        if marker.format < FORMAT {
+            self.mark(engine).map_err(failed)?;
+            tracing::info!(format = FORMAT, "migrated the store to a new format");
         }
         Ok(())
     }

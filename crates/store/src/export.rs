@@ -1,13 +1,13 @@
 //! Backup: writes one consistent state of the whole store in the format of [`crate::export_format`]. It includes
-//! password hashes, so the file must be private.
+//! password hashes and the secret, so the file must be private.
 
 use crate::backend::{Fault, Reader};
-use crate::export_format::{End, Line, VERSION};
+use crate::export_format::{End, Line, Secret, VERSION};
 use crate::store::Store;
 use sha2::{Digest, Sha256};
 use std::io::{self, BufWriter, Write};
 
-/// The result of an export or import.
+/// The result of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// Records, log entries, removed entries and tails.
@@ -32,7 +32,7 @@ impl Store {
     /// # Errors
     /// See [`ExportError`].
     pub fn export(&self, to: &mut dyn Write) -> Result<Summary, ExportError> {
-        self.with_reader(|reader| export(reader, to))
+        self.with_reader(|reader| export(reader, self.secret(), to))
     }
 }
 
@@ -40,9 +40,16 @@ impl Store {
 ///
 /// # Errors
 /// See [`ExportError`].
-pub fn export(reader: &dyn Reader, to: &mut dyn Write) -> Result<Summary, ExportError> {
+pub fn export(
+    reader: &dyn Reader,
+    secret: Option<Secret>,
+    to: &mut dyn Write,
+) -> Result<Summary, ExportError> {
     let mut out = Hashing { to: BufWriter::new(to), hash: Sha256::new() };
     write_line(&mut out, &Line::StentorExport(VERSION))?;
+    if let Some(secret) = secret {
+        write_line(&mut out, &secret.line())?;
+    }
     let (mut rows, mut failed) = (0, None);
     reader.rows(&mut |row| match write_line(&mut out, &Line::from(row)) {
         Ok(()) => {

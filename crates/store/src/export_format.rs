@@ -1,9 +1,13 @@
 //! The format of an export. It is text, and independent of the engine.
 //!
-//! Version 1 is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":1}`. The rows follow
-//! (`record`, `entry`, `tail`), each with its owner. The last line is `{"end":{"rows":…,"sha256":…}}`, with the hash
-//! of all bytes before it. A value is text if it is valid UTF-8, and base64 otherwise. Other kinds of lines are
-//! refused, so they need another version in the first line.
+//! Version 2 is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":2}`. The second can be
+//! `{"secret":…}`, with the server's secret in base64. The rows follow (`record`, `entry`, `tail`), each with its owner.
+//! The last line is `{"end":{"rows":…,"sha256":…}}`, with the hash of all lines before it. A value is text if it is
+//! valid UTF-8, and base64 otherwise. Other kinds of lines are refused, so they need another version in the first line.
+//!
+//! Empty lines, lines that begin with `#`, and blanks around a line are ignored, also by the hash.
+//!
+//! Version 1 has no secret, and only the values of the store's format 2.
 
 use crate::backend::is_contact;
 use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
@@ -14,12 +18,33 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stentor_engine::LogId;
 
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
+
+/// The server's secret. Login tokens are only valid with it, so it belongs to the rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Secret(pub [u8; 32]);
+
+impl Secret {
+    pub(crate) fn line(&self) -> Line {
+        Line::Secret(STANDARD.encode(self.0))
+    }
+
+    pub(crate) fn decode(text: &str) -> Option<Self> {
+        STANDARD.decode(text).ok()?.try_into().ok().map(Self)
+    }
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Secret(..)")
+    }
+}
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Line {
     StentorExport(u32),
+    Secret(String),
     Record(Owned<RecordLine>),
     Entry(Owned<EntryLine>),
     Tail(Owned<TailLine>),
@@ -99,7 +124,7 @@ impl TryFrom<Line> for OwnedRow {
                 (kind, owner, Row::Entry { id: LogId(id), contact, value: value.try_into()? })
             }
             Line::Tail(Owned { kind, owner, row: TailLine { id } }) => (kind, owner, Row::Tail(LogId(id))),
-            Line::StentorExport(_) | Line::End(_) => return Err("it is no row"),
+            Line::StentorExport(_) | Line::Secret(_) | Line::End(_) => return Err("it is no row"),
         };
         if !kind.is_ascii_alphabetic() {
             return Err("the kind of the owner is no letter");

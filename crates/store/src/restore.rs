@@ -2,8 +2,7 @@
 
 use crate::backend::{Backend, Fault};
 use crate::directory::{Directory, DirectoryError, sync_directory};
-use crate::export::Summary;
-use crate::export_format::{End, Line, VERSION};
+use crate::export_format::{End, Line, Secret, VERSION};
 use crate::limits::{EXPORT_LINE_BYTES_MAX, RESTORE_BYTES_MAX, RESTORE_ROWS_MAX};
 use crate::row::OwnedRow;
 use crate::store::{Config, Engine, OpenError, open_backend};
@@ -11,6 +10,15 @@ use sha2::{Digest, Sha256};
 use std::fs;
 use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
+
+/// The result of an import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Imported {
+    /// Records, log entries and tails.
+    pub rows: u64,
+    /// The secret of the server that wrote the export, if the export has it. The caller stores it.
+    pub secret: Option<Secret>,
+}
 
 /// Why an import failed. [`import`] leaves no store behind. [`restore`] leaves one that must be deleted.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +49,14 @@ pub enum ImportError {
     /// The engine failed.
     #[error(transparent)]
     Store(#[from] Fault),
+    /// A later version of this program wrote the export. No row was imported.
+    #[error(
+        "the export has version {0}, where 1 to {VERSION} are known; use a later version of this program"
+    )]
+    Newer(u32),
+    /// The input does not begin like an export. No row was imported.
+    #[error("this is no export")]
+    NoExport,
     /// A line does not have this format.
     #[error("line {line}: {reason}")]
     Line {
@@ -62,7 +78,7 @@ pub enum ImportError {
 ///
 /// # Errors
 /// See [`ImportError`]. No store exists then.
-pub fn import(config: &Config, from: impl BufRead) -> Result<Summary, ImportError> {
+pub fn import(config: &Config, from: impl BufRead) -> Result<Imported, ImportError> {
     if config.engine == Engine::Memory {
         return Err(ImportError::Memory);
     }
@@ -102,7 +118,7 @@ fn discard(draft: &Path, config: &Config) -> Result<(), ImportError> {
     Ok(())
 }
 
-fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Summary, ImportError> {
+fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Imported, ImportError> {
     let mut backend = open_backend(&Config { directory: draft.to_owned(), ..config.clone() })?;
     let summary = restore(&mut *backend, from)?;
     drop(backend);
@@ -116,7 +132,7 @@ fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Sum
 ///
 /// # Errors
 /// See [`ImportError`]. Except after [`ImportError::HasRows`], the store has some of the rows.
-pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Summary, ImportError> {
+pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Imported, ImportError> {
     let mut is_empty = true;
     backend.reader().rows(&mut |_| {
         is_empty = false;
@@ -126,13 +142,15 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Summary,
         return Err(ImportError::HasRows);
     }
     let mut lines = Lines { from, hash: Sha256::new(), line: 0 };
-    match lines.next()? {
-        Some((Line::StentorExport(VERSION), _)) => {}
-        Some((Line::StentorExport(version), _)) => {
-            return Err(lines.fault(format!("version {version} of the format, where {VERSION} is known")));
+    match lines.next() {
+        Ok(Some((Line::StentorExport(1..=VERSION), _))) => {}
+        Ok(Some((Line::StentorExport(version), _))) if version > VERSION => {
+            return Err(ImportError::Newer(version));
         }
-        _ => return Err(lines.fault("this is no export".to_owned())),
+        Ok(_) | Err(ImportError::Line { .. }) => return Err(ImportError::NoExport),
+        Err(error) => return Err(error),
     }
+    let mut secret = None;
     let (mut rows, mut waiting, mut bytes) = (0, Vec::new(), 0);
     loop {
         let Some((line, hash_before)) = lines.next()? else { return Err(ImportError::Truncated(lines.line)) };
@@ -141,6 +159,11 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Summary,
                 return Err(ImportError::Damaged);
             }
             break;
+        }
+        if let (Line::Secret(text), None, 0) = (&line, secret, rows) {
+            let invalid = || lines.fault("the secret is not 32 bytes in base64".to_owned());
+            secret = Some(Secret::decode(text).ok_or_else(invalid)?);
+            continue;
         }
         let row = OwnedRow::try_from(line).map_err(|reason| lines.fault(reason.to_owned()))?;
         bytes += row.row.value_bytes();
@@ -155,7 +178,7 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Summary,
         return Err(lines.fault("something stands after the end".to_owned()));
     }
     backend.restore(waiting)?;
-    Ok(Summary { rows })
+    Ok(Imported { rows, secret })
 }
 
 struct Lines<R> {
@@ -167,19 +190,27 @@ struct Lines<R> {
 impl<R: BufRead> Lines<R> {
     /// The next line, and the hash of all lines before it.
     fn next(&mut self) -> Result<Option<(Line, Sha256)>, ImportError> {
-        let mut text = Vec::new();
-        let length = (&mut self.from).take(EXPORT_LINE_BYTES_MAX as u64).read_until(b'\n', &mut text)?;
-        if length == 0 {
-            return Ok(None);
-        }
-        self.line += 1;
-        let is_whole = text.last() == Some(&b'\n');
-        if !is_whole && length == EXPORT_LINE_BYTES_MAX {
-            return Err(self.fault("it is too long".to_owned()));
-        }
+        let mut read = Vec::new();
+        let (text, is_whole) = loop {
+            read.clear();
+            let length = (&mut self.from).take(EXPORT_LINE_BYTES_MAX as u64).read_until(b'\n', &mut read)?;
+            if length == 0 {
+                return Ok(None);
+            }
+            self.line += 1;
+            let is_whole = read.last() == Some(&b'\n');
+            if !is_whole && length == EXPORT_LINE_BYTES_MAX {
+                return Err(self.fault("it is too long".to_owned()));
+            }
+            let text = read.trim_ascii();
+            if !text.is_empty() && !text.starts_with(b"#") {
+                break (text, is_whole);
+            }
+        };
         let before = self.hash.clone();
-        self.hash.update(&text);
-        match serde_json::from_slice(&text) {
+        self.hash.update(text);
+        self.hash.update(b"\n");
+        match serde_json::from_slice(text) {
             Ok(line) => Ok(Some((line, before))),
             Err(error) if !is_whole && error.is_eof() => Err(ImportError::Truncated(self.line)),
             // The parser's own message quotes the line, which may contain secrets.

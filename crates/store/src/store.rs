@@ -2,6 +2,7 @@
 
 use crate::backend::{Backend, Failure, Fault, Having, Reader};
 use crate::directory::{Directory, DirectoryError};
+use crate::export_format::Secret;
 use crate::limits::{QUESTIONS_WAITING_MAX, READERS, SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
 use crate::memory::MemoryBackend;
 use crate::queue::{NotTaken, Queue};
@@ -164,6 +165,7 @@ pub struct Question {
 #[derive(Clone)]
 pub struct Store {
     inner: Arc<Inner>,
+    secret: Option<Secret>,
 }
 
 struct Inner {
@@ -238,7 +240,17 @@ impl Store {
             let (questions, arbiters) = (Arc::clone(&inner.questions), Arc::clone(&inner.arbiters));
             inner.start("store-reader", move || readers::run(&*reader, &questions, &arbiters))?;
         }
-        Ok(Self { inner: Arc::new(inner) })
+        Ok(Self { inner: Arc::new(inner), secret: None })
+    }
+
+    /// The same store, whose exports include this secret.
+    #[must_use]
+    pub fn with_secret(self, secret: Option<Secret>) -> Self {
+        Self { inner: Arc::clone(&self.inner), secret }
+    }
+
+    pub(crate) fn secret(&self) -> Option<Secret> {
+        self.secret
     }
 
     /// Sets the receiver of an arbiter's results. Must be called before its first write.

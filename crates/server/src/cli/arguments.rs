@@ -94,7 +94,7 @@ pub enum Command {
     Cluster(ClusterCommand),
     /// Write a consistent copy of all data to a file
     Backup {
-        /// The file to write, which must not exist yet
+        /// The file to write, which must not exist yet, or - for the standard output
         #[arg(value_name = "FILE")]
         path: PathBuf,
     },
@@ -102,7 +102,7 @@ pub enum Command {
     ///
     /// The backup may come from a store of another engine. The store's folder must be empty, or not exist.
     Restore {
-        /// The file that `stentor backup` wrote
+        /// The file that `stentor backup` wrote, or - for the standard input
         #[arg(value_name = "FILE")]
         path: PathBuf,
     },

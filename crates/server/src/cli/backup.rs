@@ -1,32 +1,85 @@
 //! `stentor backup`: the running server writes the backup. If no server runs, the command reads the store itself.
 
+use std::fmt::Display;
+use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use stentor_config::Config;
+use stentor_store::Store;
 
 use super::accounts::unexpected;
 use super::output::{Failure, FailureKind, Output};
 use super::{ConfigSource, connect, restore};
-use crate::control::{BackupReport, ControlClient, ControlRequest, ControlResponse};
+use crate::control::{BackupReport, ControlClient, ControlErrorKind, ControlRequest, ControlResponse};
 
-/// Writes a backup to `path`, which must not exist.
+/// Writes a backup to `path`, which must not exist. `-` is the standard output.
 pub(super) fn run(source: &ConfigSource, path: &Path, output: &Output) -> Result<(), Failure> {
+    let origin = origin(source, output)?;
+    if path == Path::new("-") {
+        return print(origin);
+    }
     // The server may run in another folder, so the path must be absolute.
     let path = std::path::absolute(path)?;
-    let report = match connect(source, output) {
-        Ok(client) => by_server(client, path)?,
-        Err(failure) if failure.kind == FailureKind::NotRunning => {
-            let config = source.read()?.config;
-            if !has_store(&config) {
-                return Err(failure);
-            }
-            by_store(&config, path)?
-        }
-        Err(failure) => return Err(failure),
+    let report = match origin {
+        Origin::Server(client) => by_server(client, path)?,
+        Origin::Store(config) => by_store(&config, |store| {
+            crate::operations::write_backup(store, path)
+                .map_err(|error| Failure::new(error.kind, error.message))
+        })?,
     };
     output.print(&report, |report| {
         vec![format!("{}: {} rows, {} bytes", report.path.display(), report.rows, report.bytes)]
     })
+}
+
+/// Who reads the data.
+enum Origin {
+    Server(ControlClient),
+    Store(Box<Config>),
+}
+
+fn origin(source: &ConfigSource, output: &Output) -> Result<Origin, Failure> {
+    match connect(source, output) {
+        Err(failure) if failure.kind == FailureKind::NotRunning => {
+            let config = source.read()?.config;
+            if has_store(&config) { Ok(Origin::Store(Box::new(config))) } else { Err(failure) }
+        }
+        connected => connected.map(Origin::Server),
+    }
+}
+
+/// Writes a backup to the standard output. It is a failure if the reader does not take all of it.
+fn print(origin: Origin) -> Result<(), Failure> {
+    let mut out = io::stdout().lock();
+    if out.is_terminal() {
+        let message =
+            "a backup has secrets, and is not written to a terminal: pipe it to a program, or name a file";
+        return Err(Failure::of(FailureKind::Usage, message));
+    }
+    let incomplete =
+        |why: &dyn Display| Failure::new(ControlErrorKind::Fault, format!("the backup is incomplete: {why}"));
+    match origin {
+        Origin::Store(config) => {
+            by_store(&config, |store| store.export(&mut out).map(drop).map_err(|error| incomplete(&error)))
+        }
+        Origin::Server(mut client) => {
+            client.ask(&ControlRequest::BackupStream)?;
+            copy(client.into_rest()?, out).map_err(|error| incomplete(&error))
+        }
+    }
+}
+
+/// Copies a backup, and checks that it has its last line.
+fn copy(from: impl BufRead, to: impl Write) -> io::Result<()> {
+    let (mut to, mut is_whole) = (BufWriter::new(to), false);
+    for line in from.split(b'\n') {
+        let line = line?;
+        is_whole = line.starts_with(br#"{"end":"#) && line.ends_with(b"}}");
+        to.write_all(&line)?;
+        to.write_all(b"\n")?;
+    }
+    to.flush()?;
+    if is_whole { Ok(()) } else { Err(io::Error::other("the server ended it; its log says why")) }
 }
 
 fn by_server(mut client: ControlClient, path: PathBuf) -> Result<BackupReport, Failure> {
@@ -41,13 +94,29 @@ fn has_store(config: &Config) -> bool {
     config.store.embedded().is_none() || config.store.path.exists()
 }
 
-fn by_store(config: &Config, path: PathBuf) -> Result<BackupReport, Failure> {
+fn by_store<T>(config: &Config, write: impl FnOnce(&Store) -> Result<T, Failure>) -> Result<T, Failure> {
     let store = restore::open_to_read(config)?;
-    let written = crate::operations::write_backup(&store, path);
+    let written = write(&store);
     store.close();
     if config.store.embedded().is_some() {
         // If root has opened the store, there may be new files that the server's user cannot open.
         restore::give_to_owner(&config.store.path, &config.data)?;
     }
-    written.map_err(|error| Failure::new(error.kind, error.message))
+    written
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backup_without_its_end_is_a_failure() {
+        let whole = "{\"stentor_export\":2}\n{\"end\":{\"rows\":0}}\n";
+        let mut copied = Vec::new();
+        copy(whole.as_bytes(), &mut copied).unwrap();
+        assert_eq!(copied, whole.as_bytes());
+        for end in 0..whole.len() - 1 {
+            assert!(copy(&whole.as_bytes()[..end], io::sink()).is_err(), "{end}");
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{BufRead, BufReader, ErrorKind};
+use std::io::{BufRead, BufReader, ErrorKind, Read};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use stentor_engine::MemberId;
 use stentor_entities::user::collection;
 use stentor_files::TextReader;
 use stentor_store::postgres::Postgres;
-use stentor_store::{Backend, Having, ImportError, LaneId, Shared, Store, Summary};
+use stentor_store::{Backend, Having, ImportError, Imported, LaneId, Secret, Shared, Store};
 
 use super::files::failure;
 use super::output::{Failure, Output};
@@ -22,7 +22,7 @@ use crate::wiring;
 /// Accounts that are read at once.
 const ACCOUNTS_PAGE: usize = 1_000;
 
-/// Creates the store of `config` from the backup at `path`.
+/// Creates the store of `config` from the backup at `path`. `-` is the standard input.
 pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), Failure> {
     // The store's own lock would refuse too, but this message says what to do.
     if ControlClient::connect(&config.control.socket).is_ok() {
@@ -31,7 +31,10 @@ pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), F
             "the server is running: stop it with `stentor stop` first",
         ));
     }
-    let file = File::open(path).map_err(|error| failure(path, &error))?;
+    let file: Box<dyn Read> = match path == Path::new("-") {
+        true => Box::new(std::io::stdin()),
+        false => Box::new(File::open(path).map_err(|error| failure(path, &error))?),
+    };
     let input = BufReader::new(TextReader::new(file));
     let (place, imported) = match config.store.embedded() {
         Some(store) => {
@@ -46,6 +49,7 @@ pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), F
     };
     let is_partly_there = config.store.embedded().is_none();
     let summary = imported.map_err(|error| not_imported(error, path, &place, is_partly_there))?;
+    let has_secret = restore_secret(config, summary.secret)?;
     let unserved = not_served(config);
     if config.store.embedded().is_some() {
         // The store was opened again, which creates new files.
@@ -58,8 +62,41 @@ pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), F
         );
         output.warning(&text, None);
     }
+    if !has_secret {
+        let text = format!(
+            "this backup is of an older version, and lacks the server's secret: before the first start, copy the old \
+             server's file `secret` to {}. Without it, clients that use a login token need their password again",
+            config.data.display()
+        );
+        output.warning(&text, None);
+    }
     let data = serde_json::json!({ "rows": summary.rows, "store": place });
     output.print(&data, |_| vec![format!("{place}: {} rows", summary.rows)])
+}
+
+/// Stores the secret of the backup where the server looks for it. Returns whether there is a secret now.
+fn restore_secret(config: &Config, secret: Option<Secret>) -> Result<bool, Failure> {
+    match (secret, config.store.embedded()) {
+        (None, _) => return Ok(kept_secret(config).is_ok_and(|kept| kept.is_some())),
+        (Some(secret), Some(_)) => {
+            let file = wiring::replace_secret(&config.data, secret).map_err(|error| unavailable(&error))?;
+            give_to_owner(&file, &config.data)?;
+        }
+        (Some(secret), None) => {
+            shared(config)?.replace_secret(secret).map_err(|error| unavailable(&error))?
+        }
+    }
+    Ok(true)
+}
+
+/// The secret with which the server would start. `None` if it would make a new one.
+fn kept_secret(config: &Config) -> Result<Option<Secret>, Failure> {
+    if config.store.embedded().is_none()
+        && let Some(secret) = shared(config)?.kept_secret().map_err(|error| unavailable(&error))?
+    {
+        return Ok(Some(secret));
+    }
+    wiring::secret_in(&config.data).map_err(|error| unavailable(&error))
 }
 
 /// Gives the file or folder at `path`, with its content, to the owner of `folder`. So a server that has its own user
@@ -111,10 +148,10 @@ fn not_imported(error: ImportError, path: &Path, place: &str, is_partly_there: b
                 "{place} already has accounts, but a backup needs an empty database: set another one in store.url"
             ),
         ),
-        ImportError::Line { line: 1, reason } => {
-            let message = format!("{}: this is not a backup of Stentor ({reason})", path.display());
-            (ControlErrorKind::Refused, message)
+        ImportError::NoExport => {
+            (ControlErrorKind::Refused, format!("{}: this is not a backup of Stentor", path.display()))
         }
+        error @ ImportError::Newer(_) => (ControlErrorKind::Refused, format!("{}: {error}", path.display())),
         error if is_partly_there => (
             ControlErrorKind::Fault,
             format!(
@@ -161,7 +198,7 @@ pub(super) fn open(config: &Config) -> Result<Store, Failure> {
 }
 
 /// Restores into the shared store of a cluster. No member may run, since nobody else may write at the same time.
-fn restore_shared(config: &Config, input: impl BufRead) -> Result<Result<Summary, ImportError>, Failure> {
+fn restore_shared(config: &Config, input: impl BufRead) -> Result<Result<Imported, ImportError>, Failure> {
     Ok(stentor_store::restore(&mut *alone(config)?, input))
 }
 
@@ -181,10 +218,11 @@ fn unavailable(error: &dyn Display) -> Failure {
 /// Opens the store only to read. A database may be in use by another server, or by the members of a cluster. A writer
 /// would lock them out.
 pub(super) fn open_to_read(config: &Config) -> Result<Store, Failure> {
+    let secret = kept_secret(config)?;
     if config.store.embedded().is_some() {
-        return open(config);
+        return Ok(open(config)?.with_secret(secret));
     }
     let lane = LaneId { member: MemberId(0), lane: 0 };
     let backend = shared(config)?.backend(lane).map_err(|error| unavailable(&error))?;
-    Store::over(backend).map_err(|error| unavailable(&error))
+    Ok(Store::over(backend).map_err(|error| unavailable(&error))?.with_secret(secret))
 }

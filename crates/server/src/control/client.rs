@@ -96,4 +96,14 @@ impl ControlClient {
         }
         Ok(decode_reply(&line)?)
     }
+
+    /// The bytes that follow a reply, up to the end of the connection.
+    ///
+    /// # Errors
+    /// The connection is broken.
+    pub fn into_rest(self) -> Result<impl BufRead, ClientError> {
+        // A backup waits for another one that is being written.
+        self.stream.get_ref().set_read_timeout(Some(crate::limits::CONTROL_LONG))?;
+        Ok(self.stream)
+    }
 }

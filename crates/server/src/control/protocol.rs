@@ -150,6 +150,8 @@ pub enum ControlRequest {
         /// Its absolute path.
         path: PathBuf,
     },
+    /// Send a consistent copy of the store. It follows the reply on this connection, which then ends.
+    BackupStream,
     /// The state of the cluster as this member sees it.
     ClusterStatus,
     /// The member that serves an account.
@@ -202,6 +204,7 @@ impl ControlRequest {
             | Self::Peer { .. }
             | Self::DnsCheck { .. } => CONTROL_LONG,
             Self::Status
+            | Self::BackupStream
             | Self::UserAdd { .. }
             | Self::UserPasswd { .. }
             | Self::UserDisable { .. }

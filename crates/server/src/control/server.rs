@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use stentor_config::limits::SOCKET_NEW;
 use stentor_runtime::Rarely;
+use stentor_store::Store;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinSet;
@@ -19,7 +20,9 @@ use tokio::time::timeout;
 use super::error::{ControlError, ControlErrorKind};
 use super::line::{decode_request, encode_reply};
 use super::protocol::{ControlRequest, ControlResponse};
-use crate::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_IDLE, CONTROL_LINGER, CONTROL_REQUEST_BYTES_MAX};
+use crate::limits::{
+    BACKUP_STALL, CONTROL_CONNECTIONS_MAX, CONTROL_IDLE, CONTROL_LINGER, CONTROL_REQUEST_BYTES_MAX,
+};
 
 /// The answer to a request, as a future.
 pub type ControlFuture<'a> = Pin<Box<dyn Future<Output = Result<ControlResponse, ControlError>> + Send + 'a>>;
@@ -28,6 +31,11 @@ pub type ControlFuture<'a> = Pin<Box<dyn Future<Output = Result<ControlResponse,
 pub trait ControlHandler: Send + Sync + 'static {
     /// Carries out one request.
     fn handle(&self, request: ControlRequest) -> ControlFuture<'_>;
+
+    /// The store to send, after [`ControlRequest::BackupStream`] was granted.
+    fn store(&self) -> Option<Store> {
+        None
+    }
 }
 
 /// Why there is no control socket.
@@ -134,6 +142,7 @@ async fn converse(stream: UnixStream, handler: Arc<impl ControlHandler>) {
     }
     let mut stream = BufReader::new(stream);
     while let Some(request) = read_request(&mut stream).await {
+        let is_backup = matches!(request, Ok(ControlRequest::BackupStream));
         let answer = match request {
             Ok(request) => carry_out(request, &*handler).await,
             Err(error) => Err(error),
@@ -143,7 +152,20 @@ async fn converse(stream: UnixStream, handler: Arc<impl ControlHandler>) {
         if !reply(&mut stream, &answer).await || is_lost {
             return;
         }
+        if let Some(store) = handler.store().filter(|_| is_backup && answer.is_ok()) {
+            if let Err(error) = send_backup(store, stream.into_inner()).await {
+                tracing::warn!(%error, "could not send a whole backup");
+            }
+            return;
+        }
     }
+}
+
+async fn send_backup(store: Store, stream: UnixStream) -> io::Result<()> {
+    let mut stream = stream.into_std()?;
+    stream.set_nonblocking(false)?;
+    stream.set_write_timeout(Some(BACKUP_STALL))?;
+    tokio::task::spawn_blocking(move || store.export(&mut stream).map(drop).map_err(io::Error::other)).await?
 }
 
 /// The socket's mode already keeps others out, but some file systems ignore modes.

@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock};
 
 use stentor_config::Config;
+use stentor_store::Store;
 use tokio::sync::watch;
 
 use super::server::{Phase, Server};
@@ -59,5 +60,9 @@ impl ControlHandler for Desk {
             Some(server) => server.handle(request),
             None => Box::pin(async move { self.starting(&request) }),
         }
+    }
+
+    fn store(&self) -> Option<Store> {
+        self.running.get()?.store()
     }
 }

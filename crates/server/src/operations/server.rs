@@ -9,6 +9,7 @@ use stentor_net::federation::Federation;
 use stentor_net::{Certificates, Services};
 use stentor_runtime::Derive;
 use stentor_runtime::cluster::ClusterHandle;
+use stentor_store::Store;
 use stentor_upload::SlotKey;
 use tokio::sync::watch;
 
@@ -198,6 +199,10 @@ impl Server {
 }
 
 impl ControlHandler for Server {
+    fn store(&self) -> Option<Store> {
+        Some(self.connections.services.administration.store().clone())
+    }
+
     fn handle(&self, request: ControlRequest) -> ControlFuture<'_> {
         Box::pin(async move {
             match request {
@@ -237,6 +242,7 @@ impl ControlHandler for Server {
                     Ok(ControlResponse::Done)
                 }
                 ControlRequest::Backup { path } => self.operator.backup(path).await,
+                ControlRequest::BackupStream => Ok(ControlResponse::Done),
                 ControlRequest::ArchiveRead { jid, after } => self.operator.archive(jid, after).await,
                 ControlRequest::ArchiveDelete { jid, before } => {
                     self.operator.delete_archive(jid, before.as_deref()).await

@@ -14,11 +14,12 @@ use stentor_runtime::cluster::{
     Cluster, ClusterConfig, ClusterHandle, EndingError, Endpoint, JoinError, Joined, TlsMaterial,
 };
 use stentor_store::postgres::{Postgres, PostgresConfig};
-use stentor_store::{LaneId, Shared, Store};
+use stentor_store::{LaneId, Secret, Shared, Store};
 use tokio::sync::oneshot;
 
 use super::error::{ServeError, Unusable, unusable};
 use super::ports::listen_hint;
+use super::secret::{offered_secret, secret};
 use super::settings::{self, identity};
 use crate::limits::{LEASE_CHECK, LEAVE_TIME};
 
@@ -32,28 +33,39 @@ pub(crate) struct Ground {
     pub(crate) secret: ServerSecret,
 }
 
+impl Ground {
+    fn new(store: Store, secret: Secret, joined: Option<Joined>) -> Self {
+        let membership = joined.as_ref().map_or_else(Membership::alone, Joined::membership);
+        Self {
+            store: store.with_secret(Some(secret)),
+            membership,
+            joined,
+            secret: ServerSecret::new(secret.0),
+        }
+    }
+}
+
 /// Opens the store. A member of a cluster joins first. This waits as long as the database does not answer, or a dead
 /// member with this name has a lease.
 pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
     if let Some(embedded) = config.store.embedded() {
         let store = blocking(move || Store::open(&embedded)).await??;
-        let secret = settings::secret(&config.data)?;
-        return Ok(Ground { store, membership: Membership::alone(), joined: None, secret });
+        return Ok(Ground::new(store, secret(&config.data)?, None));
     }
     let database = database(config)?;
-    let offered = settings::offered_secret(&config.data)?;
+    let offered = offered_secret(&config.data)?;
     tracing::info!(url = config.store.url, "opening the store");
     let claimed_by = config.cluster.as_ref().map(|member| member.id.clone());
     let opened = blocking(move || {
         let postgres = Postgres::open(&database)?;
         claimed_by.map_or(Ok(()), |cluster| postgres.claim(&cluster))?;
-        let secret = ServerSecret::new(postgres.secret(offered)?);
+        let secret = Secret(postgres.secret(offered)?);
         Ok::<_, ServeError>((postgres, secret))
     });
     let (postgres, secret) = opened.await??;
     let Some(member) = &config.cluster else {
         let store = blocking(move || Ok::<_, ServeError>(Store::over(postgres.alone()?)?)).await??;
-        return Ok(Ground { store, membership: Membership::alone(), joined: None, secret });
+        return Ok(Ground::new(store, secret, None));
     };
     let joining = cluster(config, member)?;
     tracing::info!(name = member.name, cluster = member.id, "joining");
@@ -64,7 +76,7 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
     let store = blocking(move || {
         Store::over(postgres.backend(lane).map_err(ServeError::Lane)?).map_err(ServeError::from)
     });
-    Ok(Ground { store: store.await??, membership: joined.membership(), joined: Some(joined), secret })
+    Ok(Ground::new(store.await??, secret, Some(joined)))
 }
 
 /// Runs work that waits for the store on a thread of its own, so that signals are still handled. If a signal ends the

@@ -8,6 +8,7 @@ mod federation;
 mod http;
 mod metrics;
 mod ports;
+mod secret;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub(crate) use federation::{
 };
 pub(crate) use http::{Http, Running};
 pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
+pub(crate) use secret::{replace_secret, secret_in};
 pub(crate) use settings::{
     address_limits, certificates, derive, hosts, oldest_tls, session_limits, stream_settings,
 };

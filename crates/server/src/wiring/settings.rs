@@ -1,8 +1,5 @@
 //! Passes the configuration to the parts of the server.
 
-use std::fs;
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -25,6 +22,7 @@ use stentor_xmpp::ns;
 use zeroize::Zeroizing;
 
 use super::error::{Unusable, unusable};
+use super::secret::random_secret;
 use crate::process;
 
 /// The settings of the entities.
@@ -281,89 +279,7 @@ pub(crate) fn address_limits(config: &Config) -> AddressLimits {
     }
 }
 
-/// The secret of a server with a store of its own. It is created at the first start and kept. The salts of accounts
-/// that do not exist are made from it, and they must not change.
-pub(crate) fn secret(data: &Path) -> Result<ServerSecret, Unusable> {
-    let path = data.join(SECRET);
-    let secret = match kept_secret(&path)? {
-        Some(secret) => secret,
-        None => make_secret(&path).map_err(|error| unusable(&path, error))?,
-    };
-    Ok(ServerSecret::new(secret))
-}
-
-/// The secret that a server proposes to its database, which keeps the first one. If the server had a store of its own
-/// before, this is the secret of that store.
-pub(crate) fn offered_secret(data: &Path) -> Result<[u8; 32], Unusable> {
-    let path = data.join(SECRET);
-    let kept = kept_secret(&path)?;
-    kept.map_or_else(|| random_secret().map_err(|error| unusable(&path, error)), Ok)
-}
-
-/// The file in the data folder.
-const SECRET: &str = "secret";
-
-fn kept_secret(path: &Path) -> Result<Option<[u8; 32]>, Unusable> {
-    let mut file = match fs::File::open(path) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(unusable(path, error)),
-    };
-    let mode = file.metadata().map_err(|error| unusable(path, error))?.mode();
-    if mode & 0o007 != 0 {
-        let what = format!("everybody can read it (mode {:04o}); set the mode to 600", mode & 0o7777);
-        return Err(unusable(path, what));
-    }
-    let mut bytes = Vec::new();
-    let read = (&mut file).take(33).read_to_end(&mut bytes);
-    read.map_err(|error| unusable(path, error))?;
-    bytes.try_into().map(Some).map_err(|_| unusable(path, "it does not have 32 bytes"))
-}
-
-fn random_secret() -> io::Result<[u8; 32]> {
-    let mut secret = [0; 32];
-    getrandom::fill(&mut secret).map_err(|error| io::Error::other(error.to_string()))?;
-    Ok(secret)
-}
-
-fn make_secret(path: &Path) -> io::Result<[u8; 32]> {
-    let secret = random_secret()?;
-    // An incomplete secret would prevent every later start.
-    let draft = path.with_extension("draft");
-    // An existing draft is from a start that was interrupted.
-    let _ = fs::remove_file(&draft);
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-    file.write_all(&secret)?;
-    file.sync_all()?;
-    fs::rename(draft, path)?;
-    Ok(secret)
-}
-
 /// A setting as a count.
 pub(crate) fn count(setting: u64) -> usize {
     usize::try_from(setting).unwrap_or(usize::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::os::unix::fs::PermissionsExt;
-
-    #[test]
-    fn secret_is_created_once_and_private() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join(SECRET);
-        fs::write(path.with_extension("draft"), "ha").expect("a first start that was cut off");
-        make_secret(&path).expect("made");
-        let kept = kept_secret(&path).expect("readable");
-        assert!(kept.is_some());
-        secret(folder.path()).expect("as it is");
-        assert_eq!(kept_secret(&path).expect("readable"), kept);
-        let open = |mode| fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("set");
-        open(0o640);
-        assert_eq!(kept_secret(&path).expect("for a group"), kept);
-        open(0o644);
-        let refused = kept_secret(&path).expect_err("for everybody").to_string();
-        assert!(refused.contains("mode 0644"), "{refused}");
-    }
 }

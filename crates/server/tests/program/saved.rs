@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Stdio;
 
-use crate::process::{Server, initialised, run};
+use crate::process::{Server, initialised, run, stentor};
 
 /// A backup with an account of example.org.
 fn backup(folder: &Path) -> String {
@@ -26,6 +27,8 @@ fn resaved_backup_is_restored() {
     for (how, bytes) in [
         ("the line ends of Windows", format!("\u{feff}{windows}").into_bytes()),
         ("UTF-16", utf_16),
+        ("a comment and empty lines", format!("# Monday\n\n{}\n\n", text.replace('\n', "\n\n")).into()),
+        ("blanks", text.replace('\n', " \t\n  ").into()),
         ("no last line end", text.trim_end().into()),
     ] {
         fs::remove_dir_all(folder.join("data/store")).expect("removed");
@@ -51,4 +54,22 @@ fn restore_names_accounts_without_a_host() {
     assert!(restored.status.success());
     let told = String::from_utf8(restored.stderr).expect("text");
     assert!(told.starts_with("stentor: the backup has accounts of example.org (1)"), "{told}");
+}
+
+#[test]
+fn backup_of_a_stopped_server_goes_through_a_pipe() {
+    let (old, new) = (initialised(), initialised());
+    backup(old.path());
+    // The new server has made a secret of its own.
+    backup(new.path());
+    let secret = |folder: &Path, name: &str| fs::read(folder.join("data").join(name)).expect("it is there");
+    let own = secret(new.path(), "secret");
+    fs::remove_dir_all(new.path().join("data/store")).expect("removed");
+    let mut writer = stentor(old.path(), &["backup", "-"]).stdout(Stdio::piped()).spawn().expect("it runs");
+    let pipe = writer.stdout.take().expect("it is piped");
+    let restored = stentor(new.path(), &["restore", "-"]).stdin(pipe).output().expect("it runs");
+    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+    assert!(writer.wait().expect("it ends").success());
+    assert_eq!(secret(new.path(), "secret"), secret(old.path(), "secret"));
+    assert_eq!(secret(new.path(), "secret.old"), own);
 }

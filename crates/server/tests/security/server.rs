@@ -140,9 +140,11 @@ impl Server {
         Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
     }
 
-    /// Kills the process by `kill -9`, and starts another one with nothing but the data of an export.
+    /// Kills the process by `kill -9`, and starts another one with nothing but the data of an export, in a store of
+    /// its own.
     pub(crate) fn kill_and_restore(mut self, export: &Path) -> Self {
         self.kill();
+        self.settings.retain(|name, _| !name.starts_with("STENTOR__STORE__"));
         fs::remove_dir_all(self.folder.path().join("data")).expect("it is ours");
         let restored = self.command(&["restore", export.to_str().expect("UTF-8")]);
         assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));

@@ -1,7 +1,7 @@
 //! Stores that refuse writes while the server runs, and a backup that is restored into a database.
 
 #[path = "../support/postgres.rs"]
-mod database;
+pub(crate) mod database;
 
 use std::fs;
 use std::path::Path;

@@ -8,6 +8,7 @@ use crate::Row;
 use crate::client::{Client, attribute};
 use crate::scram::{Binding, mac};
 use crate::server::{PASSWORD, Server, address};
+use crate::stores::database::Postgres;
 
 pub(crate) const ROWS: &[Row] = &[
     ("S065 a token is its client's own, and ends with the password", tokens),
@@ -85,6 +86,33 @@ fn tokens(server: &Server) {
     is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
     operate(&["user", "remove", "s065@example.org"]);
     is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+}
+
+/// The backup is all that moves: to an empty data folder, to a database, and back.
+#[test]
+fn token_is_valid_after_a_restore() {
+    let mut server = Server::start(&[]);
+    server.account("s065@example.org");
+    let token = by_password(&server, PASSWORD);
+    let postgres = Postgres::start();
+    let mut places = vec![None];
+    places.extend(postgres.iter().flat_map(|postgres| [Some(postgres), None]));
+    let backup = server.folder().join("backup");
+    for place in places {
+        let written = server.command(&["backup", "-"]);
+        assert!(written.status.success(), "{}", String::from_utf8_lossy(&written.stderr));
+        std::fs::write(&backup, written.stdout).unwrap();
+        server = match place {
+            None => server.kill_and_restore(&backup),
+            Some(postgres) => {
+                std::fs::remove_file(server.folder().join("data/secret")).unwrap();
+                let settings = postgres.settings(server.folder()).into();
+                server.kill_and_move(settings, &backup)
+            }
+        };
+        let answer = by_token(&server, &token, PHONE, "HT-SHA-256-NONE");
+        assert!(answer.contains("<success"), "{answer}");
+    }
 }
 
 fn out_of_place(server: &Server) {

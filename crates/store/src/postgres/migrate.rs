@@ -6,8 +6,12 @@ use std::time::Duration;
 use tokio_postgres::Error;
 
 /// Each entry migrates the tables from the version before. Versions are counted from 1.
-const MIGRATIONS: &[&str] =
-    &[include_str!("sql/0001.sql"), include_str!("sql/0002.sql"), include_str!("sql/0003.sql")];
+const MIGRATIONS: &[&str] = &[
+    include_str!("sql/0001.sql"),
+    include_str!("sql/0002.sql"),
+    include_str!("sql/0003.sql"),
+    include_str!("sql/0004.sql"),
+];
 
 /// The longest time for the update of the tables to a new version. It may have to create an index of all messages.
 const TIME_MAX: Duration = Duration::from_secs(4 * 3_600);

@@ -29,6 +29,7 @@ mod trouble;
 pub use config::{PostgresConfig, PostgresError};
 
 use crate::backend::{Backend, Fault};
+use crate::export_format::Secret;
 use crate::register::{LaneId, Register, Shared};
 use config::Target;
 use lane::PostgresLane;
@@ -37,6 +38,7 @@ use std::fmt;
 use std::sync::Arc;
 use stentor_engine::{MemberId, RegisterReply, RegisterRequest};
 use tokio_postgres::Error;
+use tokio_postgres::types::ToSql;
 
 /// A store in a PostgreSQL database. Clones have connections of their own.
 pub struct Postgres {
@@ -79,15 +81,35 @@ impl Postgres {
     /// # Errors
     /// The database failed, or contains an invalid secret.
     pub fn secret(&self, offered: [u8; 32]) -> Result<[u8; 32], PostgresError> {
+        let agree = "UPDATE cluster SET secret = coalesce(secret, $1) RETURNING secret";
+        Ok(self.ask_secret(agree, &[&offered.as_slice()])?.map_or(offered, |agreed| agreed.0))
+    }
+
+    /// That secret, if a server has offered one.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn kept_secret(&self) -> Result<Option<Secret>, PostgresError> {
+        self.ask_secret("SELECT secret FROM cluster", &[])
+    }
+
+    /// Replaces that secret by the one of a backup. No server may run.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn replace_secret(&self, secret: Secret) -> Result<(), PostgresError> {
+        self.ask_secret("UPDATE cluster SET secret = $1 RETURNING secret", &[&secret.0.as_slice()]).map(drop)
+    }
+
+    fn ask_secret(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Result<Option<Secret>, PostgresError> {
         let mut session = Session::new(Arc::clone(&self.target), Purpose::Register)?;
-        let agreed = outside(|| {
+        let kept = outside(|| {
             session.retry(self.target.patience, async |live| {
-                let agree = "UPDATE cluster SET secret = coalesce(secret, $1) RETURNING secret";
-                live.client.query_one(agree, &[&offered.as_slice()]).await?.try_get::<_, Vec<u8>>(0)
+                live.client.query_one(sql, values).await?.try_get::<_, Option<Vec<u8>>>(0)
             })
         });
-        let agreed = agreed.map_err(|trouble| self.failed(&trouble))?;
-        agreed.try_into().map_err(|_| PostgresError::Database {
+        let kept = kept.map_err(|trouble| self.failed(&trouble))?;
+        kept.map(|bytes| bytes.try_into().map(Secret)).transpose().map_err(|_| PostgresError::Database {
             place: self.target.place.clone(),
             reason: "the secret in its table \"cluster\" does not have 32 bytes".to_owned(),
         })

@@ -4,8 +4,11 @@ use crate::engines::*;
 use bytes::Bytes;
 use stentor_engine::{Append, Expect, LogId, Write};
 use stentor_store::{
-    Backend, Config, Engine, ImportError, MemoryBackend, Summary, export, import, open_backend, restore,
+    Backend, Config, Engine, ImportError, Imported, MemoryBackend, Secret, export, import, open_backend,
+    restore,
 };
+
+const SECRET: Secret = Secret([7; 32]);
 
 /// Rows of every kind, with a removed entry, a tail beyond the last entry, and bytes that are not UTF-8.
 fn full(backend: &mut dyn Backend) {
@@ -32,7 +35,7 @@ fn full(backend: &mut dyn Backend) {
 
 fn text_of(backend: &dyn Backend) -> String {
     let mut text = Vec::new();
-    export(&*backend.reader(), &mut text).unwrap();
+    export(&*backend.reader(), Some(SECRET), &mut text).unwrap();
     String::from_utf8(text).unwrap()
 }
 
@@ -47,7 +50,8 @@ fn sorted(text: &str) -> Vec<&str> {
 fn export_format_never_changes() {
     let mut memory = MemoryBackend::new();
     full(&mut memory);
-    let expected = r#"{"stentor_export":1}
+    let expected = r#"{"stentor_export":2}
+{"secret":"BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc="}
 {"entry":{"kind":"u","owner":"juliet@example.org","id":1,"value":""}}
 {"record":{"kind":"u","owner":"juliet@example.org","collection":"roster","key":"","version":1,"value":""}}
 {"tail":{"kind":"u","owner":"juliet@example.org","id":1}}
@@ -72,7 +76,7 @@ fn export_moves_between_all_engines() {
         for to in [Engine::Fjall, Engine::Sled] {
             let parent = tempfile::tempdir().unwrap();
             let config = Config::new(to, parent.path().join("store"));
-            assert_eq!(import(&config, text.as_bytes()).unwrap(), Summary { rows: 8 });
+            assert_eq!(import(&config, text.as_bytes()).unwrap(), Imported { rows: 8, secret: Some(SECRET) });
             let backend = open_backend(&config).unwrap();
             assert_eq!(sorted(&text_of(&*backend)), sorted(&text), "{} to {}", from.name(), to.name());
             let again = import(&config, text.as_bytes()).unwrap_err();
@@ -138,8 +142,9 @@ fn a_refused_import_leaves_nothing() {
 fn import_error_names_the_line() {
     let row = |row: &str| format!("{{\"stentor_export\":1}}\n{row}\n");
     for (text, expected) in [
-        ("".to_owned(), "line 0: this is no export"),
-        ("{\"stentor_export\":2}\n".to_owned(), "line 1: version 2 of the format, where 1 is known"),
+        ("".to_owned(), "this is no export"),
+        ("{\"stentor_export\":3}\n".to_owned(), "the export has version 3, where 1 to 2 are known"),
+        (row(r#"{"secret":"Bwc="}"#), "line 2: the secret is not 32 bytes in base64"),
         (
             row(r#"{"tail":{"kind":"u","owner":"a@b.org","id":-1}}"#),
             "line 2: column 46 is not as in an export",

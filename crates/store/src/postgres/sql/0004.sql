@@ -1,0 +1,2 @@
+-- Version 4. No table changes. The values have new records and fields, which older programs would overlook or drop. The
+-- number keeps those programs out.
