@@ -8,19 +8,28 @@ use crate::hash::{Hash, Key};
 
 /// The secret that a component shares with this server.
 #[derive(Clone)]
-pub struct ComponentSecret(Zeroizing<Vec<u8>>);
+pub struct ComponentSecret(Vec<Zeroizing<Vec<u8>>>);
 
 impl ComponentSecret {
     /// The secret with these bytes.
     pub fn new(secret: &[u8]) -> Self {
-        Self(Zeroizing::new(secret.to_owned()))
+        Self(vec![Zeroizing::new(secret.to_owned())])
+    }
+
+    /// Also accepts another reading of the secret's file.
+    #[must_use]
+    pub fn or(mut self, other: Option<&[u8]>) -> Self {
+        self.0.extend(other.map(|other| Zeroizing::new(other.to_owned())));
+        self
     }
 
     /// Checks the handshake for a stream (3). The time does not depend on the difference.
     pub fn is_handshake(&self, handshake: &str, stream_id: &str) -> bool {
-        let text = Zeroizing::new([stream_id.as_bytes(), &self.0].concat());
-        Key::new(data_encoding::HEXLOWER.encode(Hash::Sha1.digest(&text).as_bytes()).into_bytes())
-            .is(handshake.trim().as_bytes())
+        self.0.iter().any(|reading| {
+            let text = Zeroizing::new([stream_id.as_bytes(), reading].concat());
+            let expected = data_encoding::HEXLOWER.encode(Hash::Sha1.digest(&text).as_bytes());
+            Key::new(expected.into_bytes()).is(handshake.trim().as_bytes())
+        })
     }
 }
 
@@ -43,5 +52,7 @@ mod tests {
         check("b09ea9b3b7f586be8a08d0a3dd7466f110aeb136", "3BF96D32", true);
         check("b09ea9b3b7f586be8a08d0a3dd7466f110aeb136", "3BF96D33", false);
         check("", "3BF96D32", false);
+        let either = ComponentSecret::new(b"other").or(Some(b"secret"));
+        assert!(either.is_handshake("b09ea9b3b7f586be8a08d0a3dd7466f110aeb136", "3BF96D32"));
     }
 }

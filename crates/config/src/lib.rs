@@ -69,7 +69,6 @@ pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use setting::{Change, Diff, Listed, Reload};
 pub use stentor_store::Engine;
-pub use store::first_line;
 pub use store::{ENGINES, StoreConfig, StoreEngine, StoreTls};
 pub use stream_management::StreamManagementConfig;
 pub use tls::{TlsConfig, TlsVersion};

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::certificate::{Check, Content};
 use super::mistake::{Mistake, Severity};
 use super::tree::{Table, Value};
-use super::{Config, StoreEngine, first_line};
+use super::{Config, StoreEngine};
 
 /// The mistakes in these files. `root` is the configuration as it is written.
 pub(super) fn check(config: &Config, root: &Table) -> Vec<Mistake> {
@@ -40,8 +40,11 @@ pub(super) fn check(config: &Config, root: &Table) -> Vec<Mistake> {
         let mut check = Check::new("calls", root.get("calls"));
         let allowed = "a file with the secret";
         let text = check.read("secret_file", path, Content::Secret, allowed);
-        if text.is_some_and(|text| text.trim_ascii().is_empty()) {
-            check.note(Severity::Error, "secret_file", format!("{} is empty", path.display()), allowed);
+        if let Some(text) = text
+            && let Err(why) = stentor_files::secret_line(&text)
+        {
+            let why = if text.trim_ascii().is_empty() { "is empty" } else { why };
+            check.note(Severity::Error, "secret_file", format!("{} {why}", path.display()), allowed);
         }
         mistakes.extend(check.mistakes);
     }
@@ -51,7 +54,7 @@ pub(super) fn check(config: &Config, root: &Table) -> Vec<Mistake> {
 /// Checks a file that has a secret in its first line.
 fn check_line(check: &mut Check<'_>, key: &str, path: &Path, content: Content, allowed: &str) {
     let text = check.read(key, path, content, allowed);
-    if let Some(Err(why)) = text.map(|text| first_line(&text)) {
+    if let Some(Err(why)) = text.map(|text| stentor_files::secret_line(&text)) {
         check.note(Severity::Error, key, format!("{} {why}", path.display()), allowed);
     }
 }

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use stentor_store::Engine;
-use zeroize::Zeroizing;
 
 use super::Config;
 use super::rule::{File, Integer, OneOf, Optional};
@@ -106,19 +105,6 @@ impl Component for StoreConfig {
         ),
         restart("authority", &At(|config: &mut Self| &mut config.authority, Optional(File))),
     ];
-}
-
-/// The password in a file's text: its first line.
-///
-/// # Errors
-/// The reason why there is no password.
-pub fn first_line(text: &[u8]) -> Result<Zeroizing<String>, &'static str> {
-    let line = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    match std::str::from_utf8(line) {
-        Ok("") => Err("has no password in its first line"),
-        Ok(line) => Ok(Zeroizing::new(line.to_owned())),
-        Err(_) => Err("has a first line that is not UTF-8: save the file in that encoding"),
-    }
 }
 
 /// Checks settings that depend on each other. Each mistake is reported at its place.

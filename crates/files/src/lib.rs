@@ -5,7 +5,9 @@
 //! which may hold a secret.
 
 mod pem;
+mod secret;
 mod text;
 
 pub use pem::{PemError, certificates, private_key, revocation_lists};
+pub use secret::{SecretLine, secret_line, unquoted};
 pub use text::{FileText, TextReader, read};

@@ -52,8 +52,10 @@ pub fn read_gossip_keys(path: &Path) -> Result<Vec<GossipKeyBytes>, GossipKeysEr
 fn gossip_keys(bytes: &[u8]) -> Result<Vec<GossipKeyBytes>, GossipKeysError> {
     let mut keys = Vec::new();
     for (number, line) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
-        let line = line.trim_ascii();
-        if line.is_empty() || line.starts_with(b"#") {
+        // Base64 has no `#`, so a comment can also follow a key.
+        let line = line.split(|byte| *byte == b'#').next().unwrap_or_default();
+        let line = stentor_files::unquoted(line.trim_ascii());
+        if line.is_empty() {
             continue;
         }
         let decoded = STANDARD.decode(line).map(Zeroizing::new).map_err(|_| GossipKeysError::Line(number))?;

@@ -99,8 +99,8 @@ pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
     let mut database =
         PostgresConfig::new(format!("{}?sslmode={mode}", store.url.as_deref().unwrap_or_default()));
     database.ca_file.clone_from(&store.authority);
-    let password = store.password_file.as_deref().map(settings::first_line).transpose()?;
-    database.password = password.map(|password| password.to_string());
+    let password = store.password_file.as_deref().map(settings::secret_line).transpose()?;
+    database.password = password.map(|password| password.plain.to_string());
     database.password_file.clone_from(&store.password_file);
     Ok(database)
 }

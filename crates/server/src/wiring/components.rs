@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::error::{ServeError, Unusable};
 use super::ports::Bound;
-use super::settings::first_line;
+use super::settings::secret_line;
 use crate::serve::listen;
 
 /// The components that may connect, as entities know them.
@@ -77,10 +77,11 @@ fn components(
     services: &Arc<Services>,
 ) -> Result<Arc<Components>, Unusable> {
     let known = config.components.secrets.iter().map(|(domain, path)| {
-        let secret = first_line(path)?;
+        let secret = secret_line(path)?;
         let names = config.components.names.get(domain).into_iter().flatten();
         let names = names.map(|name| name.as_str().into()).collect();
-        let secret = ComponentSecret::new(secret.as_bytes());
+        let secret = ComponentSecret::new(secret.plain.as_bytes())
+            .or(secret.verbatim.as_deref().map(String::as_bytes));
         Ok((domain.as_str().into(), KnownComponent { secret, names }))
     });
     let known: BTreeMap<_, _> = known.collect::<Result<_, Unusable>>()?;

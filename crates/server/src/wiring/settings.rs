@@ -78,18 +78,8 @@ pub(crate) fn call_servers(config: &Config) -> Result<CallServers, Unusable> {
         port: server.port,
         transport: server.transport.into(),
     };
-    let secret = match &config.calls.secret_file {
-        Some(path) => {
-            let text = text(path)?;
-            // Editors add a line end to a file.
-            let secret = text.trim_ascii();
-            if secret.is_empty() {
-                return Err(unusable(path, "is empty"));
-            }
-            Some(secret.into())
-        }
-        None => None,
-    };
+    let secret = config.calls.secret_file.as_deref().map(secret_line).transpose()?;
+    let secret = secret.map(|secret| secret.plain.as_bytes().into());
     Ok(CallServers { servers: config.calls.servers.iter().map(server).collect(), secret })
 }
 
@@ -251,9 +241,9 @@ pub(crate) fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unusable> {
     Ok(text.bytes)
 }
 
-/// The password or secret in the first line of a file.
-pub(crate) fn first_line(path: &Path) -> Result<Zeroizing<String>, Unusable> {
-    stentor_config::first_line(&text(path)?).map_err(|why| unusable(path, why))
+/// The password or secret in a file.
+pub(crate) fn secret_line(path: &Path) -> Result<stentor_files::SecretLine, Unusable> {
+    stentor_files::secret_line(&text(path)?).map_err(|why| unusable(path, why))
 }
 
 /// The limits of a connection.

@@ -144,7 +144,8 @@ fn load(files: &Files) -> Result<(String, Vec<String>), Vec<String>> {
     })?;
     let hosts = settings::certificates(&loaded.config).expect("the configuration was found to be right");
     let database = cluster::database(&loaded.config).expect("the same");
-    let component = settings::first_line(&loaded.config.components.secrets["irc.example"]).expect("the same");
+    let component =
+        settings::secret_line(&loaded.config.components.secrets["irc.example"]).expect("the same").plain;
     let calls = settings::call_servers(&loaded.config).expect("the same").secret;
     let cluster = loaded.config.cluster.as_ref().expect("it is a member");
     let TlsMaterial { authority, chain, key } = cluster::tls(cluster).expect("the same");
@@ -179,6 +180,29 @@ fn resaved_file_means_the_same() {
             let mut files = files.clone();
             files[number].1 = save(bytes);
             assert!(load(&files).as_ref() == Ok(&expected), "{name} with {how}");
+        }
+    }
+}
+
+#[test]
+fn decorated_secret_means_the_same() {
+    let files = clean();
+    let expected = load(&files);
+    let decorations: [(&str, Change); 5] = [
+        ("blanks", |text| text.lines().map(|line| format!(" {line} \t\n")).collect::<String>().into()),
+        ("empty lines", |text| format!("\n{}\n", text.replace('\n', "\n\n")).into()),
+        ("comments", |text| format!("# since Monday\n{text}# the end\n").into()),
+        ("quotes", |text| text.replace(last(text), &format!("\"{}\"", last(text))).into()),
+        ("single quotes", |text| text.replace(last(text), &format!("'{}'", last(text))).into()),
+    ];
+    fn last(text: &str) -> &str {
+        if text.starts_with("-----") { text.trim() } else { text.lines().last().expect("a line") }
+    }
+    for (how, decorate) in decorations {
+        for (number, (name, bytes)) in files.iter().enumerate().skip(1) {
+            let mut files = files.clone();
+            files[number].1 = decorate(str::from_utf8(bytes).expect("text"));
+            assert!(load(&files) == expected, "{name} with {how}: {:?}", load(&files).err());
         }
     }
 }

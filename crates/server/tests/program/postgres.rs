@@ -213,3 +213,23 @@ fn store_of_another_cluster_is_refused() {
         assert_eq!(server.end(), Some(0));
     }
 }
+
+/// Quotes and blanks around the password may be a decoration, or belong to it.
+#[test]
+fn both_readings_of_the_password_file_work() {
+    let Some(postgres) = Postgres::start() else { return };
+    let folder = initialised();
+    let settings = postgres.settings(folder.path());
+    let file = folder.path().join("password");
+    let line = format!("\"{}\" ", std::fs::read_to_string(&file).expect("it is there"));
+    std::fs::write(&file, format!("{line}\n")).expect("written");
+    let backs_up = || {
+        let output =
+            stentor(folder.path(), &["backup", "-"]).envs(settings.clone()).output().expect("it runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    };
+    backs_up();
+    let change = format!("ALTER ROLE stentor PASSWORD '{line}'");
+    assert!(Command::new("psql").args([&postgres.url, "-qc", &change]).status().expect("it runs").success());
+    backs_up();
+}

@@ -179,30 +179,26 @@ impl Target {
         })
     }
 
-    /// The settings for a connection at this time, without a host.
-    pub(super) fn config(&self) -> tokio_postgres::Config {
-        let mut config = self.config.clone();
+    /// The settings for a connection at this time, without a host. The second ones have the other reading of the
+    /// password's file, if there is one.
+    pub(super) fn configs(&self) -> (tokio_postgres::Config, Option<tokio_postgres::Config>) {
+        let with = |password: &str| self.config.clone().password(password).clone();
         if let Some(file) = &self.password_file {
-            match first_line(file) {
-                Ok(password) => drop(config.password(password)),
+            match password_in(file) {
+                Ok(read) => return (with(&read.plain), read.verbatim.map(|verbatim| with(&verbatim))),
                 Err(error) => {
                     let file = file.display();
                     tracing::warn!(%file, %error, "could not read the database's password; using the previous one");
                 }
             }
         }
-        config
+        (self.config.clone(), None)
     }
 }
 
-fn first_line(file: &Path) -> std::io::Result<String> {
+fn password_in(file: &Path) -> std::io::Result<stentor_files::SecretLine> {
     let text = stentor_files::read(file, PASSWORD_BYTES_MAX)?;
-    let line = text.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    match std::str::from_utf8(line) {
-        Ok("") => Err(std::io::Error::other("it has no password in its first line")),
-        Ok(line) => Ok(line.to_owned()),
-        Err(_) => Err(std::io::Error::other("its first line is not UTF-8")),
-    }
+    stentor_files::secret_line(&text.bytes).map_err(|why| std::io::Error::other(format!("it {why}")))
 }
 
 /// The hosts of a URL. The driver treats several hosts after `host=` as one, so they are split here.
@@ -372,16 +368,16 @@ mod tests {
         }
     }
 
-    /// The first line of the file is the password, as when the server starts.
+    /// The file is read as when the server starts.
     #[test]
     fn a_password_is_the_same_whichever_program_saved_it() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        for text in ["secret", "secret\n", "secret\r\nmore", "\u{feff}secret\n"] {
+        for text in ["secret", "secret\n", "secret\r\nmore", "\u{feff}secret\n", "\n# mine\n 'secret' \n"] {
             std::fs::write(file.path(), text).unwrap();
-            assert_eq!(first_line(file.path()).unwrap(), "secret", "{text:?}");
+            assert_eq!(*password_in(file.path()).unwrap().plain, "secret", "{text:?}");
         }
-        std::fs::write(file.path(), "\nsecret").unwrap();
-        assert!(first_line(file.path()).is_err());
+        std::fs::write(file.path(), "\n").unwrap();
+        assert!(password_in(file.path()).is_err());
     }
 
     #[test]

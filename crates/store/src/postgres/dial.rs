@@ -35,8 +35,15 @@ pub(super) struct Place {
 
 /// Connects to the first host that accepts writes.
 pub(super) async fn connect(target: &Target) -> Result<Opened, Trouble> {
-    let config = target.config();
-    first(target.places.iter().map(|place| connect_host(target, &config, place))).await
+    let with =
+        async |config| first(target.places.iter().map(|place| connect_host(target, config, place))).await;
+    let (config, verbatim) = target.configs();
+    match (with(&config).await, &verbatim) {
+        // The blanks or quotes in the password's file may belong to the password. Another host may have failed for
+        // another reason, so the kind of the trouble does not tell.
+        (Err(trouble), Some(verbatim)) => with(verbatim).await.map_err(|other| both(trouble, &other)),
+        (opened, _) => opened,
+    }
 }
 
 async fn connect_host(target: &Target, config: &Config, place: &Place) -> Result<Opened, Trouble> {
