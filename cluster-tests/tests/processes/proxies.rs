@@ -99,7 +99,9 @@ fn web_clients_talk_through_haproxy() {
         // The printed configuration has a command that creates the file with certificate and key.
         let make = printed.lines().find_map(|line| line.strip_prefix("#     ")).expect("a command");
         run(Command::new("sh").args(["-c", make]).stdin(Stdio::null())).expect("made");
-        let file = write(folder, "haproxy.cfg", &printed.replace("bind :", "bind 127.0.0.1:"));
+        let own: String =
+            printed.lines().filter(|line| !line.contains("[::]")).map(|line| format!("{line}\n")).collect();
+        let file = write(folder, "haproxy.cfg", &own.replace("bind :", "bind 127.0.0.1:"));
         let mut command = bound_to_us("haproxy");
         command.args(["-db", "-f", &file]);
         command

@@ -339,6 +339,7 @@ fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, V
     check_socket(&config, &root, &mut reader);
     if !reader.is_partial {
         listeners::adapt_defaults(&mut config, &root, &mut reader);
+        listeners::check_proxied(&config, &root, &mut reader);
         listen::check(&config, &root, &mut reader);
         components::check(&config, &root, &mut reader);
         store::check(&config, &root, &mut reader);

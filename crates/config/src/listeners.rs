@@ -66,6 +66,23 @@ pub(super) fn adapt_defaults(config: &mut Config, root: &Table, reader: &mut Rea
     give_way(config, root, reader);
 }
 
+/// Warns if links lead to a port that accepts only proxies.
+pub(super) fn check_proxied(config: &Config, root: &Table, reader: &mut Reader) {
+    let port = config.web.default_port();
+    let is_doubtful = !config.web.proxies.is_empty() && config.web.public_url.is_none() && port != 443;
+    if let Some(proxies) = root.node(&["web", "proxies"]).filter(|_| is_doubtful) {
+        reader.mistakes.push(Mistake {
+            severity: Severity::Warning,
+            place: proxies.place.clone(),
+            setting: "web.public_url".to_owned(),
+            what: format!(
+                "is not set, so links to files and invitations have the port {port} behind the proxy"
+            ),
+            allowed: "the proxy's address, such as \"https://example.org\"".to_owned(),
+        });
+    }
+}
+
 /// If clients can connect only on loopback, the ports of a section that the file lacks are on loopback too. Such a file
 /// may be older than the section.
 fn confine(config: &mut Config, root: &Table) {
@@ -147,6 +164,15 @@ mod tests {
             "listen.c2s = ['127.0.0.2:5222']",
             &[c2s, "listen.c2s_tls 0.0.0.0:5223", far_web, far[0], far[1]],
         );
+    }
+
+    #[test]
+    fn links_to_a_proxied_port_give_a_warning() {
+        let settings = "listen = { c2s = ['0.0.0.0:5222'], c2s_tls = [] }\nfederation.enabled = false\nweb.proxies = ['10.0.0.1']";
+        let open = ["listen.c2s 0.0.0.0:5222", "web.listen 0.0.0.0:5443"];
+        let warning = "web.public_url is not set, so links to files and invitations have the port 5443 behind the proxy";
+        check(settings, &[open[0], open[1], warning]);
+        check(&format!("{settings}\nweb.public_url = 'https://example.org'"), &open);
     }
 
     #[test]

@@ -63,10 +63,17 @@ impl WebConfig {
         if let Some(url) = &self.public_url {
             return url.clone();
         }
-        match self.listen.first().map_or(443, SocketAddr::port) {
+        match self.default_port() {
             443 => format!("https://{domain}"),
             port => format!("https://{domain}:{port}"),
         }
+    }
+
+    /// The port in addresses for users, if there is no `public_url`. A port on loopback behind a proxy is of no use to
+    /// them, so they get the usual port of the proxy.
+    pub(super) fn default_port(&self) -> u16 {
+        let is_hidden = |address: &&SocketAddr| !self.proxies.is_empty() && address.ip().is_loopback();
+        self.listen.first().filter(|address| !is_hidden(address)).map_or(443, SocketAddr::port)
     }
 }
 
@@ -154,5 +161,8 @@ mod tests {
         let web = |port: u16| WebConfig { listen: vec![([0, 0, 0, 0], port).into()], ..WebConfig::default() };
         assert_eq!(web(5443).url("example.org"), "https://example.org:5443");
         assert_eq!(web(443).url("example.org"), "https://example.org");
+        let listen = vec![([127, 0, 0, 1], 5443).into()];
+        let hidden = WebConfig { listen, proxies: vec![[127, 0, 0, 1].into()], ..WebConfig::default() };
+        assert_eq!(hidden.url("example.org"), "https://example.org");
     }
 }

@@ -55,6 +55,7 @@ fn story(bench: &Bench) -> Result {
     for line in [
         "_xmpp-server._tcp.rooms.our.test SRV: xmpp.our.test:5299",
         "_xmpps-server._tcp.our.test SRV: missing",
+        "_xmpp-client._tcp.our.test SRV: ",
         "Certificate: valid for this name",
         "Another server can connect, and trusts the certificate",
     ] {

@@ -19,8 +19,20 @@ impl Federation {
     /// Runs the checks, see [`Inspection`]. The connection uses the domain `from`, which this server must serve as
     /// well.
     pub async fn inspect(&self, from: &str, domain: &str) -> Inspection {
+        let records = self.records(domain, ["_xmpp-server", "_xmpps-server"]).await;
+        let tls = self.tls.load();
+        let certificate = judge(tls.chain(domain), &tls.authorities)(domain).err();
+        Inspection { records, certificate, attempt: self.attempt(from, domain).await }
+    }
+
+    /// These SRV records of a domain, as in [`Inspection::records`].
+    pub async fn records(
+        &self,
+        domain: &str,
+        services: [&'static str; 2],
+    ) -> Vec<(&'static str, Option<Vec<String>>)> {
         let mut records = Vec::new();
-        for service in ["_xmpp-server", "_xmpps-server"] {
+        for service in services {
             let found = match ascii(domain) {
                 Some(name) => self.finder.services(service, &name).await,
                 None => None,
@@ -31,8 +43,6 @@ impl Federation {
             });
             records.push((service, targets));
         }
-        let tls = self.tls.load();
-        let certificate = judge(tls.chain(domain), &tls.authorities)(domain).err();
-        Inspection { records, certificate, attempt: self.attempt(from, domain).await }
+        records
     }
 }

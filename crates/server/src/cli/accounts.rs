@@ -50,10 +50,19 @@ pub(super) fn user_list(
         }
     }
     output.print(&users, |users| {
-        let rows: Vec<_> =
-            users.iter().map(|user| vec![user.jid.to_string(), user.sessions.to_string()]).collect();
-        table(&["ACCOUNT", "SESSIONS"], &rows)
+        let rows: Vec<_> = users.iter().map(user_row).collect();
+        table(&["ACCOUNT", "SESSIONS", "STATE", "LAST SEEN"], &rows)
     })
+}
+
+fn user_row(user: &UserEntry) -> Vec<String> {
+    let state = if user.is_disabled { "disabled" } else { "enabled" };
+    let seen = match user.seen_seconds {
+        _ if user.sessions > 0 => "now".to_owned(),
+        Some(seconds) => format!("{} ago", duration(seconds)),
+        None => "-".to_owned(),
+    };
+    vec![user.jid.to_string(), user.sessions.to_string(), state.to_owned(), seen]
 }
 
 pub(super) fn user_show(client: &mut ControlClient, jid: BareJid, output: &Output) -> Result<(), Failure> {

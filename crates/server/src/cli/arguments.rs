@@ -162,7 +162,7 @@ pub enum CheckCommand {
         #[arg(value_parser = account)]
         jid: BareJid,
     },
-    /// Check the DNS records and the certificate by which other servers find a domain of the running server
+    /// Check the DNS records and the certificate by which clients and other servers find a domain of the running server
     Dns {
         /// A domain that is served, such as example.org
         #[arg(value_parser = domain)]

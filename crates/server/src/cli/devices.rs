@@ -78,7 +78,7 @@ pub(super) fn check_push(client: &mut ControlClient, jid: BareJid, output: &Outp
         other => return Err(unexpected(&other)),
     };
     let hosts = match client.ask(&ControlRequest::Status)? {
-        ControlResponse::Status(status) => status.hosts,
+        ControlResponse::Status(status) => [status.hosts, status.services].concat(),
         other => return Err(unexpected(&other)),
     };
     let mut fault = None;

@@ -102,7 +102,7 @@ fn run(arguments: Arguments, output: &Output) -> Result<(), Failure> {
         Command::Stop { now } => {
             stop::end(connect(&source, output)?, &ControlRequest::Shutdown { drain: !now }, output)
         }
-        Command::ProxyConfig { proxy } => proxy::run(&source.read()?.config, proxy, output),
+        Command::ProxyConfig { proxy } => proxy::run(&source.read()?, proxy, output),
         Command::Completions { shell } => {
             // It panics if it cannot write, so it writes into memory.
             let mut script = Vec::new();

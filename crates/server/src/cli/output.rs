@@ -177,6 +177,7 @@ pub(super) fn table(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
 #[derive(Serialize)]
 struct Version {
     version: &'static str,
+    commit: Option<&'static str>,
     engines: Vec<&'static str>,
     control_protocol: u16,
 }
@@ -184,9 +185,14 @@ struct Version {
 /// `stentor version`
 pub(super) fn version(output: &Output) -> Result<(), Failure> {
     let engines = ENGINES.iter().map(|(name, _)| *name).collect();
-    let version = Version { version: env!("CARGO_PKG_VERSION"), engines, control_protocol: PROTOCOL_VERSION };
+    let commit = Some(env!("STENTOR_BUILT_FROM")).filter(|commit| !commit.is_empty());
+    let version =
+        Version { version: env!("CARGO_PKG_VERSION"), commit, engines, control_protocol: PROTOCOL_VERSION };
     output.print(&version, |version| {
-        vec![format!("stentor {}", version.version), format!("stores: {}", version.engines.join(", "))]
+        let mut lines =
+            vec![format!("stentor {}", version.version), format!("stores: {}", version.engines.join(", "))];
+        lines.extend(version.commit.map(|commit| format!("commit: {commit}")));
+        lines
     })
 }
 

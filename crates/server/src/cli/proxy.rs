@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use clap::ValueEnum;
-use stentor_config::{Config, HostConfig};
+use stentor_config::{Config, HostConfig, Loaded};
 
 use super::output::{Failure, Output};
 use crate::control::ControlErrorKind;
@@ -22,7 +22,11 @@ pub enum Proxy {
 }
 
 /// Prints it.
-pub(super) fn run(config: &Config, proxy: Proxy, output: &Output) -> Result<(), Failure> {
+pub(super) fn run(loaded: &Loaded, proxy: Proxy, output: &Output) -> Result<(), Failure> {
+    let config = &loaded.config;
+    for warning in loaded.warnings.list().iter().filter(|warning| warning.setting.starts_with("web.")) {
+        output.warning(&format!("{} {}", warning.setting, warning.what), None);
+    }
     let server = address(config).map_err(|why| Failure::new(ControlErrorKind::Refused, why))?;
     let text = match proxy {
         Proxy::Nginx => nginx(config, server),
@@ -63,6 +67,15 @@ fn places(config: &Config) -> Vec<(String, u16, &HostConfig)> {
     hosts.map(|host| (place(host), host)).map(|((name, port), host)| (name, port, host)).collect()
 }
 
+/// The path of `public_url`, such as `/xmpp`. The server's own paths lack it, so the proxy removes it.
+fn prefix(config: &Config) -> Option<&str> {
+    let rest = config.web.public_url.as_deref()?.strip_prefix("https://")?;
+    rest.get(rest.find('/')?..)
+}
+
+/// Clients look for this path at the root, whatever the prefix is (XEP-0156 2).
+const HOST_META: &str = "/.well-known/host-meta";
+
 /// The largest upload of any host.
 fn body_bytes(config: &Config) -> u64 {
     config.hosts.iter().map(|host| host.upload.file_bytes_max).max().unwrap_or(0)
@@ -76,19 +89,25 @@ fn path(path: &Path) -> String {
 fn nginx(config: &Config, server: SocketAddr) -> String {
     let mut text =
         "map $http_upgrade $stentor_connection {\n    default upgrade;\n    '' close;\n}\n".to_owned();
+    let locations = match prefix(config) {
+        None => format!("    location / {{ proxy_pass http://{server}; }}\n"),
+        Some(prefix) => format!(
+            "    location {prefix}/ {{ proxy_pass http://{server}/; }}\n    \
+             location {HOST_META} {{ proxy_pass http://{server}; }}\n"
+        ),
+    };
     for (name, port, host) in places(config) {
         // Writing to a string cannot fail.
         let _ = write!(
             text,
             "\nserver {{\n    listen {port} ssl;\n    listen [::]:{port} ssl;\n    server_name {name};\n    \
              ssl_certificate {certificate};\n    ssl_certificate_key {key};\n    client_max_body_size {bytes};\n\n    \
-             location / {{\n        proxy_pass http://{server};\n        proxy_http_version 1.1;\n        \
-             proxy_set_header Host $http_host;\n        proxy_set_header Upgrade $http_upgrade;\n        \
-             proxy_set_header Connection $stentor_connection;\n        \
-             proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;\n        \
-             proxy_set_header X-Forwarded-Proto $scheme;\n        proxy_request_buffering off;\n        \
-             # A chat connection can be silent for long.\n        proxy_read_timeout 1h;\n        \
-             proxy_send_timeout 1h;\n    }}\n}}\n",
+             proxy_http_version 1.1;\n    proxy_set_header Host $http_host;\n    \
+             proxy_set_header Upgrade $http_upgrade;\n    proxy_set_header Connection $stentor_connection;\n    \
+             proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;\n    \
+             proxy_set_header X-Forwarded-Proto $scheme;\n    proxy_request_buffering off;\n    \
+             # A chat connection can be silent for long.\n    proxy_read_timeout 1h;\n    \
+             proxy_send_timeout 1h;\n\n{locations}}}\n",
             certificate = path(&host.certificate),
             key = path(&host.key),
             bytes = body_bytes(config),
@@ -98,23 +117,36 @@ fn nginx(config: &Config, server: SocketAddr) -> String {
 }
 
 fn caddy(config: &Config, server: SocketAddr) -> String {
-    let mut text = String::new();
+    let mut text = "# Caddy must be able to read the files after \"tls\". With Debian's packages, it needs the group stentor:\n\
+                    #     adduser caddy stentor && systemctl restart caddy\n\
+                    # Reload Caddy after each renewal. Or delete the line \"tls\": then Caddy gets a certificate of its own.\n"
+        .to_owned();
+    let routes = match prefix(config) {
+        None => format!("    reverse_proxy {server}\n"),
+        Some(prefix) => format!(
+            "    handle_path {prefix}/* {{\n        reverse_proxy {server}\n    }}\n    reverse_proxy {HOST_META}* {server}\n"
+        ),
+    };
     for (name, port, host) in places(config) {
         let (certificate, key) = (path(&host.certificate), path(&host.key));
-        let _ = write!(
-            text,
-            "https://{name}:{port} {{\n    tls {certificate} {key}\n    reverse_proxy {server}\n}}\n"
-        );
+        let _ = write!(text, "https://{name}:{port} {{\n    tls {certificate} {key}\n{routes}}}\n");
     }
     text
 }
 
 fn haproxy(config: &Config, server: SocketAddr) -> String {
     let places = places(config);
-    let mut text = "# HAProxy wants each certificate and its key in one file:\n".to_owned();
+    let mut text = "# HAProxy wants each certificate and its key in one file. Run this now, and let certbot's --deploy-hook\n\
+                    # run it after stentor-certificate, followed by `systemctl reload haproxy`:\n".to_owned();
     let pem = |host: &HostConfig| format!("{}.pem", path(&host.certificate));
     for (_, _, host) in &places {
-        let _ = writeln!(text, "#     cat {} {} > {}", path(&host.certificate), path(&host.key), pem(host));
+        let _ = writeln!(
+            text,
+            "#     (umask 077 && cat {} {} > {})",
+            path(&host.certificate),
+            path(&host.key),
+            pem(host)
+        );
     }
     text.push_str(
         "defaults\n    mode http\n    timeout connect 5s\n    timeout client 2m\n    timeout server 2m\n    timeout tunnel 1h\n\n\
@@ -125,6 +157,12 @@ fn haproxy(config: &Config, server: SocketAddr) -> String {
     let files: String = places.iter().map(|(_, _, host)| format!(" crt {}", pem(host))).collect();
     for port in ports {
         let _ = writeln!(text, "    bind :{port} ssl{files} alpn http/1.1");
+        let _ = writeln!(text, "    bind [::]:{port} v6only ssl{files} alpn http/1.1");
+    }
+    if let Some(prefix) = prefix(config) {
+        let length = prefix.len();
+        let _ =
+            writeln!(text, "    http-request set-path %[path,bytes({length})] if {{ path_beg {prefix}/ }}");
     }
     let _ = write!(
         text,
@@ -173,6 +211,15 @@ mod tests {
         check(
             "public_url = 'https://chat.example.org:8443'",
             &["listen 8443 ssl;", "https://chat.example.org:8443 {", "bind :8443 ssl crt /a.crt.pem"],
+        );
+        check("", &["bind [::]:443 v6only ssl", "adduser caddy stentor"]);
+        check(
+            "public_url = 'https://example.org/xmpp/'",
+            &[
+                "location /xmpp/ { proxy_pass http://127.0.0.1:5280/; }",
+                "handle_path /xmpp/* {",
+                "set-path %[path,bytes(5)] if { path_beg /xmpp/ }",
+            ],
         );
     }
 }

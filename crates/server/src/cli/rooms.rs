@@ -46,8 +46,8 @@ pub enum RoomCommand {
         /// The room's address
         #[arg(value_parser = account)]
         room: BareJid,
-        /// The person's address
-        #[arg(value_parser = account)]
+        /// The person's address, or a domain for all its users
+        #[arg(value_parser = person)]
         person: BareJid,
         /// The new affiliation
         #[arg(value_parser = ["owner", "admin", "member", "outcast", "none"])]
@@ -62,6 +62,13 @@ pub enum RoomCommand {
         #[arg(value_name = "NAME=VALUE", required = true, value_parser = setting)]
         settings: Vec<(String, String)>,
     },
+}
+
+fn person(text: &str) -> Result<BareJid, String> {
+    if text.contains('@') {
+        return account(text);
+    }
+    BareJid::parse(&domain(text)?).map_err(|error| error.to_string())
 }
 
 fn setting(text: &str) -> Result<(String, String), String> {
@@ -128,6 +135,9 @@ fn show_room(room: &RoomDetails) -> Vec<String> {
     lines.push("people:".to_owned());
     lines.extend(room.people.iter().map(|person| format!("  {}: {}", person.jid, person.affiliation)));
     lines.push("in the room:".to_owned());
-    lines.extend(room.occupants.iter().map(|occupant| format!("  {occupant}")));
+    lines.extend(room.occupants.iter().map(|occupant| match room.nicknames.get(occupant) {
+        Some(nickname) => format!("  {occupant} as {nickname}"),
+        None => format!("  {occupant}"),
+    }));
     lines
 }

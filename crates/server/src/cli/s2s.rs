@@ -86,7 +86,11 @@ pub(super) fn check_dns(client: &mut ControlClient, domain: String, output: &Out
         other => return Err(unexpected(&other)),
     };
     output.print(&names, |names| names.iter().flat_map(found).collect())?;
-    let broken = names.iter().filter(|name| name.certificate.is_some() || name.seen.failure.is_some());
+    verdict(&names)
+}
+
+fn verdict(names: &[NameReport]) -> Result<(), Failure> {
+    let broken = names.iter().filter(|name| is_broken(name) && !is_unused(name));
     let broken: Vec<_> = broken.map(|name| name.name.as_str()).collect();
     if broken.is_empty() {
         return Ok(());
@@ -96,8 +100,21 @@ pub(super) fn check_dns(client: &mut ControlClient, domain: String, output: &Out
     Err(Failure::new(ControlErrorKind::Refused, message))
 }
 
+fn is_broken(report: &NameReport) -> bool {
+    report.certificate.is_some() || report.seen.failure.is_some()
+}
+
+/// True if the operator need not offer the name to other servers, and has not published a record for it.
+fn is_unused(report: &NameReport) -> bool {
+    report.is_optional && report.records.iter().all(|(_, servers)| servers.as_ref().is_none_or(Vec::is_empty))
+}
+
+fn are_missing(records: &[(String, Option<Vec<String>>)]) -> bool {
+    !records.is_empty() && records.iter().all(|(_, servers)| servers.as_ref().is_some_and(Vec::is_empty))
+}
+
 fn found(report: &NameReport) -> Vec<String> {
-    let NameReport { name, records, certificate, seen } = report;
+    let NameReport { name, records, client_records, certificate, seen, .. } = report;
     let record = |(record, servers): &(String, Option<Vec<String>>)| {
         let servers = match servers {
             None => "DNS does not answer".to_owned(),
@@ -106,8 +123,8 @@ fn found(report: &NameReport) -> Vec<String> {
         };
         format!("  {record}._tcp.{name} SRV: {servers}")
     };
-    let has_none = records.iter().all(|(_, servers)| servers.as_ref().is_some_and(Vec::is_empty));
-    let without = has_none.then(|| format!("  Without these records, others connect to {name}:5269."));
+    let without =
+        are_missing(records).then(|| format!("  Without these records, others connect to {name}:5269."));
     let certificate = certificate.as_deref().unwrap_or("valid for this name");
     let seen = match (&seen.failure, seen.by_certificate) {
         (Some(why), _) => format!("cannot connect: {why}"),
@@ -115,10 +132,21 @@ fn found(report: &NameReport) -> Vec<String> {
         (None, _) => "can connect, but does not trust the certificate".to_owned(),
     };
     let mut lines = vec![name.clone()];
+    lines.extend(client_records.iter().map(record));
+    lines.extend(
+        are_missing(client_records)
+            .then(|| format!("  Without these records, clients connect to {name}:5222.")),
+    );
     lines.extend(records.iter().map(record));
     lines.extend(without);
     lines.push(format!("  Certificate: {certificate}"));
     lines.push(format!("  Another server {seen}"));
+    if is_broken(report) && is_unused(report) {
+        lines.push(
+            "  This name is optional. Your own users reach it; only users of other servers do not."
+                .to_owned(),
+        );
+    }
     lines
 }
 
@@ -161,4 +189,35 @@ fn tried(server: &TriedEntry) -> String {
     let TriedEntry { host, port, is_direct_tls, failure } = server;
     let tls = if *is_direct_tls { "direct TLS" } else { "STARTTLS" };
     format!("{host}:{port}, {tls}: {}", failure.as_deref().unwrap_or("reached"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The report of a name that the certificate lacks.
+    fn report(is_optional: bool, servers: &[&str]) -> NameReport {
+        let report = serde_json::json!({
+            "name": "a.example",
+            "records": [["_xmpp-server", servers]],
+            "client_records": [["_xmpp-client", []]],
+            "is_optional": is_optional,
+            "certificate": "it is for another name",
+            "seen": { "tried": [] },
+        });
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn optional_name_without_records_is_only_noted() {
+        assert!(verdict(&[report(true, &[])]).is_ok());
+        assert!(verdict(&[report(true, &["a.example:5269"])]).is_err());
+        assert!(verdict(&[report(false, &[])]).is_err());
+        let text = found(&report(true, &[])).join("\n");
+        for line in
+            ["_xmpp-client._tcp.a.example SRV: missing", "clients connect to a.example:5222", "is optional"]
+        {
+            assert!(text.contains(line), "{line}: {text}");
+        }
+    }
 }

@@ -89,6 +89,12 @@ pub struct NameReport {
     pub name: String,
     /// The SRV records of the name, and the servers that each lists. `None` if DNS did not answer.
     pub records: Vec<(String, Option<Vec<String>>)>,
+    /// The same for the records that clients ask for. Empty for a name without accounts.
+    #[serde(default)]
+    pub client_records: Vec<(String, Option<Vec<String>>)>,
+    /// True for rooms and nodes. The server's own users reach them without DNS.
+    #[serde(default)]
+    pub is_optional: bool,
     /// Why the certificate does not prove the name. `None` if it does.
     pub certificate: Option<String>,
     /// The result of connecting as another server would.

@@ -290,6 +290,9 @@ pub struct ServerStatus {
     pub uptime_seconds: u64,
     /// The domains served.
     pub hosts: Vec<String>,
+    /// The other domains of this server: those of rooms, nodes and components.
+    #[serde(default)]
+    pub services: Vec<String>,
     /// True if the server is about to stop.
     pub is_draining: bool,
     /// The number of bound sessions. `None` if the build or the state of the server has no sessions.
@@ -313,6 +316,12 @@ pub struct UserEntry {
     pub jid: BareJid,
     /// Its bound sessions.
     pub sessions: u64,
+    /// True if it is disabled.
+    #[serde(default)]
+    pub is_disabled: bool,
+    /// Seconds since its last login or logout. Zero while it has a session. `None` if neither is on record.
+    #[serde(default)]
+    pub seen_seconds: Option<u64>,
 }
 
 /// One account.

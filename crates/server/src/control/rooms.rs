@@ -71,6 +71,9 @@ pub struct RoomDetails {
     pub people: Vec<RoomMember>,
     /// The addresses of its occupants.
     pub occupants: Vec<String>,
+    /// The nickname of each occupant, by its address.
+    #[serde(default)]
+    pub nicknames: BTreeMap<String, String>,
 }
 
 /// A person with an affiliation.

@@ -7,6 +7,7 @@ use stentor_config::Config;
 use stentor_store::Store;
 use tokio::sync::watch;
 
+use super::audit::Audited;
 use super::server::{Phase, Server};
 use crate::control::{
     ControlError, ControlErrorKind, ControlFuture, ControlHandler, ControlRequest, ControlResponse,
@@ -57,7 +58,14 @@ impl Desk {
 impl ControlHandler for Desk {
     fn handle(&self, request: ControlRequest) -> ControlFuture<'_> {
         match self.running.get() {
-            Some(server) => server.handle(request),
+            Some(server) => Box::pin(async move {
+                let audited = Audited::of(&request);
+                let answer = server.handle(request).await;
+                if let Some(audited) = audited {
+                    audited.log(&answer);
+                }
+                answer
+            }),
             None => Box::pin(async move { self.starting(&request) }),
         }
     }

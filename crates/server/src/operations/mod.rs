@@ -1,6 +1,8 @@
 //! What operators can ask of a server: the answers to the requests of the control socket.
 
+mod activity;
 mod archives;
+mod audit;
 mod cluster;
 mod devices;
 mod handler;

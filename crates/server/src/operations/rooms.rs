@@ -182,15 +182,17 @@ async fn show(administration: &Administration, room: BareJid) -> Answer {
                 .filter_map(|item| Some(RoomMember { jid: jid(item)?, affiliation: affiliation.clone() })),
         );
     }
-    let mut occupants = Vec::new();
+    let (mut occupants, mut nicknames) = (Vec::new(), BTreeMap::new());
     for role in ["moderator", "participant", "visitor"] {
         let query = ElementBuilder::new("query", ns::MUC_ADMIN).open("item", ns::MUC_ADMIN);
         let query = query.attr("role", role).build();
         let answer = ask(administration, Key::Room(room.clone()), IqType::Get, &query).await?;
-        let jid = |item: stentor_xml::Node<'_>| Jid::parse(item.attribute("jid")?).ok();
-        occupants
-            .extend(answer.iter().flat_map(Element::children).filter_map(jid).map(|jid| jid.to_string()));
+        for item in answer.iter().flat_map(Element::children) {
+            let Some(jid) = item.attribute("jid").and_then(|jid| Jid::parse(jid).ok()) else { continue };
+            occupants.push(jid.to_string());
+            nicknames.extend(item.attribute("nick").map(|nick| (jid.to_string(), nick.to_owned())));
+        }
     }
     let settings = settings.into_iter().map(|(name, setting)| (name, setting.values.join(", "))).collect();
-    Ok(ControlResponse::Room(RoomDetails { jid: room, settings, people, occupants }))
+    Ok(ControlResponse::Room(RoomDetails { jid: room, settings, people, occupants, nicknames }))
 }

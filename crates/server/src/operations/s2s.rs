@@ -95,26 +95,33 @@ pub(crate) async fn act(
 pub(crate) async fn find(
     federation: &Federation,
     from: &str,
-    names: Vec<String>,
+    names: Vec<(String, bool)>,
 ) -> Result<ControlResponse, ControlError> {
     let mut reports = Vec::new();
-    for name in names {
+    for (name, is_optional) in names {
         let Inspection { records, certificate, attempt } = federation.inspect(from, &name).await;
-        let records = records.into_iter().map(|(record, targets)| (record.to_owned(), targets)).collect();
-        reports.push(NameReport { name, records, certificate, seen: reach_report(attempt) });
+        let clients = match name == from {
+            true => federation.records(&name, ["_xmpp-client", "_xmpps-client"]).await,
+            false => Vec::new(),
+        };
+        let [records, client_records] = [records, clients].map(|records| {
+            records.into_iter().map(|(record, targets)| (record.to_owned(), targets)).collect()
+        });
+        let seen = reach_report(attempt);
+        reports.push(NameReport { name, records, client_records, is_optional, certificate, seen });
     }
     Ok(ControlResponse::Found(reports))
 }
 
-/// The names of a served domain that other servers look up.
-pub(crate) fn names(config: &Config, domain: &str) -> Result<Vec<String>, ControlError> {
+/// The names of a served domain that other servers look up, each with whether it is optional.
+pub(crate) fn names(config: &Config, domain: &str) -> Result<Vec<(String, bool)>, ControlError> {
     let Some(host) = config.hosts.iter().find(|host| host.domain == domain) else {
         let message =
             format!("{domain} is not served here; `stentor s2s check` tries to reach other domains");
         return Err(ControlError::new(ControlErrorKind::NotFound, message));
     };
     let components = wiring::federated_components(config).filter(|(_, of)| *of == domain);
-    let components = components.map(|(component, _)| component.to_owned());
-    let services = host.rooms_at().into_iter().chain(host.pubsub_at());
-    Ok([domain.to_owned()].into_iter().chain(services).chain(components).collect())
+    let components = components.map(|(component, _)| (component.to_owned(), false));
+    let services = host.rooms_at().into_iter().chain(host.pubsub_at()).map(|name| (name, true));
+    Ok([(domain.to_owned(), false)].into_iter().chain(services).chain(components).collect())
 }

@@ -192,10 +192,18 @@ impl Server {
             process: std::process::id(),
             uptime_seconds: self.started.elapsed().as_secs(),
             hosts: config.hosts.iter().map(|host| host.domain.clone()).collect(),
+            services: services(&config),
             is_draining: *self.phase.borrow() != Phase::Running,
             sessions: Some(sessions),
         }
     }
+}
+
+/// The domains of this server that are no hosts.
+fn services(config: &Config) -> Vec<String> {
+    let of_hosts = config.hosts.iter().flat_map(|host| [host.rooms_at(), host.pubsub_at()]).flatten();
+    let components = config.components.secrets.keys().chain(config.components.names.values().flatten());
+    of_hosts.chain(components.cloned()).collect()
 }
 
 impl ControlHandler for Server {

@@ -16,7 +16,7 @@ use stentor_xmpp::{BareJid, FullJid, Jid};
 use super::{archives, devices, members, rooms};
 use crate::control::{
     BackupReport, ControlError, ControlErrorKind, ControlResponse, DeviceAction, Password, RoomAction,
-    RoomPage, SessionEntry, SessionPage, UserDetails, UserEntry, UserPage,
+    RoomPage, SessionEntry, SessionPage, UserDetails, UserPage,
 };
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
 
@@ -202,7 +202,7 @@ impl Operator {
                 }
                 // Other accounts have no sessions, and are not loaded just for this.
                 let sessions = if loaded.contains(&jid) { self.sessions_of(&jid).await?.len() } else { 0 };
-                entries.push(UserEntry { jid, sessions: sessions as u64 });
+                entries.push(super::activity::entry(&self.administration, jid, sessions as u64).await?);
             }
             if is_last {
                 return Ok(ControlResponse::Users(UserPage { entries, has_more: false }));

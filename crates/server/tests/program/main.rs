@@ -1,7 +1,9 @@
 //! The program as a process: start, stop, signals and exit codes.
 
+mod audit;
 mod authorities;
 mod bucket;
+mod columns;
 mod delegation;
 mod descriptors;
 mod fuzz;

@@ -69,6 +69,8 @@ fn operator_creates_changes_and_destroys_a_room() {
         json!([person("juliet@example.org", "owner"), person("romeo@example.org", "member")])
     );
     assert_eq!(room["occupants"], json!([]));
+    told(folder, &["affiliate", ROOM, "Spam.example", "outcast"]);
+    assert_eq!(told(folder, &["show", ROOM])["people"][2], person("spam.example", "outcast"));
     is_listed(folder, &json!([{"jid": ROOM, "name": "The lounge"}]));
 
     told(folder, &["destroy", ROOM, "--reason", "We meet in the garden."]);
