@@ -2,7 +2,7 @@
 #
 #     docker build --tag stentor .
 #     docker run --detach --name stentor --env STENTOR_DOMAIN=example.org --publish 5222:5222 --publish 5223:5223 \
-#         --volume stentor:/var/lib/stentor stentor
+#         --publish 5269:5269 --publish 5270:5270 --publish 5443:5443 --volume stentor:/var/lib/stentor stentor
 #     docker exec --interactive --tty stentor stentor user add juliet@example.org
 
 FROM rust:1.95-bookworm AS build
@@ -15,10 +15,11 @@ RUN apt-get update && apt-get install --yes --no-install-recommends ca-certifica
 COPY --from=build /source/target/release/stentor /usr/bin/stentor
 COPY packaging/container /usr/bin/stentor-container
 RUN useradd --system --uid 5222 --user-group --home-dir /var/lib/stentor --no-create-home stentor
-RUN install --directory --owner=stentor --group=stentor --mode=700 /var/lib/stentor
+# The members of compose.cluster.yaml share a volume at /srv/uploads.
+RUN install --directory --owner=stentor --group=stentor --mode=700 /var/lib/stentor /srv/uploads
 USER stentor
 ENV STENTOR_CONFIG=/var/lib/stentor/stentor.toml
 VOLUME /var/lib/stentor
-EXPOSE 5222 5223
+EXPOSE 5222 5223 5269 5270 5443
 HEALTHCHECK --start-period=60s CMD ["stentor", "status"]
 ENTRYPOINT ["stentor-container"]

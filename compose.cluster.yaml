@@ -4,7 +4,8 @@
 #     docker compose --file compose.cluster.yaml exec a stentor user add juliet@example.org
 #     docker compose --file compose.cluster.yaml kill b
 #
-# Clients reach the members at ports 5222, 5322 and 5422. For a cluster on several machines, see docs/cluster.md.
+# Clients reach the members at ports 5222, 5322 and 5422, and browsers at 5443, 5543 and 5643. For a cluster on several
+# machines, see docs/cluster.md.
 name: stentor-cluster
 
 x-member: &member
@@ -23,16 +24,20 @@ x-settings: &settings
   STENTOR__DATA: /var/lib/stentor
   STENTOR__STORE__ENGINE: postgres
   STENTOR__STORE__URL: postgresql://stentor@172.30.52.2:5432/stentor
+  STENTOR__STORE__PASSWORD_FILE: database.password
   STENTOR__STORE__TLS: "off"
+  STENTOR__WEB__UPLOADS: /srv/uploads
   STENTOR__CLUSTER__ID: example
   STENTOR__CLUSTER__AUTHORITY: cluster/authority.crt
   STENTOR__CLUSTER__GOSSIP_KEYS: cluster/gossip.keys
 
 services:
-  # Writes the settings, the domain's certificate and the members' certificates, once.
+  # Writes the settings, the certificates and the database's password, once.
   shared:
     build: .
     image: stentor
+    # In the network, it could be given the address of the database.
+    network_mode: none
     volumes: ["shared:/var/lib/stentor"]
     entrypoint: ["sh", "-ec"]
     command:
@@ -40,12 +45,15 @@ services:
         cd /var/lib/stentor
         [ -e cluster ] || stentor cluster init cluster --member a --member b --member c
         [ -e stentor.toml ] || stentor init --folder . example.org
+        [ -s database.password ] || (umask 077 && head -c 24 /dev/urandom | base64 >database.password)
 
-  # Only the members can reach the database, so it needs no password.
+  # Every user of this machine can reach the database, so it has a password.
   database:
     image: postgres:17
-    environment: { POSTGRES_USER: stentor, POSTGRES_HOST_AUTH_METHOD: trust }
-    volumes: ["database:/var/lib/postgresql/data"]
+    environment: { POSTGRES_USER: stentor, POSTGRES_PASSWORD_FILE: /shared/database.password }
+    depends_on:
+      shared: { condition: service_completed_successfully }
+    volumes: ["shared:/shared:ro", "database:/var/lib/postgresql/data"]
     networks: { default: { ipv4_address: 172.30.52.2 } }
     restart: unless-stopped
     healthcheck: { test: ["CMD", "pg_isready", "--username", "stentor"], interval: 2s, retries: 30 }
@@ -59,9 +67,10 @@ services:
       STENTOR__CLUSTER__GOSSIP: 172.30.52.11:5281
       STENTOR__CLUSTER__CERTIFICATE: cluster/a.crt
       STENTOR__CLUSTER__KEY: cluster/a.key
+      STENTOR__WEB__PUBLIC_URL: https://example.org:5443
     networks: { default: { ipv4_address: 172.30.52.11 } }
-    ports: ["5222:5222"]
-    volumes: ["shared:/shared:ro", "a:/var/lib/stentor"]
+    ports: ["5222:5222", "5443:5443"]
+    volumes: ["shared:/shared:ro", "a:/var/lib/stentor", "uploads:/srv/uploads"]
 
   b:
     <<: *member
@@ -72,9 +81,10 @@ services:
       STENTOR__CLUSTER__GOSSIP: 172.30.52.12:5281
       STENTOR__CLUSTER__CERTIFICATE: cluster/b.crt
       STENTOR__CLUSTER__KEY: cluster/b.key
+      STENTOR__WEB__PUBLIC_URL: https://example.org:5543
     networks: { default: { ipv4_address: 172.30.52.12 } }
-    ports: ["5322:5222"]
-    volumes: ["shared:/shared:ro", "b:/var/lib/stentor"]
+    ports: ["5322:5222", "5543:5443"]
+    volumes: ["shared:/shared:ro", "b:/var/lib/stentor", "uploads:/srv/uploads"]
 
   c:
     <<: *member
@@ -85,9 +95,10 @@ services:
       STENTOR__CLUSTER__GOSSIP: 172.30.52.13:5281
       STENTOR__CLUSTER__CERTIFICATE: cluster/c.crt
       STENTOR__CLUSTER__KEY: cluster/c.key
+      STENTOR__WEB__PUBLIC_URL: https://example.org:5643
     networks: { default: { ipv4_address: 172.30.52.13 } }
-    ports: ["5422:5222"]
-    volumes: ["shared:/shared:ro", "c:/var/lib/stentor"]
+    ports: ["5422:5222", "5643:5443"]
+    volumes: ["shared:/shared:ro", "c:/var/lib/stentor", "uploads:/srv/uploads"]
 
 networks:
   default:
@@ -96,6 +107,7 @@ networks:
 volumes:
   shared:
   database:
+  uploads:
   a:
   b:
   c:

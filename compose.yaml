@@ -10,7 +10,8 @@ services:
     image: stentor
     environment:
       STENTOR_DOMAIN: example.org
-    ports: ["5222:5222", "5223:5223"]
+    # Clients, other servers, and files and browsers.
+    ports: ["5222:5222", "5223:5223", "5269:5269", "5270:5270", "5443:5443"]
     volumes: ["stentor:/var/lib/stentor"]
     restart: unless-stopped
     stop_grace_period: 30s
