@@ -26,6 +26,7 @@ mod peers;
 mod process;
 #[path = "../../../xml/tests/support/programs.rs"]
 mod programs;
+mod released;
 mod reloads;
 mod restored;
 mod rooms;

@@ -151,6 +151,16 @@ impl Server {
         Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
     }
 
+    /// Kills the process by `kill -9`, and starts another one with the store in this archive.
+    pub(crate) fn kill_and_unpack(mut self, archive: &Path) -> Self {
+        self.kill();
+        let data = self.folder.path().join("data");
+        fs::remove_dir_all(data.join("store")).expect("it is ours");
+        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data).status();
+        assert!(unpacked.expect("it runs").success());
+        Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
+    }
+
     /// Kills the process by `kill -9`, restores the export into the store that the new settings name, and starts
     /// another process with them.
     pub(crate) fn kill_and_move(mut self, settings: Vec<(&'static str, String)>, export: &Path) -> Self {

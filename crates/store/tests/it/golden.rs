@@ -1,25 +1,50 @@
-//! The program can open data that commit f09b3d7 stored. `golden/` has the data that was left when that program was
-//! killed: the folders of fjall and sled, a dump of PostgreSQL, and a backup file.
-//!
-//! Alice and Bob are contacts. Carol is away, and four messages wait for her. Alice has just written to both of them,
-//! so these two messages are also in her log.
+//! The program can open the data of released versions. `golden/README.md` describes it.
 
 use crate::engines::{Bench, ROSTER, record, user};
 use crate::postgres::Server;
-use std::fs::File;
-use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use stentor_engine::{Collection, Query, Rows};
 use stentor_store::postgres::Postgres;
-use stentor_store::{Config, Engine, Having, Reader, import, open_backend};
+use stentor_store::{Config, Engine, Having, Reader, export, import, open_backend};
 use tokio_postgres::NoTls;
 
-fn golden(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
+const RELEASES: [&str; 2] = ["f09b3d7", "2da2d77"];
+
+fn golden(release: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(release).join(name)
 }
 
-fn check(engine: &str, reader: &dyn Reader) {
+/// A text file, which may be compressed.
+fn text(release: &str, name: &str) -> String {
+    std::fs::read_to_string(golden(release, name)).unwrap_or_else(|_| {
+        let unpacked =
+            Command::new("gzip").arg("-dc").arg(golden(release, &format!("{name}.gz"))).output().unwrap();
+        assert!(unpacked.status.success(), "{release}: {name}");
+        String::from_utf8(unpacked.stdout).unwrap()
+    })
+}
+
+fn rows(backup: &str) -> Vec<&str> {
+    let mut rows: Vec<_> = backup.lines().skip(1).filter(|line| !line.starts_with("{\"end\"")).collect();
+    rows.sort_unstable();
+    rows
+}
+
+fn check(release: &str, engine: &str, reader: &dyn Reader) {
+    if release == "f09b3d7" {
+        // Each engine had a run of its own, so the times and ids in the rows differ.
+        return check_first(engine, reader);
+    }
+    let mut found = Vec::new();
+    export(reader, None, &mut found).unwrap();
+    let (found, expected) = (String::from_utf8(found).unwrap(), text(release, "backup.jsonl"));
+    let (found, expected) = (rows(&found), rows(&expected));
+    assert_eq!(found.iter().zip(&expected).find(|(found, expected)| found != expected), None, "{engine}");
+    assert!(found.len() == expected.len() && found.len() > 100, "{engine}: {} rows", found.len());
+}
+
+fn check_first(engine: &str, reader: &dyn Reader) {
     let owners = |having| -> Vec<String> {
         reader.owners(None, 9, having).unwrap().iter().map(|owner| owner.address.to_string()).collect()
     };
@@ -57,46 +82,58 @@ fn check(engine: &str, reader: &dyn Reader) {
 }
 
 #[test]
-fn old_engine_folders_can_be_opened() {
-    for engine in [Engine::Fjall, Engine::Sled] {
-        let folder = tempfile::tempdir().unwrap();
-        let archive = golden(&format!("{}.tar.gz", engine.name()));
-        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
-        assert!(unpacked.unwrap().success());
-        let backend = open_backend(&Config::new(engine, folder.path().join("store"))).unwrap();
-        check(engine.name(), &*backend.reader());
+fn old_engine_folders_are_migrated() {
+    for release in RELEASES {
+        for engine in [Engine::Fjall, Engine::Sled] {
+            let folder = tempfile::tempdir().unwrap();
+            let archive = golden(release, &format!("{}.tar.gz", engine.name()));
+            let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
+            assert!(unpacked.unwrap().success());
+            let config = Config::new(engine, folder.path().join("store"));
+            for format in [2, 3] {
+                let marker = std::fs::read_to_string(config.directory.join("store.json")).unwrap();
+                assert!(marker.contains(&format!("\"format\":{format},")), "{release}: {marker}");
+                check(release, engine.name(), &*open_backend(&config).unwrap().reader());
+            }
+        }
     }
 }
 
 #[test]
 fn old_backup_can_be_restored() {
-    for engine in [Engine::Fjall, Engine::Sled] {
-        let folder = tempfile::tempdir().unwrap();
-        let config = Config::new(engine, folder.path().join("store"));
-        import(&config, BufReader::new(File::open(golden("backup.jsonl")).unwrap())).unwrap();
-        check("a backup", &*open_backend(&config).unwrap().reader());
+    for release in RELEASES {
+        let backup = text(release, "backup.jsonl");
+        for engine in [Engine::Fjall, Engine::Sled] {
+            let folder = tempfile::tempdir().unwrap();
+            let config = Config::new(engine, folder.path().join("store"));
+            assert_eq!(import(&config, backup.as_bytes()).unwrap().secret, None);
+            check(release, "a backup", &*open_backend(&config).unwrap().reader());
+        }
+        let Some(server) = Server::shared() else { continue };
+        let mut bench = Bench::postgres(server);
+        stentor_store::restore(bench.backend(), backup.as_bytes()).unwrap();
+        check(release, "a backup in PostgreSQL", &*bench.backend().reader());
     }
-    let Some(server) = Server::shared() else { return };
-    let mut bench = Bench::postgres(server);
-    let file = BufReader::new(File::open(golden("backup.jsonl")).unwrap());
-    stentor_store::restore(bench.backend(), file).unwrap();
-    check("a backup in PostgreSQL", &*bench.backend().reader());
 }
 
 #[test]
-fn old_database_can_be_opened() {
+fn old_database_is_migrated() {
     let Some(server) = Server::shared() else { return };
-    let config = server.config();
-    let dump = std::fs::read_to_string(golden("postgres.sql")).unwrap();
-    // The dump uses the default schema. The test puts its own in its place.
-    let dump = dump.replace("CREATE SCHEMA stentor", &format!("CREATE SCHEMA \"{}\"", config.schema));
-    let dump = dump.replace("stentor.", &format!("\"{}\".", config.schema));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        let (client, connection) = tokio_postgres::connect(&server.url, NoTls).await.unwrap();
-        tokio::spawn(connection);
-        client.batch_execute(&dump).await.unwrap();
-    });
-    let postgres = Postgres::open(&config).unwrap();
-    check("PostgreSQL", &*postgres.alone().unwrap().reader());
+    for release in RELEASES {
+        let config = server.config();
+        // The dump uses the default schema. The test puts its own in its place.
+        let schema = format!("\"{}\"", config.schema);
+        let dump = text(release, "postgres.sql")
+            .replace("CREATE SCHEMA stentor", &format!("CREATE SCHEMA {schema}"));
+        let dump = dump.replace("stentor.", &format!("{schema}."));
+        let (client, connection) = runtime.block_on(tokio_postgres::connect(&server.url, NoTls)).unwrap();
+        runtime.spawn(connection);
+        runtime.block_on(client.batch_execute(&dump)).unwrap();
+        let postgres = Postgres::open(&config).unwrap();
+        check(release, "PostgreSQL", &*postgres.alone().unwrap().reader());
+        let version =
+            runtime.block_on(client.query_one(&format!("SELECT version FROM {schema}.schema_version"), &[]));
+        assert!(version.unwrap().get::<_, i32>(0) > 3, "{release} would still open it");
+    }
 }

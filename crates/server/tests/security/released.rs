@@ -1,0 +1,113 @@
+//! The program uses the data that commit 2da2d77 stored. `crates/store/tests/golden/README.md` describes it. The tests of
+//! the store show that all engines and the backup have the same rows.
+
+use std::path::Path;
+
+use rustix::process::Signal;
+
+use crate::client::Client;
+use crate::server::{Server, address};
+use crate::told::figures;
+
+const HALL: &str = "hall@rooms.example.org";
+const NODES: &str = "pubsub.example.org";
+const ALICE: &str = "alice@example.org";
+
+#[track_caller]
+fn has(text: &str, expected: &[&str]) {
+    for expected in expected {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+}
+
+/// Sends a request. Returns all that arrives up to the end of its answer.
+fn ask(client: &mut Client, kind: &str, to: &str, payload: &str) -> String {
+    client.send(&format!("<iq type='{kind}' id='old' to='{to}'>{payload}</iq>"));
+    client.until("id='old'") + &client.settle()
+}
+
+fn items(node: &str) -> String {
+    format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='{node}'/></pubsub>")
+}
+
+#[test]
+fn data_of_the_last_release_is_used() {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden/2da2d77/fjall.tar.gz");
+    let mut server = Server::start(&[]).kill_and_unpack(&archive);
+    let mut alice = Client::bound(&server, address("released"), "alice@example.org/new");
+    accounts(&server, &mut alice);
+    waiting(&server);
+    rooms(&server, &mut alice);
+    has(&ask(&mut alice, "get", NODES, &items("News")), &["item one", "item two"]);
+    let subscribers =
+        "<pubsub xmlns='http://jabber.org/protocol/pubsub#owner'><subscriptions node='News'/></pubsub>";
+    has(&ask(&mut alice, "get", NODES, subscribers), &["bob@example.org"]);
+    let list = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
+    has(&ask(&mut alice, "get", NODES, list), &["News", "orders", "brief"]);
+    has(&ask(&mut alice, "get", "rooms.example.org", list), &["The Hall", "yard@"]);
+
+    let figures = figures(server.http.unwrap());
+    let unreadable = figures.iter().filter(|(name, _)| name.starts_with("stentor_store_unreadable_total"));
+    assert_eq!(unreadable.map(|(_, count)| *count).reduce(f64::max), Some(0.0), "{:#?}", server.log());
+    server.signal(Signal::TERM);
+    assert_eq!(server.ended(), Some(0));
+}
+
+fn accounts(server: &Server, alice: &mut Client) {
+    let (archive, preferences) = ("<query xmlns='urn:xmpp:mam:2'/>", "<prefs xmlns='urn:xmpp:mam:2'/>");
+    let private = "<query xmlns='jabber:iq:private'><notes xmlns='urn:example:notes'/></query>";
+    for (kind, payload, expected) in [
+        ("get", "<query xmlns='jabber:iq:roster'/>", &["name='Bob'", "Friends", "subscription='both'"][..]),
+        ("set", archive, &["hello Bob", "hello Alice", "a note", "waits 2"]),
+        ("get", preferences, &["dave@example.org"]),
+        ("get", "<blocklist xmlns='urn:xmpp:blocking'/>", &["spam.example", "frank@example.org"]),
+        ("get", "<vCard xmlns='vcard-temp'/>", &["Alice Example", "image/png"]),
+        ("get", private, &["private note"]),
+        ("get", &items("urn:example:diary"), &["personal item"]),
+        ("get", &items("urn:xmpp:bookmarks:1"), &[HALL]),
+    ] {
+        has(&ask(alice, kind, ALICE, payload), expected);
+    }
+    has(&ask(alice, "get", "bob@example.org", &items("urn:xmpp:vcard4")), &["Bob Example"]);
+    has(&server.told(&["client", "list", ALICE]).to_string(), &["d4565fa7", "Phone"]);
+    has(
+        &String::from_utf8_lossy(&server.command(&["check", "push", "bob@example.org"]).stdout),
+        &["bridge.example.org"],
+    );
+    let users = server.told(&["user", "list"]);
+    for name in ["alice", "bob", "carol", "dave", "erin", "frank"] {
+        let jid = format!("{name}@example.org");
+        let user = users.as_array().unwrap().iter().find(|user| user["jid"] == jid).unwrap();
+        assert_eq!(user["is_disabled"], name == "frank", "{user}");
+        assert!(user["seen_seconds"].is_u64(), "{user}");
+        assert_eq!(server.told(&["user", "show", &jid])["jid"], jid);
+    }
+}
+
+fn waiting(server: &Server) {
+    let mut carol = Client::bound(server, address("released"), "carol@example.org/sensor");
+    carol.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq><presence/>");
+    let got = carol.until("for a device") + &carol.settle();
+    has(&got, &["waits 1", "waits 2", "type='subscribe'", "Dave here"]);
+}
+
+fn rooms(server: &Server, alice: &mut Client) {
+    let hall = server.told(&["room", "show", HALL]);
+    assert_eq!(hall["settings"]["roomname"], "The Hall", "{hall}");
+    assert_eq!(hall["settings"]["moderatedroom"], "1", "{hall}");
+    let people = hall["people"].as_array().unwrap().iter();
+    let people: Vec<_> = people.map(|person| person["affiliation"].as_str().unwrap()).collect();
+    assert_eq!(people, ["owner", "member", "outcast"]);
+    alice
+        .send(&format!("<presence to='{HALL}/Alice'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    has(&alice.until("<subject>Plans"), &["said 1", "said 2"]);
+    let archive = ask(alice, "set", HALL, "<query xmlns='urn:xmpp:mam:2'/>");
+    has(&archive, &["said 1", "said 2", "retracted"]);
+    assert!(!archive.contains("rude"), "{archive}");
+    has(&ask(alice, "get", HALL, "<vCard xmlns='vcard-temp'/>"), &["image/png"]);
+    assert_eq!(server.told(&["room", "show", HALL])["nicknames"]["alice@example.org/new"], "Alice");
+    // These only have to load. `gate` ends once its occupants are gone.
+    for room in ["yard@rooms.example.org", "gate@rooms.example.org"] {
+        server.command(&["room", "show", room]);
+    }
+}
