@@ -8,6 +8,8 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
+# For `stentor version`: --build-arg STENTOR_COMMIT=$(git rev-parse --short HEAD)
+ARG STENTOR_COMMIT
 RUN cargo build --locked --profile dist --package stentor-server --bin stentor && strip target/dist/stentor
 
 FROM debian:bookworm-slim

@@ -9,7 +9,7 @@ const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
 
 fn main() {
     println!("cargo::rerun-if-env-changed=STENTOR_COMMIT");
-    // A commit alone rebuilds only a release. Other builds name the commit at the last change of their sources.
+    // A commit alone rebuilds only a fully optimised program. Other builds name the commit at the last change of their sources.
     for folder in Path::new("..").read_dir().into_iter().flatten().flatten() {
         let sources = folder.path().join("src");
         if sources.exists() && !TOOLS.iter().any(|tool| folder.file_name() == *tool) {
@@ -17,7 +17,7 @@ fn main() {
         }
     }
     let history = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|path| Path::new(path).exists());
-    if let Some(history) = history.filter(|_| env::var("PROFILE").is_ok_and(|profile| profile == "release")) {
+    if let Some(history) = history.filter(|_| env::var("OPT_LEVEL").is_ok_and(|level| level == "3")) {
         println!("cargo::rerun-if-changed={history}");
     }
     let commit = env::var("STENTOR_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(commit);

@@ -20,6 +20,6 @@ mod web;
 pub use addresses::{AddressLimits, Addresses};
 pub use bosh::Bosh;
 pub use listener::{Listener, Port, Security, listen};
-pub use session::{Services, SessionLimits};
+pub use session::{Services, SessionLimits, invitation_label};
 pub use tls::{Certificates, HostCertificate, OldestTls, TlsError};
 pub use web::{Passed, Visitor, Web};

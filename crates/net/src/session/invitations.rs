@@ -77,7 +77,7 @@ impl Services {
         }
         let account = register::checked(host, username, &password)?;
         self.invitation(host, token).await?;
-        register::make(Arc::clone(self), account.clone(), password, Some(token.into())).await?;
+        register::make(Arc::clone(self), address, account.clone(), password, Some(token.into())).await?;
         Ok(account)
     }
 }

@@ -14,6 +14,7 @@ mod user;
 mod websocket;
 mod xep_0352;
 
+pub use register::invitation_label;
 pub use services::{Services, SessionLimits};
 
 use crate::addresses::{Entered, Unauthenticated};

@@ -36,7 +36,7 @@ impl Session {
         if !is_invited && !settings.host(host).is_some_and(|host| host.registration) {
             return self.registration_answered(&request, Err(Condition::ServiceUnavailable.into()));
         }
-        let made = make(Arc::clone(&self.services), account, password, self.invitation.clone());
+        let made = make(Arc::clone(&self.services), self.address, account, password, self.invitation.clone());
         let answer = wrap_future::<_, Self>(made).map(move |made, session, actor| {
             if let (Err(Condition::Conflict), Some(one)) = (&made, &session.unauthenticated) {
                 one.name_was_taken(Instant::now());
@@ -115,8 +115,14 @@ pub(super) fn checked(host: &str, username: &str, password: &str) -> Result<Bare
     Ok(account)
 }
 
+/// The beginning of an invitation's token, by which the log names it. The rest cannot be guessed.
+pub fn invitation_label(token: &str) -> Option<&str> {
+    token.get(..6)
+}
+
 pub(super) async fn make(
     services: Arc<Services>,
+    address: std::net::IpAddr,
     account: BareJid,
     password: String,
     invitation: Option<Box<str>>,
@@ -143,12 +149,13 @@ pub(super) async fn make(
         }
     }
     let keys = administration.derive(password).await.ok_or(Condition::NotAcceptable)?;
+    let label = invitation.as_deref().and_then(invitation_label).map(str::to_owned);
     let claim = Claim::begin(administration, &account, invitation).await?;
     let reply = administration.ask(Key::User(account.clone()), Command::CreateAccount(keys)).await;
     claim.end(administration, &account, reply == Some(Reply::Done)).await;
     match reply {
         Some(Reply::Done) => {
-            tracing::info!(%account, "registered an account");
+            tracing::info!(%account, %address, invitation = label, "registered an account");
             Ok(())
         }
         Some(Reply::Exists) => Err(Condition::Conflict),

@@ -3,9 +3,6 @@
 
 use crate::control::{ControlError, ControlRequest, ControlResponse, DeviceAction, PeerAction, RoomAction};
 
-/// The log names an invitation by so many characters of its token. The rest cannot be guessed.
-const INVITATION_CHARS: usize = 6;
-
 /// A command for the log.
 #[derive(Debug)]
 pub(super) struct Audited {
@@ -60,7 +57,7 @@ impl Audited {
             Ok(ControlResponse::Invitation(made)) => made.uri.rsplit_once("preauth=").map(|(_, rest)| rest),
             _ => None,
         };
-        let invitation = invitation.and_then(|rest| rest.get(..INVITATION_CHARS));
+        let invitation = invitation.and_then(stentor_net::invitation_label);
         match answer {
             Ok(_) => tracing::info!(command, account, room, detail, invitation, "the operator ran a command"),
             Err(error) => {

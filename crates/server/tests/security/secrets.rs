@@ -67,6 +67,9 @@ fn s046_secrets_are_not_logged() {
 
     let log = server.log();
     assert!(log.iter().any(|line| line.contains("\"TRACE\"")), "{} lines", log.len());
+    let is_registration = |line: &&String| line.contains("registered an account");
+    let registered = log.iter().find(is_registration).unwrap();
+    assert!(registered.contains(&format!("\"address\":\"{from}\"")), "{registered}");
     for secret in [PASSWORD, NEW, BODY, &right, &wrong, &id, &proof, &BASE64.encode(&message)] {
         let found: Vec<_> = log.iter().filter(|line| line.contains(secret)).collect();
         assert!(found.is_empty(), "{secret:?} is logged: {found:#?}");
