@@ -59,12 +59,11 @@ impl Federation {
             return Err(Failure::Blocked);
         }
         let named = settings.targets.get(to);
-        let targets = match named {
-            Some(targets) => targets.clone(),
+        let (targets, mut failure) = match named {
+            Some(targets) => (targets.clone(), Failure::NoService),
             None => self.finder.targets(to).await?,
         };
         let is_private_allowed = settings.private_addresses || named.is_some();
-        let mut failure = Failure::NoService;
         for target in targets {
             let reached = async {
                 let addresses = self.finder.addresses(&target, is_private_allowed).await?;
@@ -82,7 +81,7 @@ impl Federation {
                 Err(error) => {
                     tracing::debug!(domain = to, host = %target.host, port = target.port, %error, "a server was not reached");
                     tried.push(Tried { target, failure: Some(error.to_string()) });
-                    failure = error;
+                    failure = failure.or(error);
                 }
             }
         }

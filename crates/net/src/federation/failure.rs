@@ -33,6 +33,16 @@ pub(super) enum Failure {
 }
 
 impl Failure {
+    /// The failure of a domain, if this was the failure so far, and one more of its servers has failed. The servers
+    /// are alternatives (RFC 2782), so waiting is hopeless only if it is for each.
+    pub(super) fn or(self, next: Self) -> Self {
+        if next.is_hopeless() && !self.is_hopeless() { self } else { next }
+    }
+
+    fn is_hopeless(&self) -> bool {
+        matches!(self.lost(false), Lost::Hopeless(_))
+    }
+
     /// The news for the remote domain: whether its messages wait, and the error for their senders if they do not.
     pub(super) fn lost(&self, was_ready: bool) -> Lost {
         let error = |condition| StanzaError::from(condition).with_text(format!("{self}."));
@@ -71,4 +81,25 @@ fn is_offence(refusal: &Refusal) -> bool {
             | UndefinedCondition
             | UnsupportedStanzaType
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Failure::{self, Certificate, Connection, Dns, NoDomain, NoService};
+
+    #[test]
+    fn domain_is_hopeless_only_if_all_servers_are() {
+        let (down, expired) = (|| Connection("refused".into()), || Certificate("expired".into()));
+        let cases = [
+            (vec![down(), NoDomain], down()),
+            (vec![NoDomain, down()], down()),
+            (vec![down(), expired()], down()),
+            (vec![Dns, NoDomain], Dns),
+            (vec![Dns, down()], down()),
+            (vec![NoDomain, expired()], expired()),
+        ];
+        for (failures, expected) in cases {
+            assert_eq!(failures.iter().cloned().fold(NoService, Failure::or), expected, "{failures:?}");
+        }
+    }
 }

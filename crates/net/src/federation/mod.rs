@@ -19,6 +19,7 @@ mod rates;
 mod resolve;
 mod targets;
 mod tls;
+mod watched;
 mod wire;
 mod xep_0288_return;
 

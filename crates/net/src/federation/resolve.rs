@@ -4,6 +4,7 @@ use super::certificate::ascii;
 use super::failure::Failure;
 use super::limits::{ADDRESSES_MAX, CONNECT_TIME, STAGGER, TARGETS_MAX};
 use super::targets::{Service, Target, is_public, order};
+use super::watched::Watched;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::LookupIpStrategy;
 use hickory_resolver::net::NetError;
@@ -18,62 +19,63 @@ use tokio::time::timeout;
 /// The port if there are no SRV records (RFC 6120 3.2.2).
 const PORT: u16 = 5269;
 
-/// DNS as configured in the system.
-pub(super) struct Finder(Option<TokioResolver>);
+/// The files from which the resolver reads the system's configuration.
+const FILES: [&str; 2] = ["/etc/resolv.conf", "/etc/hosts"];
+
+/// DNS as configured in the system. The configuration is read again when it changes.
+pub(super) struct Finder(Watched<Option<TokioResolver>>);
+
+fn system_resolver() -> Option<TokioResolver> {
+    let resolver = TokioResolver::builder_tokio().and_then(|mut builder| {
+        builder.options_mut().ip_strategy = LookupIpStrategy::Ipv6AndIpv4;
+        builder.build()
+    });
+    resolver.inspect_err(|error| tracing::warn!(%error, "could not read the system's DNS configuration")).ok()
+}
+
+/// The servers that the SRV records of both kinds name, and the domain's failure if it has no server. A list is `None`
+/// if DNS did not answer. Then the domain may have further servers, so nothing is hopeless.
+fn listed(
+    name: &str,
+    starttls: Option<Vec<Service>>,
+    direct: Option<Vec<Service>>,
+) -> (Vec<Target>, Failure) {
+    let failure = if starttls.is_some() && direct.is_some() { Failure::NoService } else { Failure::Dns };
+    if starttls.is_none() && direct.is_none() {
+        return (Vec::new(), failure);
+    }
+    let has_starttls = starttls.as_ref().is_some_and(|services| !services.is_empty());
+    let direct = direct.unwrap_or_default().into_iter();
+    let direct = direct.map(|it| Service { target: Target { is_direct: true, ..it.target }, ..it });
+    // RFC 2782: a single dot means that the domain does not offer the service. It says nothing about the other one.
+    let services = starttls.unwrap_or_default().into_iter().chain(direct);
+    let mut targets = order(services.filter(|service| !service.target.host.is_empty()).collect(), chance);
+    if targets.is_empty() && !has_starttls {
+        targets.push(Target { host: name.into(), port: PORT, is_direct: false });
+    }
+    targets.truncate(TARGETS_MAX);
+    (targets, failure)
+}
 
 impl Finder {
     pub(super) fn new() -> Self {
-        let resolver = TokioResolver::builder_tokio().and_then(|mut builder| {
-            builder.options_mut().ip_strategy = LookupIpStrategy::Ipv6AndIpv4;
-            builder.build()
-        });
-        Self(
-            resolver
-                .inspect_err(|error| tracing::warn!(%error, "could not read the system's DNS configuration"))
-                .ok(),
-        )
+        Self(Watched::new(FILES.map(Into::into).into(), system_resolver))
     }
 
-    /// The servers of a domain, in the order in which to try them.
-    pub(super) async fn targets(&self, domain: &str) -> Result<Vec<Target>, Failure> {
+    /// The servers of a domain, in the order in which to try them, and the domain's failure before any is tried.
+    pub(super) async fn targets(&self, domain: &str) -> Result<(Vec<Target>, Failure), Failure> {
         let name = ascii(domain).ok_or(Failure::NoDomain)?;
         if name.parse::<IpAddr>().is_ok() {
-            return Ok(vec![Target { host: name.into(), port: PORT, is_direct: false }]);
+            return Ok(listed(&name, Some(Vec::new()), Some(Vec::new())));
         }
         let (starttls, direct) =
             tokio::join!(self.services("_xmpp-server", &name), self.services("_xmpps-server", &name));
-        if starttls.is_none() && direct.is_none() {
-            return Err(Failure::Dns);
-        }
-        let is_certain = starttls.is_some() && direct.is_some();
-        let starttls = starttls.unwrap_or_default().into_iter().map(|service| (service, false));
-        let direct = direct.unwrap_or_default().into_iter().map(|service| (service, true));
-        let services: Vec<Service> = starttls
-            .chain(direct)
-            .map(|(service, is_direct)| Service { target: Target { is_direct, ..service.target }, ..service })
-            .collect();
-        if services.is_empty() {
-            let target = Target { host: name.into(), port: PORT, is_direct: false };
-            // If one of the DNS queries got no answer, a domain without an address may still have servers.
-            if !is_certain && self.addresses(&target, true).await == Err(Failure::NoDomain) {
-                return Err(Failure::Dns);
-            }
-            return Ok(vec![target]);
-        }
-        // RFC 2782: a single dot means that the domain does not offer the service.
-        let services: Vec<Service> =
-            services.into_iter().filter(|service| !service.target.host.is_empty()).collect();
-        if services.is_empty() {
-            return Err(Failure::NoService);
-        }
-        let mut targets = order(services, chance);
-        targets.truncate(TARGETS_MAX);
-        Ok(targets)
+        Ok(listed(&name, starttls, direct))
     }
 
     /// Reads SRV records. `None` if DNS does not answer.
     pub(super) async fn services(&self, service: &str, name: &str) -> Option<Vec<Service>> {
-        let found = self.0.as_ref()?.srv_lookup(format!("{service}._tcp.{name}.")).await;
+        let found = self.0.get()?.srv_lookup(format!("{service}._tcp.{name}.")).await;
         let records = match found {
             Ok(found) => found,
             Err(error) if error.is_no_records_found() => return Some(Vec::new()),
@@ -94,7 +96,7 @@ impl Finder {
     /// Looks up the addresses of a name. If IPv4 and IPv6 both fail, the resolver only reports the error for IPv6,
     /// and most servers have no IPv6 address.
     async fn look_up(&self, host: &str) -> Result<Vec<IpAddr>, Failure> {
-        let (resolver, name) = (self.0.as_ref().ok_or(Failure::Dns)?, format!("{host}."));
+        let (resolver, name) = (self.0.get().ok_or(Failure::Dns)?, format!("{host}."));
         match resolver.lookup_ip(name.as_str()).await {
             Ok(found) => Ok(found.iter().collect()),
             Err(error) if error.is_no_records_found() => {
@@ -161,6 +163,38 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
             Ok(Some(Ok(Ok(socket)))) => return Ok(socket),
             Ok(Some(Ok(Err(error)))) => last = error,
             Ok(Some(Err(_)) | None) | Err(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unanswered_question_proves_nothing() {
+        let service = |host: &str| {
+            vec![Service {
+                priority: 0,
+                weight: 0,
+                target: Target { host: host.into(), port: 1, is_direct: false },
+            }]
+        };
+        let (none, dot) = (|| Some(Vec::new()), || Some(service("")));
+        let cases = [
+            (none(), none(), "example.org", Failure::NoService),
+            (dot(), dot(), "", Failure::NoService),
+            (dot(), none(), "", Failure::NoService),
+            (none(), dot(), "example.org", Failure::NoService),
+            (None, dot(), "example.org", Failure::Dns),
+            (dot(), None, "", Failure::Dns),
+            (None, None, "", Failure::Dns),
+            (Some(service("xmpp")), None, "xmpp", Failure::Dns),
+        ];
+        for (row, (starttls, direct, hosts, failure)) in cases.into_iter().enumerate() {
+            let (targets, found) = listed("example.org", starttls, direct);
+            let targets: String = targets.iter().map(|target| &*target.host).collect();
+            assert_eq!((&*targets, found), (hosts, failure), "row {row}");
         }
     }
 }
