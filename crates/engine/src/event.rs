@@ -339,14 +339,28 @@ pub enum Command {
     Settle,
     /// Remove these entries from the archive. Messages that are not delivered yet stay.
     RemoveArchived(Vec<LogId>),
-    /// Handle this stanza from another server, which keeps it until the answer. By then, the stanza is stored, or was
-    /// refused by an error.
-    Deliver(Stanza),
+    /// Handle this stanza from another server or a component. [`Reply::Done`] means that it is stored, passed on, or
+    /// refused by an error, and so are those before it. After any other answer, its stream repeats it.
+    Deliver(Delivery),
     /// To a remote domain: it has connected to this cluster and proved its name, so it can be reached again.
     Called,
     /// A request of an operator, or a request that the server itself sends on behalf of a client. Answered by
     /// [`Reply::Answer`], or [`Reply::Done`].
     Request(Stanza),
+}
+
+/// A stanza on its way from the stream of another server, or of a component, to its recipient.
+#[derive(Clone, Debug)]
+pub struct Delivery {
+    /// The name of the stream: random bits.
+    pub stream: u64,
+    /// The number of the stanza in the stream, from 1. The recipient recognises a repeat by it.
+    pub number: u64,
+    /// The unconfirmed stanza before it, from the same domain to the same recipient. The recipient handles this one
+    /// only after that one.
+    pub previous: Option<u64>,
+    /// The stanza.
+    pub stanza: Stanza,
 }
 
 /// The answer to a [`Command`].

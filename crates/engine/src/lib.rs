@@ -29,8 +29,8 @@ pub use attachment::{Asking, Attachment};
 pub use effects::{AbuseReason, AbuseReport, Effects, Flaw, Password, Sent, Unreadable};
 pub use entity::{Entity, Now, Retirement};
 pub use event::{
-    Ask, Command, Confirm, Event, Forward, ForwardName, FromSession, Outcome, Reply, Resumed, SessionInfo,
-    StreamId, ToSession,
+    Ask, Command, Confirm, Delivery, Event, Forward, ForwardName, FromSession, Outcome, Reply, Resumed,
+    SessionInfo, StreamId, ToSession,
 };
 pub use gate::{Gate, Refused};
 pub use handover::{Attach, Expected, Managed, OutboundCopy, Snapshot, Switches, TakenOver, Unconfirmed};

@@ -1,7 +1,7 @@
 //! An account's archive, as operators read it.
 
 use crate::mail::entry::Entry;
-use crate::mail::{first_of, time_of};
+use crate::mail::first_of;
 use crate::stanza::xep_0203_delay::{parse_timestamp, timestamp};
 use stentor_engine::{LogId, LogRow};
 use stentor_xmpp::Stanza;
@@ -19,7 +19,7 @@ impl Archived {
     /// The message of a log entry. `None` if the entry is not in the archive.
     pub fn of(row: &LogRow) -> Option<Self> {
         let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
-        Some(Self { time: timestamp(time_of(row.id)), stanza: entry.stanza })
+        Some(Self { time: timestamp(entry.at), stanza: entry.stanza })
     }
 }
 

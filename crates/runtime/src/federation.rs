@@ -2,13 +2,12 @@
 //! other servers come in.
 
 use crate::asks::Asker;
-use crate::limits::ARRIVAL_TIME;
 use crate::router::Parcel;
 use crate::start::{Administration, Shared};
 use std::future::Future;
 use std::sync::Arc;
 use stentor_engine::{Ask, Command, Epoch, Event, Key, Lost, PeerNews, PeerOrder, Reply};
-use stentor_entities::{Arrival, Responsible};
+use stentor_entities::{Dispatch, Incoming, Responsible};
 use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError};
 use tokio::sync::oneshot;
 
@@ -63,27 +62,29 @@ impl Shared {
 }
 
 impl Administration {
-    /// Passes a stanza of another server's user to its receiver, behind earlier ones. `None` if the caller can forget
-    /// the stanza at once. Otherwise the future returns whether the stanza was accepted and is on disk. If not, pass
-    /// it in again.
-    pub fn arrived(&self, stanza: Stanza) -> Option<impl Future<Output = bool> + Send + use<>> {
-        let (key, stanza) = match self.shared.hosts().arrival(stanza) {
-            Arrival::Drop => return None,
-            Arrival::Relay(key, stanza) => {
+    /// Takes the next stanza of a stream from another server or a component.
+    pub fn arrived(&self, incoming: &mut Incoming, stanza: Stanza) {
+        incoming.take(&self.shared.hosts(), stanza);
+    }
+
+    /// Sends a stanza of such a stream to its recipient, behind earlier ones. The future, if there is one, returns the
+    /// stanza's number and the answer for [`Incoming::answered`].
+    pub fn dispatch(
+        &self,
+        dispatch: Dispatch,
+    ) -> Option<impl Future<Output = (u64, Option<Reply>)> + Send + use<>> {
+        let (key, delivery) = match dispatch {
+            Dispatch::Relay(key, stanza) => {
                 self.shared.dispatch(key, Event::Relay(stanza));
                 return None;
             }
-            Arrival::Deliver(key, stanza) => (key, stanza),
+            Dispatch::Deliver(key, delivery) => (key, delivery),
         };
-        let (answer, answered) = oneshot::channel();
-        let ask = self.shared.asks.enter(Asker::Entity(answer));
-        if let Some(ask) = ask {
-            self.shared.dispatch(key, Event::Command(ask, Command::Deliver(stanza)));
+        let (number, (answer, answered)) = (delivery.number, oneshot::channel());
+        if let Some(ask) = self.shared.asks.enter(Asker::Entity(answer)) {
+            self.shared.dispatch(key, Event::Command(ask, Command::Deliver(delivery)));
         }
-        Some(async move {
-            let answered = tokio::time::timeout(ARRIVAL_TIME, answered);
-            ask.is_some() && matches!(answered.await, Ok(Ok(Reply::Done)))
-        })
+        Some(async move { (number, answered.await.ok()) })
     }
 
     /// True if an entity is responsible for the address in `to`.

@@ -35,10 +35,6 @@ pub const WAKE_ATTEMPTS_MAX: u32 = 5;
 pub const SWEEP_PAUSE: Duration = Duration::from_millis(100);
 /// How long a command to an entity waits for its answer.
 pub const ASK_TIME: Duration = Duration::from_secs(30);
-/// How long a stanza of another server may take to become durable before it is handed over again. If the store does
-/// not respond, the first attempt may still succeed later, and the stanza would then arrive twice. So this is longer
-/// than a database takes to change its primary.
-pub const ARRIVAL_TIME: Duration = Duration::from_secs(300);
 /// The shortest time between two log messages about an event that can happen many times a second, such as a
 /// connection that cannot be accepted.
 pub const SAID_AGAIN: Duration = Duration::from_secs(60);

@@ -12,8 +12,6 @@ use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The domain of the other cluster.
 pub(crate) const ABROAD: &str = "example.net";
-/// Milliseconds until a stanza that was not accepted is handed over again, as in the server.
-pub(crate) const ARRIVE_AGAIN: u64 = 500;
 /// How long a message waits for the other cluster. This is longer than a run.
 const WAIT: u64 = 24 * 3_600_000;
 
@@ -39,7 +37,7 @@ pub(crate) struct Abroad {
 #[derive(Debug)]
 pub(crate) enum ToWire {
     Order(Home, PeerOrder),
-    /// The stanza with this number on this connection was handled.
+    /// The stanzas up to this number on this connection were handled.
     Handled(u64, u64),
 }
 
@@ -88,7 +86,7 @@ impl Stage {
         }
     }
 
-    /// A stanza from the other cluster is handled, so that cluster may forget it.
+    /// The stanzas up to this number are handled, so the other cluster may forget them.
     pub(crate) fn handled(&mut self, connection: u64, number: u64) {
         self.tell_wire(ToWire::Handled(connection, number));
     }

@@ -16,8 +16,12 @@ pub(crate) enum InMember {
     Question(Key),
     /// News about a connection with the other cluster, for the entity that ordered it.
     News(Key, Epoch, PeerNews),
-    /// A stanza from the other cluster: its connection, and its number there.
-    Foreign(u64, u64, Stanza),
+    /// A stanza from the other cluster, with its connection.
+    Foreign(u64, Stanza),
+    /// The recipient's answer to the stanza with this number on this connection.
+    Delivered(u64, u64, stentor_engine::Reply),
+    /// A stanza of this connection may have to be repeated.
+    Repeat(u64),
     /// A message for the mailbox of the actor with this number.
     Mail(Key, u64, Mail),
     /// A write set for the lane.

@@ -2,15 +2,16 @@
 //! loop instead of actors. This module simulates the rest of `stentor_runtime`: arbiters, mailboxes, and the store's
 //! threads.
 
-use crate::abroad::{self, ARRIVE_AGAIN};
+use crate::abroad;
 use crate::arbiter::{Arbiter, Questioner, Questions, Turn};
 use crate::crowd::Holds;
 use crate::session::Session;
 use crate::stage::{FromClient, InMember, Stage, ToStore};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{ArbiterState, Driver, Report, ToMember};
 use stentor_engine::{Batch, Command, CommitError, Event, Key, Lane, MemberId, Planted, Settled, Table};
-use stentor_entities::{Archive, Arrival, Host, Hosts, UserLimits};
+use stentor_entities::{Archive, Dispatch, Host, Hosts, Incoming, UserLimits};
 use stentor_store::LaneId;
 
 /// The domain that the server serves.
@@ -28,6 +29,8 @@ pub(crate) struct Member {
     hosts: Arc<Hosts>,
     arbiters: Vec<Arbiter>,
     questions: Arc<Questions>,
+    /// The stanzas of each connection from the other cluster, and when its timer runs out.
+    incoming: BTreeMap<u64, (Incoming, Option<u64>)>,
     lane: Lane,
     /// The batch under way, with its refusals.
     batch: Option<(Vec<(Key, CommitError)>, Batch)>,
@@ -82,7 +85,15 @@ impl Member {
             })
             .collect();
         let lane_id = stage.is_shared().then_some(LaneId { member: me, lane: 0 });
-        Self { lane_id, hosts, arbiters, questions, lane: Lane::new(), batch: None }
+        Self {
+            lane_id,
+            hosts,
+            arbiters,
+            questions,
+            incoming: BTreeMap::new(),
+            lane: Lane::new(),
+            batch: None,
+        }
     }
 
     /// Handles an event.
@@ -134,34 +145,49 @@ impl Member {
                     return self.handle(InMember::Event(user, question), stage, out);
                 }
             }
-            InMember::Foreign(connection, number, stanza) => {
-                // This does what `stentor_runtime::Administration::arrived` does.
-                let (key, event) = match self.hosts.arrival(stanza) {
-                    Arrival::Drop => {
-                        stage.handled(connection, number);
-                        return Ok(());
-                    }
-                    Arrival::Relay(key, stanza) => {
-                        stage.handled(connection, number);
-                        (key, Event::Relay(stanza))
-                    }
-                    Arrival::Deliver(key, stanza) => {
-                        let asker = Questioner::Peer(connection, number, stanza.clone());
-                        let Some(ask) = self.questions.enter(asker) else {
-                            stage.after(ARRIVE_AGAIN, InMember::Foreign(connection, number, stanza));
-                            return Ok(());
-                        };
-                        (key, Event::Command(ask, Command::Deliver(stanza)))
-                    }
-                };
-                return self.handle(InMember::Event(key, event), stage, out);
+            InMember::Foreign(connection, stanza) => {
+                let new = || (Incoming::new(connection), None);
+                self.incoming.entry(connection).or_insert_with(new).0.take(&self.hosts, stanza);
+                return self.pass_on(connection, stage, out);
             }
+            InMember::Delivered(connection, number, reply) => {
+                if let Some((incoming, _)) = self.incoming.get_mut(&connection) {
+                    incoming.answered(stage.time().monotonic, number, Some(&reply));
+                }
+                return self.pass_on(connection, stage, out);
+            }
+            InMember::Repeat(connection) => return self.pass_on(connection, stage, out),
             what => {
                 let number = arbiter_of(&what, stage);
                 if let Some(arbiter) = number.and_then(|number| self.arbiters.get_mut(usize::from(number))) {
                     Turn { arbiter, stage, out }.handle(what);
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Sends the stanzas of a connection from the other cluster that are due, and acknowledges those that are handled.
+    fn pass_on(&mut self, connection: u64, stage: &mut Stage, out: &mut Outgoing) -> Result<(), Died> {
+        let Some((incoming, timer)) = self.incoming.get_mut(&connection) else { return Ok(()) };
+        let now = stage.time().monotonic;
+        let all = incoming.dispatch(now);
+        stage.handled(connection, incoming.handled());
+        timer.take_if(|at| *at <= now);
+        if let Some(due) = incoming.due().filter(|due| timer.is_none_or(|at| *due < at)) {
+            *timer = Some(due);
+            stage.after(due.saturating_sub(now), InMember::Repeat(connection));
+        }
+        for dispatch in all {
+            let (key, event) = match dispatch {
+                Dispatch::Relay(key, stanza) => (key, Event::Relay(stanza)),
+                Dispatch::Deliver(key, delivery) => {
+                    let asker = Questioner::Peer(connection, delivery.number);
+                    let Some(ask) = self.questions.enter(asker) else { continue };
+                    (key, Event::Command(ask, Command::Deliver(delivery)))
+                }
+            };
+            self.handle(InMember::Event(key, event), stage, out)?;
         }
         Ok(())
     }
@@ -252,6 +278,8 @@ fn arbiter_of(what: &InMember, stage: &Stage) -> Option<u16> {
         InMember::Arbiter(arbiter, _) | InMember::Timer(arbiter, _) | InMember::End(arbiter) => *arbiter,
         InMember::Question(_)
         | InMember::Foreign(..)
+        | InMember::Delivered(..)
+        | InMember::Repeat(_)
         | InMember::Set(_)
         | InMember::Committed { .. }
         | InMember::Refused(_) => return None,

@@ -7,9 +7,9 @@ use crate::abroad::{ABROAD, Home, translated};
 use crate::queue::End;
 use crate::random::Random;
 use crate::stage::{Happening, Id, InMember, Place, Stage, ToProcess};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use stentor_engine::{Ask, Command, Event, Key, Lost, PeerLink, PeerNews, PeerOrder};
-use stentor_xmpp::{BareJid, Condition, Kind, Stanza, ns};
+use stentor_xmpp::{BareJid, Condition, Kind, Stanza};
 
 /// The longest time until a cluster notices that a connection is lost.
 const NOTICED: u64 = 10_000;
@@ -31,12 +31,8 @@ struct Connection {
     to: Place,
     has_acks: bool,
     sent: u64,
-    /// Stanzas were handled up to this number. `early` has those that were handled before an earlier one.
+    /// Stanzas were handled up to this number.
     handled: u64,
-    early: BTreeSet<u64>,
-    /// Pings, with their numbers. The answer to a ping proves that all stanzas before it were handled. So a ping is
-    /// delivered only after that, as in `stentor_net`.
-    pings: BTreeMap<u64, Stanza>,
 }
 
 /// See the module.
@@ -111,9 +107,7 @@ impl Wire {
         };
         self.serial += 1;
         let has_acks = !self.random.chance(WITHOUT_ACKS);
-        let (sent, handled, early) = (0, 0, BTreeSet::new());
-        let pings = BTreeMap::new();
-        let connection = Connection { side, home, link, to, has_acks, sent, handled, early, pings };
+        let connection = Connection { side, home, link, to, has_acks, sent: 0, handled: 0 };
         self.connections.insert(self.serial, connection);
         for stage in [&mut *ends.home, &mut *ends.there] {
             if let Some(abroad) = &mut stage.abroad {
@@ -135,11 +129,6 @@ impl Wire {
         let Some(connection) = self.connections.get_mut(&number) else { return };
         connection.sent += 1;
         let (side, to, count) = (connection.side, connection.to, connection.sent);
-        let arrives = translated(stanza);
-        let is_early = stanza.has_child("ping", ns::PING) && connection.handled + 1 < count;
-        if is_early {
-            connection.pings.insert(count, arrives.clone());
-        }
         self.stanzas += 1;
         self.errors += u64::from(stanza.is_error());
         ends.home.trace(|| format!("wire {number}.{count}: {}", String::from_utf8_lossy(&stanza.to_bytes())));
@@ -148,9 +137,7 @@ impl Wire {
         } else if let Some(id) = Id::find_answered(&stanza.to_bytes()) {
             *self.answers.entry((1 - side, id)).or_default() += 1;
         }
-        if !is_early {
-            self.deliver(number, to, InMember::Foreign(number, count, arrives), ends.there);
-        }
+        self.deliver(number, to, InMember::Foreign(number, translated(stanza)), ends.there);
     }
 
     /// Checks that a message is sent again only if its last connection has ended, or if its client sent it again.
@@ -166,21 +153,13 @@ impl Wire {
         (*count, *last) = (*count + 1, number);
     }
 
-    /// A stanza was handled. If the connection has acknowledgements, one leaves.
+    /// The stanzas up to this number were handled. If the connection has acknowledgements, one leaves.
     pub(crate) fn handled(&mut self, connection: u64, number: u64, ends: &mut Ends<'_>) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        it.early.insert(number);
-        while it.early.remove(&(it.handled + 1)) {
-            it.handled += 1;
-        }
-        let (next, to) = (it.handled + 1, it.to);
-        let ping = it.pings.remove(&next);
+        let Some(it) = self.connections.get_mut(&connection).filter(|it| it.handled < number) else { return };
+        it.handled = number;
         if it.has_acks {
-            let news = PeerNews::Handled(it.link, it.handled);
+            let news = PeerNews::Handled(it.link, number);
             self.report(connection, news, ends);
-        }
-        if let Some(ping) = ping {
-            self.deliver(connection, to, InMember::Foreign(connection, next, ping), ends.there);
         }
     }
 

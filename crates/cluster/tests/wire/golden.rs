@@ -114,6 +114,15 @@ fn events() -> Vec<(&'static str, Carried)> {
         ("command: describe", command(Command::Describe)),
         ("command: kick", command(Command::Kick(None, "out".to_owned()))),
         ("command: settle", command(Command::Settle)),
+        ("command: deliver", {
+            let stanza = stentor_xmpp::Stanza::parse("<message/>").unwrap();
+            command(Command::Deliver(stentor_engine::Delivery {
+                stream: 7,
+                number: 5,
+                previous: Some(3),
+                stanza,
+            }))
+        }),
         (
             "returned",
             Carried::Returned {

@@ -1,7 +1,7 @@
 //! The first and the last message of an archive (XEP-0313 5).
 
 use super::{Archived, Question, Step};
-use crate::mail::time_of;
+use crate::mail::entry::Entry;
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{LogId, LogRow, Query};
 use stentor_xml::ElementBuilder;
@@ -12,8 +12,11 @@ const ENTRIES: u32 = 20;
 
 /// A search for the first message, and then for the last.
 pub(crate) struct Edges {
-    first: Option<LogId>,
+    first: Option<Edge>,
 }
+
+/// The id of a message, and its time.
+type Edge = (LogId, u64);
 
 impl Edges {
     /// Starts with the first message.
@@ -23,7 +26,8 @@ impl Edges {
 
     /// Continues with the entries that the store has read.
     pub(super) fn goes_on(self, archive: &impl Archived, rows: &[LogRow]) -> Step {
-        let found = rows.iter().find(|row| archive.message(row, None).is_some()).map(|row| row.id);
+        let found = rows.iter().find(|row| archive.message(row, None).is_some());
+        let found = found.map(|row| (row.id, Entry::time(&row.value)));
         let last = rows.last().filter(|_| rows.len() == ENTRIES as usize).map(|row| row.id);
         match (found, last, self.first) {
             (Some(last), _, Some(first)) => metadata(archive, Some((first, last))),
@@ -44,11 +48,11 @@ fn between(from: LogId, is_backward: bool) -> Query {
 }
 
 /// The answer. It is empty if the archive is empty.
-fn metadata(archive: &impl Archived, edges: Option<(LogId, LogId)>) -> Step {
+fn metadata(archive: &impl Archived, edges: Option<(Edge, Edge)>) -> Step {
     let mut metadata = ElementBuilder::new("metadata", ns::ARCHIVE);
-    for (name, id) in edges.into_iter().flat_map(|(first, last)| [("start", first), ("end", last)]) {
+    for (name, (id, at)) in edges.into_iter().flat_map(|(first, last)| [("start", first), ("end", last)]) {
         let edge = metadata.open(name, ns::ARCHIVE).attr("id", archive.ids().text(id));
-        metadata = edge.attr("timestamp", timestamp(time_of(id))).close();
+        metadata = edge.attr("timestamp", timestamp(at)).close();
     }
     Step::Answer(Vec::new(), metadata.build())
 }

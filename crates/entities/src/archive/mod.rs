@@ -26,6 +26,9 @@ pub(crate) trait Archived {
     /// The key of the names that clients use for its entries.
     fn ids(&self) -> &Ids;
 
+    /// The most milliseconds by which the id of an entry is ahead of its time.
+    fn lead(&self) -> u64;
+
     /// The message of an entry, as the client that asks may see it. `None` if the entry is not in the archive, or has
     /// nothing to do with the address `with`.
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza>;

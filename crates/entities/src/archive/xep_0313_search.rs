@@ -3,10 +3,12 @@
 //! Log entries that are not in the archive are skipped, so a page may need several questions to the store.
 
 use super::{Archived, Found, Question, Step};
-use crate::mail::{first_of, time_of};
+use crate::mail::entry::Entry;
+use crate::mail::first_of;
 use crate::stanza::xep_0059_paging::{Page, set};
 use crate::stanza::xep_0203_delay::parse_timestamp;
 use crate::stanza::xep_0297_forwarding::Forwarded;
+use core::ops::RangeInclusive;
 use stentor_engine::{LogId, LogRow, Query};
 use stentor_xml::{Element, ElementBuilder, Node, escape_attribute};
 use stentor_xmpp::{Condition, Jid, StanzaError, ns};
@@ -31,6 +33,8 @@ pub(crate) struct Search {
     /// Only entries between these.
     after: LogId,
     before: LogId,
+    /// Only entries with these times. The ids only narrow the search, since they can be ahead of the times.
+    times: RangeInclusive<u64>,
     /// Only entries with these ids. If it is empty, the ids do not matter.
     ids: Vec<LogId>,
     /// Ids in the query. The store still has to confirm that these entries exist.
@@ -60,6 +64,7 @@ impl Search {
             contact: None,
             after: LogId(0),
             before: LogId::END,
+            times: 0..=u64::MAX,
             ids: Vec::new(),
             named: page.after.into_iter().chain(page.before).collect(),
             is_flipped: payload.child("flip-page", ns::ARCHIVE).is_some(),
@@ -82,8 +87,10 @@ impl Search {
         if let Some(with) = &search.with {
             search.contact = archive.contact(with)?;
         }
-        search.after = search.page.after.into_iter().chain([search.after]).max().unwrap_or_default();
-        search.before = search.page.before.into_iter().chain([search.before]).min().unwrap_or_default();
+        let earliest = LogId(first_of(*search.times.start()).0.saturating_sub(1));
+        let latest = first_of(search.times.end().saturating_add(archive.lead() + 1));
+        search.after = search.after.max(earliest).max(search.page.after.unwrap_or_default());
+        search.before = search.before.min(latest).min(search.page.before.unwrap_or(LogId::END));
         let one = |id: &LogId| Query::LogBetween {
             contact: None,
             after: LogId(id.0.saturating_sub(1)),
@@ -101,7 +108,7 @@ impl Search {
         name: &str,
         values: &[String],
         known: impl Fn(&str) -> Result<LogId, Condition>,
-    ) -> Result<(), Condition> {
+    ) -> Result<(), StanzaError> {
         let value = values.first().map_or("", |value| value.trim());
         let time = || parse_timestamp(value).ok_or(Condition::BadRequest);
         match name {
@@ -109,11 +116,11 @@ impl Search {
             // 4.1.2: the times themselves are included.
             "start" => {
                 let (_, from) = time()?;
-                self.after = self.after.max(LogId(first_of(from).0.saturating_sub(1)));
+                self.times = from..=*self.times.end();
             }
             "end" => {
                 let (until, _) = time()?;
-                self.before = self.before.min(first_of(until.saturating_add(1)));
+                self.times = *self.times.start()..=until;
             }
             "after-id" | "before-id" => {
                 let id = known(value)?;
@@ -123,7 +130,10 @@ impl Search {
                     _ => self.before = self.before.min(id),
                 }
             }
-            "ids" if values.len() > IDS_MAX => return Err(Condition::PolicyViolation),
+            "ids" if values.len() > IDS_MAX => {
+                let text = format!("A query can name at most {IDS_MAX} messages.");
+                return Err(StanzaError::from(Condition::PolicyViolation).with_text(text));
+            }
             "ids" => {
                 self.ids = values.iter().map(|id| known(id.trim())).collect::<Result<_, _>>()?;
                 self.named.extend(&self.ids);
@@ -131,7 +141,7 @@ impl Search {
             // An account's archive has no messages of rooms, so the option changes nothing.
             "FORM_TYPE" | "include-groupchat" => {}
             // 4.1.5.
-            _ => return Err(Condition::FeatureNotImplemented),
+            _ => return Err(Condition::FeatureNotImplemented.into()),
         }
         Ok(())
     }
@@ -178,9 +188,13 @@ impl Search {
 
     /// Adds entries to the page, and then asks for more or answers. `is_end`: there are no more entries.
     fn take(mut self: Box<Self>, archive: &impl Archived, rows: &[LogRow], is_end: bool) -> Step {
-        let with = self.with.take();
+        let (with, times) = (self.with.take(), self.times.clone());
+        let message = |row: &LogRow| {
+            let at = Some(Entry::time(&row.value)).filter(|at| times.contains(at))?;
+            Some((archive.message(row, with.as_ref())?, at))
+        };
         if self.page.max == 0 {
-            self.count += rows.iter().filter(|row| archive.message(row, with.as_ref()).is_some()).count();
+            self.count += rows.iter().filter_map(message).count();
             self.counted += rows.len();
             if is_end || self.counted >= COUNTED_MAX {
                 let fin = fin(is_end && self.count == 0, set(None, is_end.then_some(self.count)));
@@ -189,11 +203,11 @@ impl Search {
         }
         let wanted: &[LogRow] = if self.page.max == 0 { &[] } else { rows };
         for row in wanted {
-            let Some(stanza) = archive.message(row, with.as_ref()) else { continue };
+            let Some((stanza, at)) = message(row) else { continue };
             if self.found.len() >= self.page.max || self.bytes >= PAGE_BYTES_MAX {
                 return self.answer(archive, false);
             }
-            let forwarded = Forwarded::of(&stanza, Some(time_of(row.id)));
+            let forwarded = Forwarded::of(&stanza, Some(at));
             self.bytes += forwarded.size();
             self.found.push((row.id, forwarded));
         }

@@ -148,6 +148,12 @@ impl Entry {
         attribute(head, "v")?.parse().ok()
     }
 
+    /// When a stored entry was accepted, in milliseconds since 1970 UTC. Zero if it cannot be read.
+    pub(crate) fn time(bytes: &[u8]) -> u64 {
+        let head = bytes.split(|byte| *byte == b'>').next().and_then(|head| str::from_utf8(head).ok());
+        head.and_then(|head| attribute(head, "at")?.parse().ok()).unwrap_or_default()
+    }
+
     /// Reads what `to_bytes` wrote.
     ///
     /// # Errors

@@ -5,6 +5,7 @@
 //! further write. The runs shrink with the writes that settle entries.
 
 use super::Mail;
+use super::ids::LEAD;
 use crate::stored;
 use core::ops::RangeInclusive;
 use stentor_engine::{Effects, LOG, LogId, OPEN, OpenRuns, QUIET, Record};
@@ -50,6 +51,7 @@ impl Mail {
         for record in records {
             match &*record.key {
                 QUIET => self.open.is_quiet = true,
+                LEAD => self.recover_lead(&record.value),
                 OPEN => {
                     if let Some(OpenRuns { runs, .. }) = stored::read(&record.value) {
                         self.open.runs = runs;

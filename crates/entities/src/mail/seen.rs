@@ -63,9 +63,9 @@ impl Mail {
 
     /// Restores a record of [`SEEN`].
     pub(crate) fn recover_seen(&mut self, sender: Key, value: &[u8]) {
-        let last = stored::read::<Last>(value);
-        if let Some(last) = last {
-            self.seen.last.insert(sender, last);
+        match stored::read::<Last>(value) {
+            Some(last) => drop(self.seen.last.insert(sender, last)),
+            None => self.recover_deliveries(sender.jid().as_str(), value),
         }
     }
 

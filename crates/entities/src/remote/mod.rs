@@ -37,7 +37,7 @@ use stentor_engine::{
     Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, PeerLink, PeerOrder, Planted, Query,
     Reply, Retirement, Rows, SessionKey, ToSession,
 };
-use stentor_xmpp::{BareJid, Condition, Jid, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// The only timer. It checks what is due.
 const LOOK: u64 = 0;
@@ -197,7 +197,8 @@ impl RemoteDomain {
             return self.confirm_refused(name, why, effects);
         }
         if link.is_full() {
-            return self.leave(name, effects);
+            let is_open = matches!(link.state, State::Open(_));
+            return self.leave(name, is_open, effects);
         }
         if self.taken.has_gap(&name, previous) {
             return self.confirm(name, Outcome::Gap, effects);
@@ -237,7 +238,7 @@ impl RemoteDomain {
                 (link.keep_presence(item), why)
             }
             _ if has_contacts && link.is_told(&item.stanza) => return,
-            _ if link.is_full() => (Some(item), Condition::ResourceConstraint.into()),
+            _ if link.is_full() => (Some(item), outcome::full()),
             _ => return link.push(item),
         };
         if let Some(item) = refused {

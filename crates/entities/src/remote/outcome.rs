@@ -1,7 +1,7 @@
 //! Answers to senders that keep their messages until they have arrived. A repeated question gets the same answer.
 
 use super::RemoteDomain;
-use super::limits::{CALLED_AT_ONCE, CALLED_MAX, REFUSED_MAX, SENDERS_MAX};
+use super::limits::{CALLED_AT_ONCE, CALLED_MAX, REFUSED_MAX, SENDERS_MAX, WAITING_BYTES_MAX, WAITING_MAX};
 use crate::mail::newest_of_oldest;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use stentor_engine::{Confirm, Effects, Event, ForwardName, Key, LogId, Outcome};
@@ -43,12 +43,15 @@ impl Taken {
 }
 
 impl RemoteDomain {
-    /// Leaves the message with its sender, who is asked for it when there is room.
-    pub(super) fn leave(&mut self, name: ForwardName, effects: &mut Effects) {
+    /// Leaves the message with its sender, who is asked for it when there is room. While the connection `is_open`, the
+    /// message counts as under way, so that its sender slows down.
+    pub(super) fn leave(&mut self, name: ForwardName, is_open: bool, effects: &mut Effects) {
         if self.taken.called.len() < CALLED_MAX {
             self.taken.called.insert(name.sender.clone());
         }
-        self.confirm(name, Outcome::Waiting, effects);
+        if !is_open {
+            self.confirm(name, Outcome::Waiting, effects);
+        }
     }
 
     /// Asks some senders to send their messages again. Returns whether there are more such senders.
@@ -88,6 +91,14 @@ impl RemoteDomain {
             effects.send(sender, Event::Relay(reply));
         }
     }
+}
+
+/// The error for a stanza that finds no room.
+pub(super) fn full() -> StanzaError {
+    let mebibytes = WAITING_BYTES_MAX >> 20;
+    let text =
+        format!("The limit is reached: {WAITING_MAX} stanzas or {mebibytes} MiB wait for this domain.");
+    StanzaError::from(Condition::ResourceConstraint).with_text(text)
 }
 
 /// The error for a sender whose domain is not served any more.

@@ -304,10 +304,10 @@ impl Room {
     /// Handles a command of an operator, or a stanza from a user of another server.
     pub(super) fn command(&mut self, now: Now, command: Command, effects: &mut Effects) -> Reply {
         match command {
-            Command::Deliver(stanza) => {
-                self.relayed(now, stanza, effects);
-                Reply::Done
-            }
+            Command::Deliver(delivery) => self.mail.known_delivery(&delivery).unwrap_or_else(|| {
+                self.relayed(now, delivery.stanza.clone(), effects);
+                self.mail.delivered(&delivery, effects)
+            }),
             Command::Settle => Reply::Done,
             Command::Request(stanza) => {
                 let found = stanza.child("found", ns::STENTOR_ROOMS);

@@ -257,6 +257,7 @@ impl Entity for Room {
         self.note_changes(now, effects);
         self.count_people(now, effects);
         self.rest(effects);
+        self.mail.record_lead(effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {

@@ -56,6 +56,10 @@ impl Archived for Seen<'_> {
         &self.room.ids
     }
 
+    fn lead(&self) -> u64 {
+        self.room.mail.lead()
+    }
+
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
         let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         let Way::Said(person) = &entry.way else { return None };

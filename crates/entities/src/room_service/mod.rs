@@ -81,9 +81,12 @@ impl Entity for RoomService {
         match event {
             Event::Forward(forward) if !self.is_unreadable => self.forwarded(forward, effects),
             Event::Relay(stanza) => self.relayed(&stanza, effects),
-            Event::Command(ask, Command::Deliver(stanza)) => {
-                self.relayed(&stanza, effects);
-                effects.reply(ask, Reply::Done);
+            Event::Command(ask, Command::Deliver(delivery)) => {
+                let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
+                    self.relayed(&delivery.stanza, effects);
+                    self.mail.delivered(&delivery, effects)
+                });
+                effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
             Event::Command(ask, Command::Request(stanza)) => {

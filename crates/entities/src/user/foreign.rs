@@ -4,10 +4,9 @@ use super::contacts::Item;
 use super::received::{Received, Step, refused};
 use super::{User, messages};
 use crate::mail::entry::Entry;
-use crate::stanza::xep_0334_hints;
 use crate::{Hosts, Responsible, internal};
-use stentor_engine::{Effects, Key, Now, Outcome, Reply};
-use stentor_xmpp::{BareJid, Condition, IqType, Kind, MessageType, PresenceType, Stanza};
+use stentor_engine::{Delivery, Effects, Key, Now, Outcome, Reply};
+use stentor_xmpp::{BareJid, Condition, IqType, Kind, MessageType, PresenceType, Stanza, StanzaError, ns};
 
 /// How to handle a stanza from another server.
 #[derive(Debug)]
@@ -46,43 +45,58 @@ impl Hosts {
             }
             Responsible::Nobody => return Arrival::Drop,
         };
-        let is_kept = match stanza.kind() {
-            // The error may answer a message that the account has sent.
-            Kind::Message if matches!(key, Key::User(_)) && stanza.is_error() => true,
-            Kind::Message if matches!(key, Key::Room(_)) => xep_0334_hints::is_lasting(&stanza),
-            Kind::Message => xep_0334_hints::is_kept(&stanza),
-            Kind::Presence => changes_subscription(stanza.presence_type()),
-            Kind::Iq => false,
-        };
         if stanza.kind() == Kind::Message {
             messages::strip_forged(&mut stanza, self);
         }
-        // Rooms always store messages. A stanza that goes on to another server or a component is not stored here. If
-        // it is lost, its sender gets an error.
-        let keeps = !matches!(key, Key::Domain(_)) && self.get(to.domain()).is_none_or(|host| host.keep);
-        if is_kept && keeps { Arrival::Deliver(key, stanza) } else { Arrival::Relay(key, stanza) }
+        // A stanza that goes on to another server or a component is not stored here, so there is nothing to wait for.
+        if matches!(key, Key::Domain(_)) {
+            Arrival::Relay(key, stanza)
+        } else {
+            Arrival::Deliver(key, stanza)
+        }
     }
 }
 
-fn changes_subscription(kind: PresenceType) -> bool {
+/// The same error without its text, and without the message that it may quote.
+fn shortened(error: &Stanza) -> Option<Stanza> {
+    let why = error.child("error", ns::CLIENT).and_then(|it| StanzaError::parse(it.root()));
+    let mut message = Stanza::message(MessageType::Normal);
+    message.set_from(error.to().cloned());
+    message.set_to(error.from().cloned());
+    message.set_id(error.id());
+    message.error_reply(why.map_or(Condition::UndefinedCondition, |why| why.condition).into())
+}
+
+/// True for presence that asks for a subscription, or grants or ends one.
+pub(crate) fn changes_subscription(kind: PresenceType) -> bool {
     use PresenceType::{Subscribe, Subscribed, Unsubscribe, Unsubscribed};
     matches!(kind, Subscribe | Subscribed | Unsubscribe | Unsubscribed)
 }
 
 impl User {
-    /// Handles a stanza from a user of another server. The answer leaves after the writes. A refusal is sent as an
-    /// error stanza.
-    pub(crate) fn deliver_foreign(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> Reply {
-        // Errors are stored only if they answer a message of the account.
-        let is_kept = !stanza.is_error();
-        let reply = match self.received(now, stanza.clone(), is_kept, effects) {
-            Outcome::Refused(error) => stanza.error_reply(error),
-            Outcome::Accepted | Outcome::Gap | Outcome::Waiting => None,
-        };
-        if let Some(reply) = reply {
-            self.refuse_foreign(now, reply, effects);
+    /// Handles a stanza from another server or a component, once. The answer leaves after the writes. A refusal is sent
+    /// as an error stanza.
+    pub(crate) fn deliver_foreign(&mut self, now: Now, delivery: &Delivery, effects: &mut Effects) -> Reply {
+        if let Some(reply) = self.mail.known_delivery(delivery) {
+            return reply;
         }
-        Reply::Done
+        let stanza = &delivery.stanza;
+        let is_kept = match stanza.kind() {
+            Kind::Message => self.stores(stanza),
+            Kind::Presence => self.keeps() && changes_subscription(stanza.presence_type()),
+            Kind::Iq => false,
+        };
+        self.replay_journal(now, effects);
+        match self.received(now, stanza.clone(), is_kept, effects) {
+            Outcome::Refused(error) if is_kept => {
+                if let Some(reply) = stanza.error_reply(error) {
+                    self.refuse_foreign(now, reply, effects);
+                }
+            }
+            Outcome::Accepted => self.add_to_journal(now, stanza, effects),
+            Outcome::Refused(_) | Outcome::Gap | Outcome::Waiting => {}
+        }
+        self.mail.delivered(delivery, effects)
     }
 
     /// Sends an error to another server. That server forgets its message as soon as this one has handled it. So the
@@ -98,20 +112,23 @@ impl User {
 
     /// Stores an error for a message that another server had already accepted. It stays like the errors that this
     /// server makes, until a client has received it. This can be another client than the sender. An error that answers
-    /// no such message, or finds no room, goes on like any other stanza.
+    /// no such message goes on like any other stanza.
+    ///
+    /// The other server cannot be asked to wait for room. So the error is stored even without room, but then only with
+    /// its condition. Such errors are few: each answers one message, and the sender is held back meanwhile.
     pub(crate) fn keep_late_error(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { now, stanza: error, .. } = received;
         if !error.is_error() {
             return Step::Continue;
         }
         self.mail.refused_later(error);
-        let is_kept =
-            self.keeps_sent() && self.has_room_for_error(error.size()) && self.mail.match_error(error);
-        if is_kept {
-            self.mail.record_refusal(now, error, effects);
-            self.take_in(Entry::answering(now, error.clone(), None), effects);
+        if !self.keeps_sent() || !self.mail.match_error(error) {
+            return Step::Continue;
         }
-        Step::taken_if(is_kept)
+        self.mail.record_refusal(now, error, effects);
+        let short = (!self.has_room_for_error(error.size())).then(|| shortened(error)).flatten();
+        self.take_in(Entry::answering(now, short.unwrap_or_else(|| error.clone()), None), effects);
+        Step::TAKEN
     }
 
     /// Refuses a message from a stranger on another server, if this server does not accept those. Contacts are no

@@ -15,6 +15,7 @@ mod foreign;
 mod iq;
 mod load;
 mod messages;
+mod pacing;
 mod pep;
 mod push;
 mod received;
@@ -34,6 +35,7 @@ use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
 use iq::Waiting;
 use load::Over;
 use messages::{Inbox, Preferences, Uncopied};
+use pacing::Paced;
 use pep::Pep;
 use push::Push;
 use rooms::Rooms;
@@ -41,8 +43,8 @@ use sessions::{Gathering, Resource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
-    Attach, Collection, Effects, Entity, Epoch, Event, Key, Now, Planted, Query, Reply, Retirement, Rows,
-    SessionKey, StreamId, ToSession,
+    Attach, Collection, Effects, Entity, Epoch, Event, FromSession, Key, Now, Planted, Query, Reply,
+    Retirement, Rows, SessionKey, StreamId, ToSession,
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
@@ -51,6 +53,7 @@ pub(crate) use components::{announced_delegations, announced_privileges};
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
 pub use foreign::Arrival;
+pub(crate) use foreign::changes_subscription;
 pub(crate) use messages::{add_stanza_id, strip_own};
 pub(crate) use pep::{KnownHashes, REMEMBERED};
 pub(crate) use services::server_info;
@@ -108,6 +111,7 @@ pub struct User {
     /// The last number given to an attachment.
     attachments: u64,
     mail: Mail,
+    paced: Seldom<Paced>,
     inbox: Inbox,
     /// Settled entries of received messages, which a later write removes from the log.
     settled: Vec<Settled>,
@@ -165,6 +169,7 @@ impl Entity for User {
             asked_for_old: 0,
             attachments: 0,
             mail,
+            paced: Seldom::default(),
             inbox: Inbox::default(),
             settled: Vec::new(),
             ids: Ids::default(),
@@ -203,7 +208,10 @@ impl Entity for User {
         self.answer_rooms(effects);
         self.tell_nodes(now, effects);
         self.bounce_refused(now, effects);
+        self.keep_pace(now, effects);
+        self.tend_journal(now, effects);
         self.settle_along(now, effects);
+        self.mail.record_lead(effects);
         self.end_guest(now, effects);
     }
 
@@ -232,6 +240,7 @@ impl Entity for User {
     }
 
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
+        self.release_paced(now, effects);
         self.give_up_delegated(now, effects);
         self.record_told(now, effects);
         self.record_answers(now, effects);
@@ -289,6 +298,9 @@ impl User {
 
     fn take(&mut self, now: Now, event: Event, effects: &mut Effects) {
         match event {
+            Event::Session(session, FromSession::Request { attachment }) if self.must_wait() => {
+                self.withhold_answer(session, attachment);
+            }
             Event::Session(session, event) => self.session(now, session, event, effects),
             Event::Forward(forward) => self.forwarded(now, forward, effects),
             Event::Confirm(confirm) => self.confirmed(now, confirm, effects),
@@ -303,7 +315,10 @@ impl User {
             Event::Timer(token) => self.timer(now, token, effects),
             Event::Derived(token, credentials) => self.derived(now, token, credentials, effects),
             Event::Command(ask, command) => self.command(now, ask, command, effects),
-            Event::MemberGone { member, gave } => self.member_gone(now, member, gave, effects),
+            Event::MemberGone { member, gave } => {
+                self.member_gone(now, member, gave, effects);
+                self.doubt_seats(now, None, effects);
+            }
             Event::TakenOver(_) | Event::Gathered | Event::Peer(_) => {}
         }
     }

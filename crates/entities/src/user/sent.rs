@@ -88,6 +88,9 @@ impl User {
     /// so at once. This is for stanzas that are in no log: otherwise the session would hand them over to the next
     /// user, although they were handled.
     pub(crate) fn tell_handled(&mut self, index: usize, is_told: bool, effects: &mut Effects) {
+        if !is_told && self.must_wait() {
+            return self.withhold_confirmation();
+        }
         let Some(resource) = self.resources.get_mut(index) else { return };
         if is_told || resource.untold.0 >= UNTOLD_STANZAS_MAX || resource.untold.1 >= UNTOLD_BYTES_MAX {
             resource.untold = (0, 0);
@@ -173,21 +176,15 @@ impl User {
         let target = match self.destination(stanza.to()) {
             Destination::Own => Ok(self.key.clone()),
             Destination::Entity(key) => Ok(self.hosts.named_in(&stanza, key)),
-            Destination::Server => Err(Condition::ServiceUnavailable),
-            Destination::Nobody => Err(Condition::RemoteServerNotFound),
+            Destination::Server => Err(Condition::ServiceUnavailable.into()),
+            Destination::Nobody => Err(Condition::RemoteServerNotFound.into()),
         };
-        let target = match target {
-            Ok(key) if is_kept && self.mail.is_full(&self.hosts.limits, &key) => {
-                Err(Condition::ResourceConstraint)
-            }
-            target => target,
-        };
+        let target =
+            target.and_then(|key| if is_kept { self.check_room(&key).map(|()| key) } else { Ok(key) });
         let target = match target {
             Ok(target) => target,
-            Err(condition) if is_kept => {
-                return self.refuse_kept(now, Some(index), &stanza, condition, effects);
-            }
-            Err(condition) => return self.refuse(index, &stanza, condition, effects),
+            Err(error) if is_kept => return self.refuse_kept(now, Some(index), &stanza, error, effects),
+            Err(error) => return self.refuse(index, &stanza, error, effects),
         };
         if is_kept && target == self.key {
             return self.sent_to_self(now, Origin::Client(index), stanza, mark, effects);
@@ -208,6 +205,17 @@ impl User {
             let stamped = self.stamped(id, &stanza, decision.is_archived);
             self.copy_entry(Passing::Sent, id, &stamped, effects);
         }
+    }
+
+    /// Checks that there is room for a message to this entity. Another server sends its errors later, whether there is
+    /// room for them or not. So nothing goes there while there is none.
+    fn check_room(&self, target: &Key) -> Result<(), StanzaError> {
+        let lacks_room = matches!(target, Key::Domain(_)) && !self.has_room_for_error(0);
+        let limit = match lacks_room {
+            true => Some("Too many errors wait for your acknowledgement.".to_owned()),
+            false => self.mail.reached_limit(&self.hosts.limits, target),
+        };
+        limit.map_or(Ok(()), |text| Err(StanzaError::from(Condition::ResourceConstraint).with_text(text)))
     }
 
     /// True if a message of one of the user's clients is stored until it has arrived.

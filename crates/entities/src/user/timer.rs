@@ -18,6 +18,8 @@ const PUSH_AWAITED: u64 = 256;
 pub(crate) enum Timer {
     /// Forwards unconfirmed messages again.
     Repeat,
+    /// Lets sessions go on that were held back.
+    Pace,
     /// Removes settled entries of received messages from the log.
     SettleReceived,
     /// Removes settled entries of sent messages from the log.
@@ -60,6 +62,7 @@ impl Timer {
     pub(crate) const fn token(self) -> u64 {
         match self {
             Self::Repeat => REPEAT,
+            Self::Pace => 20,
             Self::SettleReceived => 1,
             Self::Gathered => 2,
             Self::Online => 3,
@@ -81,6 +84,7 @@ impl Timer {
     fn of(token: u64) -> Option<Self> {
         Some(match token {
             REPEAT => Self::Repeat,
+            20 => Self::Pace,
             1 => Self::SettleReceived,
             2 => Self::Gathered,
             3 => Self::Online,
@@ -106,6 +110,7 @@ impl User {
         let Some(timer) = Timer::of(token) else { return };
         match timer {
             Timer::Repeat => self.mail.repeat_due(now, effects),
+            Timer::Pace => self.pause_ends(now, effects),
             Timer::SettleReceived => self.settle_received(now, effects),
             Timer::SettleSent => self.settle_sent(now, effects),
             Timer::Gathered => self.stop_expecting(now, effects),

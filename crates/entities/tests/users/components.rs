@@ -1,7 +1,7 @@
 //! Privileged components (XEP-0356): what they may do with accounts, and what is refused.
 
 use crate::scene::Scene;
-use stentor_engine::{Command, Event, FromSession, Key, MemberId, SessionKey};
+use stentor_engine::{Event, FromSession, Key, MemberId, SessionKey};
 use stentor_entities::{Access, Component, Rights, Watched};
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -58,18 +58,17 @@ fn privileged_component_adds_its_contacts_to_rosters() {
 #[test]
 fn privileged_component_sends_messages_for_users() {
     let message = |from: &str| {
-        let outer = format!(
+        format!(
             "<message from='irc.a.example' to='a.example'><privilege xmlns='urn:xmpp:privilege:2'>\
              <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' from='{from}' \
              to='bob@b.example' type='chat'><body>Hi</body></message></forwarded></privilege></message>"
-        );
-        Command::Deliver(Stanza::parse(&outer).unwrap())
+        )
     };
     for (is_privileged, from, is_said) in
         [(true, ALICE, true), (true, A, false), (true, "bob@b.example", false), (false, ALICE, false)]
     {
         let mut scene = scene(if is_privileged { Rights::BRIDGE } else { Rights::default() });
-        scene.command(ALICE, message(from));
+        scene.delivers(ALICE, &message(from));
         let got = scene.take(B).concat();
         assert_eq!(got.contains("from='alice@a.example'"), is_said, "{is_privileged} {from}: {got}");
     }

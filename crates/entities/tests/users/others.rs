@@ -1,9 +1,8 @@
 //! Messages from and to users of other servers.
 
 use crate::scene::Scene;
-use stentor_engine::{Command, PeerNews};
+use stentor_engine::PeerNews;
 use stentor_entities::Federation;
-use stentor_xmpp::Stanza;
 
 const A: &str = "alice@a.example/x";
 const ALICE: &str = "alice@a.example";
@@ -79,7 +78,7 @@ fn remote_message_is_stored_for_absent_user() {
     scene.closes(A);
     let message =
         "<message from='romeo@there.example/y' to='alice@a.example' type='chat'><body>Hi</body></message>";
-    scene.command(ALICE, Command::Deliver(Stanza::parse(message).unwrap()));
+    scene.delivers(ALICE, message);
     scene.restarts();
     scene.connects(A);
     scene.clear();
@@ -99,7 +98,7 @@ fn remote_strangers_can_be_refused() {
     scene.come_online(&[A]);
     let comes = |scene: &mut Scene, from: &str| {
         let message = format!("<message from='{from}' to='{ALICE}' type='chat'><body>Hi</body></message>");
-        scene.command(ALICE, Command::Deliver(Stanza::parse(&message).unwrap()));
+        scene.delivers(ALICE, &message);
         scene.take(A).concat().contains("<body>Hi</body>")
     };
     assert!(!comes(&mut scene, "romeo@there.example/y"));

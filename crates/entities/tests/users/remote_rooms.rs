@@ -164,3 +164,31 @@ fn a_message_that_was_seen_in_the_room_is_not_sent_again() {
         }
     }
 }
+
+#[test]
+fn reflection_counts_after_the_sender_has_left() {
+    let (mut scene, link) = entered();
+    scene.sends(
+        A,
+        "<message type='groupchat' id='m' to='den@rooms.there.example'><body>once</body></message>",
+    );
+    scene.sends(A, &format!("<presence type='unavailable' to='{SEAT}'/>"));
+    scene.sent_unacknowledged();
+    scene.arrives(&format!(
+        "<message type='groupchat' id='m' from='{SEAT}' to='{A}'><body>once</body></message>"
+    ));
+    scene.hears(THERE, PeerNews::Lost(link, Lost::Failed(Condition::RemoteServerTimeout.into())));
+    scene.passes(10);
+    scene.reaches(THERE);
+    let sent = scene.sent_away().concat();
+    assert!(!sent.contains("<body>once<"), "{sent}");
+}
+
+/// The member may have had the connection to the room's server.
+#[test]
+fn rooms_are_asked_after_the_loss_of_any_member() {
+    let (mut scene, _) = entered();
+    scene.giver_is_lost("alice@a.example");
+    scene.passes(10);
+    assert!(scene.sent_away().concat().contains("<ping "));
+}

@@ -1,18 +1,16 @@
 //! Components (XEP-0114). A component can connect to any member of a cluster. The entities of its domains then send
 //! on this connection, like a user on the session of a client.
 
-use super::arriving::{Taken, hand_over};
+use super::arriving::Arriving;
 use super::departure::ShownContacts;
 use super::failure::Failure;
 use super::incoming::entropy;
-use super::limits::{ARRIVING_MAX, COMPONENT_MESSAGES_MAX, NEGOTIATION_TIME};
+use super::limits::{COMPONENT_MESSAGES_MAX, NEGOTIATION_TIME};
 use super::mailbox::Bound;
 use super::wire::Wire;
 use crate::addresses::{Addresses, Entered, Unauthenticated};
 use crate::listener::{Listener, Security};
 use crate::session::Services;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesOrdered;
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{Key, ToSession};
@@ -89,7 +87,7 @@ impl Components {
                 stream,
                 output,
                 early: Vec::new(),
-                arriving: FuturesOrdered::new(),
+                arriving: Arriving::new(&self.administration),
                 shown: ShownContacts::default(),
             };
             link.run(&mut wire, input, messages).await;
@@ -136,7 +134,7 @@ struct Link<'a> {
     /// Stanzas to the component before all its domains are bound. The answer to its handshake must come first (3).
     early: Vec<u8>,
     /// Its stanzas that are not handled yet, in order.
-    arriving: FuturesOrdered<Taken>,
+    arriving: Arriving,
     shown: ShownContacts,
 }
 
@@ -160,8 +158,8 @@ impl Link<'_> {
                         is_over |= self.take(&input);
                     }
                 }
-                Some(()) = self.arriving.next(), if !self.arriving.is_empty() => {}
-                read = wire.read(&mut buffer), if is_bound && self.arriving.len() < ARRIVING_MAX => {
+                _ = self.arriving.next() => {}
+                read = wire.read(&mut buffer), if is_bound && !self.arriving.is_full() => {
                     is_over = match read {
                         Ok(read @ 1..) => self.take(buffer.get(..read).unwrap_or_default()),
                         _ => true,
@@ -174,7 +172,7 @@ impl Link<'_> {
             tracing::info!(component = %bound.key.jid(), "a component disconnected");
         }
         let _ = wire.write(&mut self.output).await;
-        while self.arriving.next().await.is_some() {}
+        self.arriving.finish().await;
         if let Some(first) = self.bound.into_iter().next() {
             tokio::task::spawn_local(self.shown.depart(self.administration.clone(), first.key));
         }
@@ -239,6 +237,6 @@ impl Link<'_> {
             return;
         }
         self.shown.learn(&stanza);
-        self.arriving.push_back(hand_over(self.administration, stanza));
+        self.arriving.take(stanza);
     }
 }

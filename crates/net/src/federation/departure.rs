@@ -1,7 +1,7 @@
 //! Remembers the available presence that a component has sent. If the component is lost and does not return, its
 //! contacts are notified that it is offline.
 
-use super::arriving::hand_over;
+use super::arriving::Arriving;
 use super::limits::{DEPARTURE_TIME, SHOWN_MAX};
 use std::collections::HashSet;
 use stentor_engine::{Command, Key, Reply};
@@ -43,12 +43,17 @@ impl ShownContacts {
         if is_connected(&administration, component).await {
             return;
         }
+        let mut arriving = Arriving::new(&administration);
         for (from, to) in self.0 {
             let mut presence = Stanza::presence(PresenceType::Unavailable);
             presence.set_from(Some(from));
             presence.set_to(Some(to));
-            hand_over(&administration, presence).await;
+            arriving.take(presence);
+            while arriving.is_full() {
+                arriving.next().await;
+            }
         }
+        arriving.finish().await;
     }
 }
 

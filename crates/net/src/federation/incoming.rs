@@ -261,6 +261,7 @@ impl Taking {
     fn read(&mut self, input: &[u8]) -> bool {
         self.last = Instant::now();
         let is_over = self.take(input);
+        self.handled(None);
         let wait = self.rate.take(input.len());
         if !wait.is_zero() {
             self.resumes = self.resumes.max(Instant::now() + wait);

@@ -36,10 +36,6 @@ pub(super) const READ_OUT_TIME: Duration = Duration::from_secs(5);
 pub(super) const QUIET_TIME: Duration = Duration::from_millis(200);
 /// The number of commands that may wait for a connection.
 pub(super) const TOLD_MAX: usize = 16;
-/// Stanzas of one stream that are not on disk yet. Beyond that, the stream is not read.
-pub(super) const ARRIVING_MAX: usize = 64;
-/// The pause before a stanza that was not accepted is handed over again.
-pub(super) const ARRIVE_AGAIN: Duration = Duration::from_millis(500);
 /// Bytes per second that a server may send before it has proved a domain, and the burst after a pause.
 pub(super) const UNPROVED_RATE: (u32, u32) = (10_000, 100_000);
 /// The length of the burst of a domain that was silent: it may send as much at once as its rate allows in this number

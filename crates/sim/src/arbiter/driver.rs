@@ -1,7 +1,7 @@
 //! Carries out the decisions of `stentor_cluster::arbiter` in the simulator, with its event queue.
 
 use super::Turn;
-use crate::abroad::{ARRIVE_AGAIN, Home, ToWire};
+use crate::abroad::{Home, ToWire};
 use crate::client::{account, room};
 use crate::mail::Asked;
 use crate::member::Parcel;
@@ -17,7 +17,7 @@ use stentor_engine::{
     Ask, Command, Epoch, Event, Key, Mail, MemberId, Password, PeerOrder, Query, Reply, Sent, SessionKey,
     Slot, ToSession, WriteSet,
 };
-use stentor_xmpp::{Jid, Stanza};
+use stentor_xmpp::Jid;
 
 /// The open questions of one member.
 pub(crate) type Questions = Asks<Questioner>;
@@ -27,8 +27,8 @@ pub(crate) type Questions = Asks<Questioner>;
 pub(crate) enum Questioner {
     /// An operator who has asked about a user.
     Operator,
-    /// The other cluster, which has sent this stanza with this number on a connection.
-    Peer(u64, u64, Stanza),
+    /// The other cluster, which has sent the stanza with this number on a connection.
+    Peer(u64, u64),
 }
 
 impl Asker for Questioner {
@@ -169,11 +169,8 @@ impl Driver for Turn<'_> {
     }
 
     fn reply(&mut self, asker: Questioner, reply: Reply) {
-        if let Questioner::Peer(connection, number, stanza) = asker {
-            return match reply {
-                Reply::Done => self.stage.handled(connection, number),
-                _ => self.stage.after(ARRIVE_AGAIN, InMember::Foreign(connection, number, stanza)),
-            };
+        if let Questioner::Peer(connection, number) = asker {
+            return self.stage.after(0, InMember::Delivered(connection, number, reply));
         }
         self.stage.coverage.answers += 1;
         if !matches!(reply, Reply::Account { .. } | Reply::Failed) {

@@ -6,7 +6,7 @@ use super::address::Peer;
 use super::{get_stanza, put_stanza};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Ask, Command, LogId, Reply, SessionInfo};
+use stentor_engine::{Ask, Command, Delivery, LogId, Reply, SessionInfo};
 use stentor_xmpp::{BareJid, FullJid};
 
 const CREATE_ACCOUNT: u8 = 1;
@@ -56,6 +56,13 @@ struct Kick<'a> {
 }
 
 #[derive(Serialize, Deserialize)]
+struct Place {
+    stream: u64,
+    number: u64,
+    previous: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
 struct Session<'a> {
     jid: &'a str,
     is_connected: bool,
@@ -97,7 +104,10 @@ pub(super) fn put_command(Ask(ask): Ask, command: &Command, writer: &mut Writer)
         Command::Request(stanza) => put_stanza(stanza, writer),
         Command::AddContact { jid, name } => writer.put(&Contact { jid: jid.as_str(), name }),
         Command::Kick(resource, text) => writer.put(&Kick { resource: resource.as_deref(), text }),
-        Command::Deliver(stanza) => put_stanza(stanza, writer),
+        Command::Deliver(Delivery { stream, number, previous, stanza }) => {
+            writer.put(&Place { stream: *stream, number: *number, previous: *previous });
+            put_stanza(stanza, writer);
+        }
         Command::RemoveArchived(ids) => writer.list(ids, |writer, LogId(id)| writer.put(id)),
         Command::RemoveAccount
         | Command::Sessions
@@ -133,7 +143,10 @@ pub(super) fn get_command(reader: &mut Reader<'_>) -> Result<(Ask, Command), Wir
         }
         SETTLE => Command::Settle,
         CALLED => Command::Called,
-        DELIVER => Command::Deliver(get_stanza(reader)?),
+        DELIVER => {
+            let Place { stream, number, previous } = reader.get()?;
+            Command::Deliver(Delivery { stream, number, previous, stanza: get_stanza(reader)? })
+        }
         REQUEST => Command::Request(get_stanza(reader)?),
         REMOVE_ARCHIVED => Command::RemoveArchived(reader.list(|reader| Ok(LogId(reader.get()?)))?),
         _ => return Err(WireError::Malformed("no command")),

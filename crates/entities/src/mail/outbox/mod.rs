@@ -1,9 +1,11 @@
 //! Messages that the entity sent and nobody has confirmed: the log entries with `way='out'`, and their forwards.
 
+mod limits;
+
 use super::entry::{Entry, Way};
 use super::resent::{exchange, refusal};
 use super::{Mail, Mark};
-use crate::{Hosts, UserLimits};
+use crate::Hosts;
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{
@@ -17,15 +19,10 @@ pub(crate) const REPEAT: u64 = 0;
 const REPEAT_AFTER: u64 = 5_000;
 /// The same if the recipient cannot be reached. It reports when it can, but that report may be lost.
 const OFFER_AFTER: u64 = 60_000;
-/// Messages of one sender that may wait for one remote domain. So they take no room from messages to others.
-const REMOTE_MAX: usize = 200;
 /// Milliseconds after which a message to another server is stamped with the time at which it was sent.
 const DELAYED_AFTER: u64 = 10_000;
 /// Milliseconds after a repeat in which reports of a gap are ignored. They were sent before the repeat arrived.
 const GAP_PAUSE: u64 = 1_000;
-/// Refused messages that wait for room for their errors. Their recipients remember each of them, in a record that
-/// they write with every message.
-const REFUSED_MAX: usize = 64;
 
 /// Unconfirmed messages, by their position in the log.
 #[derive(Debug, Default)]
@@ -127,23 +124,6 @@ impl Outbox {
 }
 
 impl Mail {
-    /// True if no further message may be sent to this entity at the moment. Messages that wait for another server do
-    /// not block others.
-    pub(crate) fn is_full(&self, limits: &UserLimits, target: &Key) -> bool {
-        let outbox = &self.outbox;
-        let has_room = match target {
-            Key::Domain(_) => {
-                let same = outbox.unsettled.values().filter(|entry| entry.target == *target);
-                outbox.remote < limits.outbox_max && same.take(REMOTE_MAX).count() < REMOTE_MAX
-            }
-            _ => {
-                outbox.unsettled.len() - outbox.remote < limits.outbox_max
-                    && outbox.bytes < limits.outbox_bytes_max
-            }
-        };
-        !has_room || outbox.refused >= REFUSED_MAX
-    }
-
     /// True if no forward waits for an answer. Refused messages do not count, since they are in the log too.
     pub(crate) fn is_quiet(&self) -> bool {
         self.outbox.unsettled.len() == self.outbox.refused

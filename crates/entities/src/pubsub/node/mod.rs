@@ -128,9 +128,12 @@ impl Entity for ServiceNode {
             Event::Timer(REPEAT) => self.mail.repeat_due(now, effects),
             Event::Timer(timer::SETTLE) => self.settle(now, effects),
             Event::Timer(timer::EXPIRE) => self.expiry_runs_out(now, effects),
-            Event::Command(ask, Command::Deliver(stanza)) => {
-                self.relayed(now, &stanza, effects);
-                effects.reply(ask, Reply::Done);
+            Event::Command(ask, Command::Deliver(delivery)) => {
+                let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
+                    self.relayed(now, &delivery.stanza, effects);
+                    self.mail.delivered(&delivery, effects)
+                });
+                effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),

@@ -108,9 +108,12 @@ impl Entity for NodeService {
             Event::Rows(token, rows) if self.take_found_nodes(token, &rows, effects) => {}
             Event::Rows(token, rows) => self.found(token, rows, effects),
             Event::Timer(expiry::TIMER) if !self.is_unreadable => self.sweep(now, effects),
-            Event::Command(ask, Command::Deliver(stanza)) => {
-                self.relayed(now, &stanza, effects);
-                effects.reply(ask, Reply::Done);
+            Event::Command(ask, Command::Deliver(delivery)) => {
+                let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
+                    self.relayed(now, &delivery.stanza, effects);
+                    self.mail.delivered(&delivery, effects)
+                });
+                effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),

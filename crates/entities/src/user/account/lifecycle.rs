@@ -39,7 +39,7 @@ impl User {
             }
             Command::Kick(name, text) => self.kick(now, name.as_deref(), &text, effects),
             Command::Called => Reply::NotFound,
-            Command::Deliver(stanza) => self.deliver_foreign(now, stanza, effects),
+            Command::Deliver(delivery) => self.deliver_foreign(now, &delivery, effects),
             Command::Settle => {
                 self.write_settled(now, effects);
                 Reply::Done
@@ -100,6 +100,9 @@ impl User {
         self.disabled = None;
         self.roster = Roster::default();
         self.mail = self.mail.anew();
+        if !stentor_xmpp::is_guest(&self.jid) {
+            self.mail.keep_tail(effects);
+        }
         self.inbox = Inbox::default();
         self.settled.clear();
         self.online.clear();

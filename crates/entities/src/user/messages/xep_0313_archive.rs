@@ -81,6 +81,10 @@ impl Archived for User {
         &self.ids
     }
 
+    fn lead(&self) -> u64 {
+        self.mail.lead()
+    }
+
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
         let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         if let Some(with) = with {

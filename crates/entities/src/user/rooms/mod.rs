@@ -1,6 +1,7 @@
 //! The user's side of rooms (MUC): memberships, missed messages, and rooms of other servers.
 
 mod catch_up;
+mod journal;
 mod list_pacing;
 mod memberships;
 mod xep_0410_remote_rooms;
@@ -9,10 +10,12 @@ use super::feature::Feature;
 use super::timer::Timer;
 use crate::seldom::Seldom;
 use catch_up::Gaps;
+use journal::Journals;
 use list_pacing::Pings;
 use memberships::{Memberships, ROOMS};
 use xep_0410_remote_rooms::Seats;
 
+pub(crate) use journal::JOURNAL;
 pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 
 /// The user's part in XEP-0045. The rest is in [`crate::room`].
@@ -34,6 +37,8 @@ pub(crate) struct Rooms {
     memberships: Memberships,
     /// Clients in rooms of other servers.
     seats: Seldom<Seats>,
+    /// Messages of those rooms that clients have not acknowledged.
+    journals: Seldom<Journals>,
     /// Questions to rooms for messages that clients missed.
     gaps: Seldom<Gaps>,
     /// Questions of rooms to the account's clients.

@@ -4,19 +4,21 @@
 //! gets the messages that it missed. It is notified only if the room refuses the request. Rooms of this server check
 //! their occupants themselves.
 
-use crate::seldom::Empty;
+mod reflections;
+mod seats;
+
+pub(super) use seats::Seats;
+
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::feature::Feature;
 use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
-use std::collections::BTreeSet;
-use stentor_engine::{Effects, Event, Key, Now};
+use seats::Seat;
+use stentor_engine::{Effects, Key, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{
-    Condition, FullJid, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns,
-};
+use stentor_xmpp::{Condition, FullJid, IqType, Jid, Kind, PresenceType, Stanza, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -31,6 +33,8 @@ pub(crate) const FEATURE: Feature = Feature {
 /// The prefix of the switches that remember a client's rooms. The address in the room follows. The value is the
 /// password with which the client entered.
 const SWITCH: &str = "room ";
+/// The same for rooms that have not answered the client's request to enter.
+const ENTERING: &str = "entering ";
 /// The prefix of the ids of stanzas that the server itself sends to rooms.
 const ID: &str = "still-in-";
 /// Milliseconds of silence after which the room is asked (3.1).
@@ -41,60 +45,6 @@ const AGAIN: u64 = 60_000;
 const BROKEN: u64 = 10_000;
 /// Rooms of one account that are checked.
 const SEATS_MAX: usize = 1_000;
-/// The number of nicknames that are remembered for one account, for all remote rooms together. For further occupants,
-/// a client may not learn that they left during an outage.
-const NICKS_MAX: usize = 20_000;
-
-/// A client in a room of another server.
-#[derive(Debug)]
-struct Seat {
-    client: FullJid,
-    address: FullJid,
-    /// True if the room has confirmed that the client is in it.
-    is_in: bool,
-    /// When the last stanza came from the room, in milliseconds since 1970 UTC.
-    heard: u64,
-    /// When the room is asked next, on the monotonic clock.
-    ask: u64,
-    /// The nicknames of the other occupants that the client was shown.
-    others: BTreeSet<Box<str>>,
-    /// Occupants that the client was shown before it had to enter again, and that have not been shown since.
-    unseen: BTreeSet<Box<str>>,
-}
-
-/// See the module.
-#[derive(Debug, Default)]
-pub(super) struct Seats {
-    seats: Vec<Seat>,
-    /// When the timer runs out, on the monotonic clock.
-    due: Option<u64>,
-}
-
-impl Empty for Seats {
-    const EMPTY: &'static Self = &Self { seats: Vec::new(), due: None };
-}
-
-impl Seats {
-    /// A room has sent a client the presence of an occupant, who may be the client itself.
-    fn note(&mut self, client: &FullJid, from: &Jid, presence: PresenceType) {
-        let Some(nick) = from.resource() else { return };
-        let has_room = self.seats.iter().map(|seat| seat.others.len()).sum::<usize>() < NICKS_MAX;
-        let is_of = |seat: &&mut Seat| seat.client == *client && seat.address.bare() == from.bare();
-        for seat in self.seats.iter_mut().filter(is_of).filter(|seat| seat.address.resource() != nick) {
-            match presence {
-                PresenceType::Available if has_room => drop(seat.others.insert(nick.into())),
-                PresenceType::Unavailable => drop(seat.others.remove(nick)),
-                _ => {}
-            }
-            seat.unseen.remove(nick);
-        }
-    }
-
-    /// True if no client is in a room of another server.
-    pub(super) fn is_empty(&self) -> bool {
-        self.seats.is_empty()
-    }
-}
 
 impl User {
     /// A client sends directed presence. With it, it may enter a room of another server, or change its nickname
@@ -104,7 +54,10 @@ impl User {
         let is_remote = matches!(self.hosts.entity_of(&address.to_jid()), Some(Key::Domain(_)));
         let Some(resource) = self.resources.get_mut(index).filter(|_| is_remote) else { return };
         let password = match presence.child("x", ns::MUC) {
-            Some(x) => x.child("password", ns::MUC).map(|password| password.text()).unwrap_or_default(),
+            Some(x) => {
+                resource.switches.set(&format!("{ENTERING}{address}"), Some(""));
+                x.child("password", ns::MUC).map(|password| password.text()).unwrap_or_default()
+            }
             None => {
                 let room = address.to_bare();
                 let of_room = |(name, _): &(&str, &str)| {
@@ -149,6 +102,10 @@ impl User {
         };
         for seat in self.rooms.seats.seats.extract_if(.., |seat| is_left(seat)).collect::<Vec<_>>() {
             resource.switches.set(&format!("{SWITCH}{}", seat.address), None);
+            resource.switches.set(&format!("{ENTERING}{}", seat.address), None);
+            if !self.mail.is_quiet() && self.rooms.seats.left.len() < SEATS_MAX {
+                self.rooms.seats.left.push((seat.client, seat.address));
+            }
         }
     }
 
@@ -167,14 +124,12 @@ impl User {
     /// Notes a stanza that may come from such a room, and takes those that are only for the server.
     pub(crate) fn watch_remote_rooms(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { now, stanza, .. } = received;
+        self.note_reflection(now, stanza, effects);
         let Some(from) = stanza.from().filter(|_| !self.rooms.seats.is_empty()) else {
             return Step::Continue;
         };
         if stanza.kind() == Kind::Message && stanza.has_child("broken", ns::STENTOR_REMOTE) {
-            let of_domain =
-                self.rooms.seats.seats.iter_mut().filter(|seat| seat.address.domain() == from.domain());
-            of_domain.for_each(|seat| seat.ask = now.monotonic + BROKEN);
-            self.schedule_rooms(now, effects);
+            self.doubt_seats(now, Some(from.domain()), effects);
             return Step::TAKEN;
         }
         let Some(client) = stanza.to().and_then(Jid::to_full) else { return Step::Continue };
@@ -184,7 +139,10 @@ impl User {
         }
         for seat in self.rooms.seats.seats.iter_mut().filter(|seat| seat.client == client) {
             if seat.address.to_bare() == room && !stanza.is_error() {
-                (seat.heard, seat.ask) = (now.unix, now.monotonic + SILENT);
+                seat.heard = now.unix;
+                if !self.resources.iter().any(|resource| seat.is_entered_by(resource)) {
+                    seat.ask = now.monotonic + SILENT;
+                }
             }
         }
         let is_own = |seat: &Seat| seat.client == client && seat.address.as_str() == from.as_str();
@@ -196,11 +154,7 @@ impl User {
                 Step::TAKEN
             }
             Kind::Presence => Step::taken_if(self.room_shows(now, place, stanza, is_ours, effects)),
-            Kind::Message => {
-                self.room_reflects(stanza, effects);
-                Step::Continue
-            }
-            Kind::Iq => Step::Continue,
+            Kind::Message | Kind::Iq => Step::Continue,
         }
     }
 
@@ -233,30 +187,55 @@ impl User {
             }
             _ => {
                 // XEP-0045 7.1: a client's own presence comes last, after that of all other occupants.
-                seat.is_in = true;
+                (seat.is_in, seat.ask) = (true, now.monotonic + SILENT);
                 let (client, unseen) = (seat.client.clone(), std::mem::take(&mut seat.unseen));
                 let room = seat.address.to_bare();
                 // These occupants left while the room could not be reached.
                 let gone = unseen.iter().filter_map(|nick| room.with_resource(nick).ok());
                 gone.for_each(|address| self.show_gone(&client, &address, &[], effects));
+                self.end_entering(place, effects);
             }
         }
         false
     }
 
-    /// A room has sent a client its own message back. So the message has arrived, even if the connection to the
-    /// room's server was lost before the acknowledgement. Tells this to the remote domain's entity. Otherwise, the
-    /// message would be sent again, and arrive twice or come back as an error.
-    fn room_reflects(&self, stanza: &Stanza, effects: &mut Effects) {
-        let Some((room, id)) = stanza.from().map(Jid::to_bare).zip(stanza.id()) else { return };
-        let Some(sent) = self.mail.under_way(&room.to_jid(), id) else { return };
-        let domain = room.to_domain();
-        let mut told = Stanza::message(MessageType::Normal);
-        told.set_from(Some(self.jid.to_jid()));
-        told.set_to(Some(domain.to_jid()));
-        let arrived = ElementBuilder::new("arrived", ns::STENTOR_REMOTE).attr("id", sent.0.to_string());
-        told.push(&arrived.build());
-        effects.send(Key::Domain(domain), Event::Relay(told));
+    /// The client at this place waits no longer for the answer to its request to enter. Returns whether it did.
+    fn end_entering(&mut self, place: usize, effects: &mut Effects) -> bool {
+        let Some(seat) = self.rooms.seats.seats.get(place) else { return false };
+        let Some(resource) = self.resources.iter_mut().find(|it| seat.is_entered_by(it)) else {
+            return false;
+        };
+        resource.switches.set(&format!("{ENTERING}{}", seat.address), None);
+        resource.show(effects);
+        true
+    }
+
+    /// A connection to this domain has broken, or any connection may have. Its rooms are asked soon.
+    pub(crate) fn doubt_seats(&mut self, now: Now, domain: Option<&str>, effects: &mut Effects) {
+        if !self.rooms.seats.is_empty() {
+            let is_of = |seat: &&mut Seat| domain.is_none_or(|domain| seat.address.domain() == domain);
+            self.rooms
+                .seats
+                .seats
+                .iter_mut()
+                .filter(is_of)
+                .for_each(|seat| seat.ask = now.monotonic + BROKEN);
+            self.schedule_rooms(now, effects);
+        }
+    }
+
+    /// Takes a client out of all these rooms, because it has missed messages. It can enter again, and fetch them.
+    pub(super) fn unseat(&mut self, index: usize, effects: &mut Effects) {
+        let Some(client) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return };
+        let seats = self.rooms.seats.seats.iter().enumerate().filter(|(_, seat)| seat.client == client);
+        let seats: Vec<(usize, FullJid)> = seats.map(|(place, seat)| (place, seat.address.clone())).collect();
+        for (place, address) in seats.into_iter().rev() {
+            let mut presence = bare_presence(PresenceType::Unavailable, client.to_jid());
+            presence.set_to(Some(address.to_jid()));
+            self.route(presence, effects);
+            self.leaves_at(place, effects);
+            self.show_gone(&client, &address, &["110", "333"], effects);
+        }
     }
 
     /// Notifies a client that the occupant with this address is not in the room any more.
@@ -279,8 +258,16 @@ impl User {
         match condition {
             None | Some(Condition::ServiceUnavailable | Condition::FeatureNotImplemented) => {
                 seat.ask = now.monotonic + SILENT;
+                if self.end_entering(place, effects) {
+                    // The room has let the client in, but its answer was lost.
+                    self.enters_again(now, place, effects);
+                }
             }
-            Some(Condition::RemoteServerNotFound | Condition::RemoteServerTimeout) => {
+            Some(
+                Condition::RemoteServerNotFound
+                | Condition::RemoteServerTimeout
+                | Condition::ResourceConstraint,
+            ) => {
                 seat.ask = now.monotonic + AGAIN;
             }
             // This includes `item-not-found`. This server knows of changed nicknames, so the room does not exist any

@@ -1,8 +1,8 @@
 //! Other servers, all reached by one connection.
 
 use super::Scene;
-use stentor_engine::{Ask, Command, Event, Key, PeerLink, PeerNews, PeerOrder, Reply, ToSession};
-use stentor_entities::{Arrival, Federation, Hosts};
+use stentor_engine::{Ask, Command, Delivery, Event, Key, PeerLink, PeerNews, PeerOrder, Reply, ToSession};
+use stentor_entities::{Dispatch, Federation, Hosts, Incoming};
 use stentor_xmpp::{BareJid, Stanza};
 
 impl Scene {
@@ -39,14 +39,58 @@ impl Scene {
 
     /// Delivers a stanza from a user of another server.
     pub(crate) fn arrives(&mut self, xml: &str) {
-        match self.hosts.arrival(Stanza::parse(xml).unwrap()) {
-            Arrival::Deliver(key, stanza) => {
-                self.give(key, Event::Command(Ask(1), Command::Deliver(stanza)));
-                assert_eq!(self.replies.pop(), Some(Reply::Done), "{xml}");
-            }
-            Arrival::Relay(key, stanza) => self.give(key, Event::Relay(stanza)),
-            Arrival::Drop => panic!("nobody takes {xml}"),
+        let mut incoming = self.stream();
+        self.brings(&mut incoming, xml);
+        let all = incoming.dispatch(0);
+        assert!(!all.is_empty(), "nobody takes {xml}");
+        for dispatch in all {
+            assert_eq!(self.dispatches(dispatch), Reply::Done, "{xml}");
         }
+    }
+
+    /// True if the client's session would read another stanza.
+    pub(crate) fn reads(&mut self, client: &str) -> bool {
+        self.clients.get_mut(client).unwrap().attached().room() > 0
+    }
+
+    /// A new stream from another server.
+    pub(crate) fn stream(&mut self) -> Incoming {
+        self.serial += 1;
+        Incoming::new(self.serial)
+    }
+
+    /// The stream brings a stanza, which is not passed on yet.
+    pub(crate) fn brings(&self, incoming: &mut Incoming, xml: &str) {
+        incoming.take(&self.hosts, Stanza::parse(xml).unwrap());
+    }
+
+    /// Passes a stanza of a stream on, and returns the answer.
+    pub(crate) fn dispatches(&mut self, dispatch: Dispatch) -> Reply {
+        match dispatch {
+            Dispatch::Deliver(key, delivery) => {
+                self.give(key, Event::Command(Ask(1), Command::Deliver(delivery)));
+                self.replies.pop().expect("a reply")
+            }
+            Dispatch::Relay(key, stanza) => {
+                self.give(key, Event::Relay(stanza));
+                Reply::Done
+            }
+        }
+    }
+
+    /// Runs this while nothing reaches the client's session, because the link between the members is cut.
+    pub(crate) fn while_cut_off(&mut self, client: &str, run: impl FnOnce(&mut Self)) {
+        let cut_off = self.clients.remove(client).unwrap();
+        run(self);
+        self.to_components.clear();
+        self.clients.insert(client.to_owned(), cut_off);
+    }
+
+    /// Delivers a stanza to an account as the first of a new stream.
+    pub(crate) fn delivers(&mut self, account: &str, xml: &str) {
+        self.serial += 1;
+        let (stream, stanza) = (self.serial, Stanza::parse(xml).unwrap());
+        self.command(account, Command::Deliver(Delivery { stream, number: 1, previous: None, stanza }));
     }
 
     /// The stanzas that were sent to components.

@@ -1,0 +1,54 @@
+//! How much an outbox holds. A sender is slowed down long before a message has to be refused.
+
+use super::Mail;
+use crate::UserLimits;
+use stentor_engine::Key;
+use stentor_engine::limits::INBOUND_STANZAS_MAX;
+
+/// Messages of one sender that may wait for one remote domain. So they leave room for messages to other domains.
+const REMOTE_MAX: usize = 500;
+/// Refused messages that wait for room for their errors. Their recipients remember each of them, in a record that
+/// they write with every message.
+const REFUSED_MAX: usize = 64;
+
+impl Mail {
+    /// True if no further message may be sent to this entity at the moment.
+    pub(crate) fn is_full(&self, limits: &UserLimits, target: &Key) -> bool {
+        self.reached_limit(limits, target).is_some()
+    }
+
+    /// The limit that keeps a message from being sent to this entity, in words for its sender. Messages that wait for
+    /// another server do not block others.
+    pub(crate) fn reached_limit(&self, limits: &UserLimits, target: &Key) -> Option<String> {
+        let outbox = &self.outbox;
+        let same = || outbox.unsettled.values().filter(|entry| entry.target == *target).count();
+        let (most, what) = match target {
+            _ if outbox.refused >= REFUSED_MAX => (REFUSED_MAX, "errors wait for your acknowledgement"),
+            Key::Domain(_) if outbox.remote >= limits.outbox_max => {
+                (limits.outbox_max, "of your messages wait for other servers")
+            }
+            Key::Domain(_) if outbox.remote >= REMOTE_MAX && same() >= REMOTE_MAX => {
+                (REMOTE_MAX, "of your messages wait for this domain")
+            }
+            Key::Domain(_) => return None,
+            _ if outbox.unsettled.len() - outbox.remote >= limits.outbox_max => {
+                (limits.outbox_max, "of your messages are under way")
+            }
+            _ if outbox.bytes >= limits.outbox_bytes_max => {
+                (limits.outbox_bytes_max, "bytes of your messages are under way")
+            }
+            _ => return None,
+        };
+        Some(format!("The limit is reached: {most} {what}."))
+    }
+
+    /// True if so much is under way that the sender should wait. There is still room for what several sessions have
+    /// read. Messages for a server that is away do not count, since waiting would not help.
+    pub(crate) fn is_crowded(&self, limits: &UserLimits) -> bool {
+        let outbox = &self.outbox;
+        let most = (limits.outbox_max.min(REMOTE_MAX) / 4).max(INBOUND_STANZAS_MAX);
+        let mut moving = outbox.unsettled.values().filter(|entry| !entry.waits && entry.refused.is_none());
+        outbox.unsettled.len() >= most && moving.nth(most - 1).is_some()
+            || outbox.refused == 0 && outbox.bytes > limits.outbox_bytes_max / 2
+    }
+}

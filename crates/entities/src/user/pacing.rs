@@ -1,0 +1,82 @@
+//! Slows down clients that send faster than their recipients confirm.
+//!
+//! A session stops reading when too many of its stanzas are unconfirmed. So while the outbox is crowded, the user
+//! withholds its confirmations, and its answers to `<r/>`, which confirm too.
+
+use super::User;
+use super::timer::Timer;
+use crate::seldom::Empty;
+use stentor_engine::{Effects, FromSession, Now, SessionKey};
+
+/// Milliseconds for which a session is held back at a time. It reads no pings and acknowledgements meanwhile, so it
+/// must go on even if a recipient hangs.
+const PAUSE_MAX: u64 = 3_000;
+/// Requests for an acknowledgement that wait. A session has one, and another when its client closes the stream.
+const REQUESTS_MAX: usize = 256;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Paced {
+    is_withholding: bool,
+    is_timed: bool,
+    /// The session and the attachment of each `<r/>` that waits.
+    requests: Vec<(SessionKey, u64)>,
+}
+
+impl Empty for Paced {
+    const EMPTY: &'static Self = &Self { is_withholding: false, is_timed: false, requests: Vec::new() };
+}
+
+impl User {
+    /// True if sessions should get no confirmation at the moment.
+    pub(super) fn must_wait(&self) -> bool {
+        self.mail.is_crowded(&self.hosts.limits) && self.paced.requests.len() < REQUESTS_MAX
+    }
+
+    /// Withholds a confirmation that is due.
+    pub(super) fn withhold_confirmation(&mut self) {
+        self.paced.is_withholding = true;
+    }
+
+    /// Withholds the answer to an `<r/>`.
+    pub(super) fn withhold_answer(&mut self, session: SessionKey, attachment: u64) {
+        self.paced.requests.push((session, attachment));
+        self.withhold_confirmation();
+    }
+
+    /// Lets the sessions go on if there is room again. Called at the end of each event.
+    pub(super) fn keep_pace(&mut self, now: Now, effects: &mut Effects) {
+        if !self.paced.is_withholding {
+            return;
+        }
+        if !self.must_wait() {
+            self.release_paced(now, effects);
+        } else if !std::mem::replace(&mut self.paced.is_timed, true) {
+            Timer::Pace.set(PAUSE_MAX, effects);
+        }
+    }
+
+    /// The timer [`Timer::Pace`] has run out.
+    pub(super) fn pause_ends(&mut self, now: Now, effects: &mut Effects) {
+        self.paced.is_timed = false;
+        self.release_paced(now, effects);
+    }
+
+    /// Sends everything that was withheld.
+    pub(super) fn release_paced(&mut self, now: Now, effects: &mut Effects) {
+        if !self.paced.is_withholding {
+            return;
+        }
+        self.paced.is_withholding = false;
+        for (session, attachment) in std::mem::take(&mut self.paced.requests) {
+            if self.resources.iter().any(|it| (it.session, it.attachment) == (Some(session), attachment)) {
+                self.session(now, session, FromSession::Request { attachment }, effects);
+            }
+        }
+        for index in 0..self.resources.len() {
+            if self.resources.get(index).is_some_and(|resource| resource.untold.0 > 0) {
+                self.tell_handled(index, true, effects);
+            }
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Messages from rooms of other servers, stored until the client has acknowledged them.
+//!
+//! Such a room forgets a message once this server has confirmed it. The message goes to its client through memory, like
+//! one of a local room. But if the account's member dies before the session has it, nobody could send it again. So in
+//! a cluster it is also written to the journal of the client's stream, with a number. Behind the message, the session
+//! gets that number in a snapshot. The next owner of the account sends the later messages.
+//!
+//! A stream that is not managed (XEP-0198) has no journal, since its client has no promise.
+
+use crate::seldom::Empty;
+use crate::stanza::xep_0334_hints;
+use crate::stored;
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::sessions::Resource;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use stentor_engine::{Effects, Now, StreamId};
+use stentor_xmpp::{Kind, MessageType, Stanza};
+
+/// The prefix of the records in the collection `state`, and the switch with the number of a client's last message.
+pub(crate) const JOURNAL: &str = "groupchat";
+/// Messages of one stream. Beyond that, the oldest is dropped. If it is needed later, the client is notified that it
+/// is out of its rooms.
+const MESSAGES_MAX: usize = 2_000;
+/// Their size in bytes.
+const BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Messages of all streams of an account. Its user loads all records of `state` at once.
+const ACCOUNT_MESSAGES_MAX: usize = 10_000;
+/// Acknowledged messages that are removed without waiting for another write.
+const ACKNOWLEDGED_MAX: usize = 32;
+/// Milliseconds after its last message for which a journal waits for a session that has not attached.
+const UNCLAIMED_FOR: u64 = 3_600_000;
+
+/// The journals of an account's streams.
+#[derive(Debug, Default)]
+pub(super) struct Journals(BTreeMap<StreamId, Journal>);
+
+impl Empty for Journals {
+    const EMPTY: &'static Self = &Self(BTreeMap::new());
+}
+
+#[derive(Debug, Default)]
+struct Journal {
+    /// The messages with their numbers, which follow each other.
+    messages: VecDeque<(u64, Stanza)>,
+    bytes: usize,
+    /// The time of the last message, in milliseconds since 1970 UTC.
+    at: u64,
+    /// True if this user has had the stream. Then the journal ends with it.
+    is_claimed: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    stream: String,
+    number: u64,
+    at: u64,
+    stanza: String,
+}
+
+/// The name of a record. The names of one stream sort by number.
+fn name(stream: StreamId, number: u64) -> String {
+    format!("{JOURNAL} {stream} {number:020}")
+}
+
+fn stream_of(resource: &Resource) -> Option<StreamId> {
+    resource.management.as_ref().map(|management| management.stream)
+}
+
+/// The number of the last message that the resource has.
+fn position(resource: &Resource) -> u64 {
+    resource.switches.get(JOURNAL).and_then(|number| number.parse().ok()).unwrap_or(0)
+}
+
+fn advance(resource: &mut Resource, number: u64, effects: &mut Effects) {
+    resource.switches.set(JOURNAL, Some(&number.to_string()));
+    resource.show(effects);
+}
+
+impl Journal {
+    fn push(&mut self, number: u64, at: u64, stanza: Stanza) {
+        self.bytes += stanza.size();
+        self.at = at;
+        self.messages.push_back((number, stanza));
+    }
+
+    /// Removes all but the last `kept` messages.
+    fn keep_last(&mut self, kept: usize, stream: StreamId, effects: &mut Effects) {
+        for (number, stanza) in self.messages.drain(..self.messages.len().saturating_sub(kept)) {
+            self.bytes -= stanza.size();
+            effects.delete(STATE, name(stream, number));
+        }
+    }
+}
+
+impl User {
+    /// Restores a record.
+    pub(crate) fn recover_journal(&mut self, value: &[u8]) {
+        let Some(Stored { stream, number, at, stanza, .. }) = stored::read(value) else { return };
+        if let Some((stream, stanza)) = StreamId::parse(&stream).zip(Stanza::parse(&stanza).ok()) {
+            self.rooms.journals.0.entry(stream).or_default().push(number, at, stanza);
+        }
+    }
+
+    /// Stores a stanza from another server that was just delivered, if it is a message of a room.
+    pub(crate) fn add_to_journal(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        let is_of_room = stanza.kind() == Kind::Message && stanza.message_type() == MessageType::Groupchat;
+        if !(is_of_room && self.hosts.is_clustered && self.keeps() && xep_0334_hints::is_lasting(stanza)) {
+            return;
+        }
+        let resource = self.named_resource(stanza).and_then(|index| self.resources.get_mut(index));
+        let Some((stream, resource)) = resource.and_then(|it| Some((stream_of(it)?, it))) else { return };
+        let (number, at) = (position(resource) + 1, now.unix);
+        advance(resource, number, effects);
+        let text = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
+        let stored = Stored { v: 1, stream: stream.to_string(), number, at, stanza: text };
+        effects.put(STATE, name(stream, number), serde_json::to_vec(&stored).unwrap_or_default());
+        let journals = &mut self.rooms.journals.0;
+        let all: usize = journals.values().map(|journal| journal.messages.len()).sum();
+        let journal = journals.entry(stream).or_default();
+        let others = all - journal.messages.len();
+        journal.is_claimed = true;
+        journal.push(number, at, stanza.clone());
+        journal.keep_last(
+            ACCOUNT_MESSAGES_MAX.saturating_sub(others).clamp(1, MESSAGES_MAX),
+            stream,
+            effects,
+        );
+        while journal.bytes > BYTES_MAX && journal.messages.len() > 1 {
+            journal.keep_last(journal.messages.len() - 1, stream, effects);
+        }
+    }
+
+    /// Sends each client the messages that the lost user had stored, and that its session lacks.
+    pub(crate) fn replay_journal(&mut self, now: Now, effects: &mut Effects) {
+        if self.rooms.journals.0.is_empty() {
+            return;
+        }
+        for index in 0..self.resources.len() {
+            let Some(resource) = self.resources.get(index) else { return };
+            let Some(journal) = stream_of(resource).and_then(|it| self.rooms.journals.0.get(&it)) else {
+                continue;
+            };
+            let position = position(resource);
+            let first = journal.messages.partition_point(|(number, _)| *number <= position);
+            let missed: Vec<(u64, Stanza)> = journal.messages.range(first..).cloned().collect();
+            let Some(((next, _), (last, _))) = missed.first().zip(missed.last()) else { continue };
+            let (has_gap, last) = (*next > position + 1, *last);
+            for (_, stanza) in missed {
+                self.received(now, stanza, false, effects);
+            }
+            if has_gap {
+                self.unseat(index, effects);
+            }
+            if let Some(resource) = self.resources.get_mut(index) {
+                advance(resource, last, effects);
+            }
+        }
+    }
+
+    /// Replays what has to be, and removes messages that nobody needs any more. Called at the end of each event.
+    pub(crate) fn tend_journal(&mut self, now: Now, effects: &mut Effects) {
+        if self.rooms.journals.0.is_empty() || self.gathering.is_some() {
+            return;
+        }
+        self.replay_journal(now, effects);
+        let is_writing = !effects.writes().is_empty();
+        self.rooms.journals.0.retain(|stream, journal| {
+            let mut managements = self.resources.iter().filter_map(|resource| resource.management.as_deref());
+            match managements.find(|management| management.stream == *stream) {
+                Some(management) => {
+                    journal.is_claimed = true;
+                    // No more messages are unacknowledged than stanzas. One more stays, since the client can
+                    // acknowledge a message whose number has not reached the session.
+                    let kept = management.queue.len() + 1;
+                    if is_writing || journal.messages.len() >= kept + ACKNOWLEDGED_MAX {
+                        journal.keep_last(kept, *stream, effects);
+                    }
+                }
+                None if journal.is_claimed || journal.at + UNCLAIMED_FOR < now.unix => {
+                    journal.keep_last(0, *stream, effects);
+                }
+                None => {}
+            }
+            !journal.messages.is_empty()
+        });
+    }
+}
