@@ -42,6 +42,7 @@ mod registration;
 mod remote;
 mod remote_journal;
 mod remote_rooms;
+mod removed_names;
 mod reports;
 mod request;
 mod returned;
