@@ -171,5 +171,8 @@ fn unmanaged_stream_continues_without_room_for_errors() {
     scene.come_online(&[B]);
     scene.sends(B, &normal(NOBODY, "1"));
     let head = "<message to='bob@b.example/x' from='nobody@a.example' type='error' id='1'>";
-    scene.gets(B, &[&format!("{head}<error type='wait'><resource-constraint …0 of your messages are under way…")]);
+    scene.gets(
+        B,
+        &[&format!("{head}<error type='wait'><resource-constraint …0 of your messages are under way…")],
+    );
 }
