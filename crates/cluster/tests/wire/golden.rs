@@ -115,7 +115,7 @@ fn events() -> Vec<(&'static str, Carried)> {
         ("command: kick", command(Command::Kick(None, "out".to_owned()))),
         ("command: settle", command(Command::Settle)),
         ("command: deliver", {
-            let stanza = stentor_xmpp::Stanza::parse("<message/>").unwrap();
+            let stanza = Stanza::parse("<message/>").unwrap();
             command(Command::Deliver(stentor_engine::Delivery {
                 stream: 7,
                 number: 5,

@@ -106,7 +106,7 @@ impl User {
     fn refuse_foreign(&mut self, now: Now, error: Stanza, effects: &mut Effects) {
         let keeps = self.keeps_sent() && error.kind() == Kind::Message;
         let target = error.to().filter(|_| keeps).and_then(|to| self.hosts.entity_of(to));
-        match target.filter(|target| !self.mail.is_full(&self.hosts.limits, target)) {
+        match target.filter(|target| self.mail.has_room_for_refusal(target, error.size())) {
             Some(target) => self.mail.post(now, target, error, effects),
             None => self.route(error, effects),
         }

@@ -90,3 +90,22 @@ fn unread_errors_hold_the_sender_back_and_stay() {
     scene.sends(A, "<presence/>");
     assert_eq!(scene.take(A).concat().matches("<gone ").count(), 20);
 }
+
+#[test]
+fn refusals_have_room_of_their_own() {
+    let none = UserLimits { offline_messages_max: 0, outbox_max: 1, ..UserLimits::default() };
+    let mut scene = connected(none);
+    for id in 0..3 {
+        // Nobody has this resource, so the message is refused.
+        scene.arrives(&format!(
+            "<message from='romeo@{THERE}' to='alice@a.example/gone' id='{id}'><body>hi</body></message>"
+        ));
+    }
+    scene.sends(A, &chat(1));
+    scene.gets(A, &[]);
+    scene.sent_unacknowledged();
+    scene.restarts();
+    scene.connects(A);
+    scene.reaches(THERE);
+    assert_eq!(scene.sent_away().concat().matches("<service-unavailable ").count(), 3);
+}

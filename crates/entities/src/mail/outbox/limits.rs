@@ -1,6 +1,6 @@
 //! How much an outbox holds. A sender is slowed down long before a message has to be refused.
 
-use super::Mail;
+use super::{Mail, Unsettled};
 use crate::UserLimits;
 use stentor_engine::Key;
 use stentor_engine::limits::INBOUND_STANZAS_MAX;
@@ -10,8 +10,27 @@ const REMOTE_MAX: usize = 500;
 /// Refused messages that wait for room for their errors. Their recipients remember each of them, in a record that
 /// they write with every message.
 const REFUSED_MAX: usize = 64;
+/// Errors with which an account answers messages of other servers. They have room of their own, so that strangers
+/// cannot fill the account's outbox. One domain may take half of it.
+pub(crate) const REFUSALS_MAX: usize = 4_096;
+/// The size of one such error in bytes. It only has addresses, an id and a condition.
+const REFUSAL_BYTES_MAX: usize = 4 * 1024;
 
 impl Mail {
+    /// True for an error with which an account answers a message of another server.
+    fn is_refusal(&self, entry: &Unsettled) -> bool {
+        matches!((&self.key, &entry.target), (Key::User(_), Key::Domain(_))) && entry.letter.stanza.is_error()
+    }
+
+    /// True if one more such error, of this size, may be sent to this domain.
+    pub(crate) fn has_room_for_refusal(&self, target: &Key, bytes: usize) -> bool {
+        let all = || self.outbox.unsettled.values().filter(|entry| self.is_refusal(entry));
+        let has_room = || {
+            all().count() < REFUSALS_MAX && all().filter(|it| it.target == *target).count() < REFUSALS_MAX / 2
+        };
+        bytes <= REFUSAL_BYTES_MAX && (self.outbox.remote < REFUSALS_MAX / 2 || has_room())
+    }
+
     /// True if no further message may be sent to this entity at the moment.
     pub(crate) fn is_full(&self, limits: &UserLimits, target: &Key) -> bool {
         self.reached_limit(limits, target).is_some()
@@ -21,10 +40,12 @@ impl Mail {
     /// another server do not block others.
     pub(crate) fn reached_limit(&self, limits: &UserLimits, target: &Key) -> Option<String> {
         let outbox = &self.outbox;
-        let same = || outbox.unsettled.values().filter(|entry| entry.target == *target).count();
+        let own = || outbox.unsettled.values().filter(|entry| !self.is_refusal(entry));
+        let remote = || own().filter(|entry| matches!(entry.target, Key::Domain(_))).count();
+        let same = || own().filter(|entry| entry.target == *target).count();
         let (most, what) = match target {
             _ if outbox.refused >= REFUSED_MAX => (REFUSED_MAX, "errors wait for your acknowledgement"),
-            Key::Domain(_) if outbox.remote >= limits.outbox_max => {
+            Key::Domain(_) if outbox.remote >= limits.outbox_max && remote() >= limits.outbox_max => {
                 (limits.outbox_max, "of your messages wait for other servers")
             }
             Key::Domain(_) if outbox.remote >= REMOTE_MAX && same() >= REMOTE_MAX => {
@@ -47,7 +68,9 @@ impl Mail {
     pub(crate) fn is_crowded(&self, limits: &UserLimits) -> bool {
         let outbox = &self.outbox;
         let most = (limits.outbox_max.min(REMOTE_MAX) / 4).max(INBOUND_STANZAS_MAX);
-        let mut moving = outbox.unsettled.values().filter(|entry| !entry.waits && entry.refused.is_none());
+        let is_moving =
+            |entry: &Unsettled| !entry.waits && entry.refused.is_none() && !self.is_refusal(entry);
+        let mut moving = outbox.unsettled.values().filter(|entry| is_moving(entry));
         outbox.unsettled.len() >= most && moving.nth(most - 1).is_some()
             || outbox.refused == 0 && outbox.bytes > limits.outbox_bytes_max / 2
     }
