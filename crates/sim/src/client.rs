@@ -2,6 +2,7 @@
 //! connection, and resumes by XEP-0198.
 
 mod abroad;
+mod device;
 mod presence;
 mod told;
 mod visit;
@@ -14,6 +15,7 @@ use stentor_engine::{Key, StreamId};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Counter, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
+pub(crate) use device::node_request;
 pub(crate) use visit::{check_room, room};
 
 /// The client's behaviour for the whole run.
@@ -277,6 +279,9 @@ impl Client {
         }
         if stage.abroad.is_some() && stage.random.chance(300) {
             return self.act_abroad(stage);
+        }
+        if stage.devices.is_some() && stage.plan.has_room_for_nodes() && stage.random.chance(100) {
+            return self.use_node(stage);
         }
         match stage.random.below(100) {
             0..60 => {

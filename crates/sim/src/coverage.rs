@@ -13,6 +13,8 @@ pub enum Of {
     Several,
     /// Runs with two clusters.
     Two,
+    /// Runs with devices.
+    Devices,
 }
 
 macro_rules! coverage {
@@ -116,6 +118,8 @@ coverage! {
     given_up: Several "members that gossip gave up",
     returns: Several "members heard of again that were given up or suspected",
     newer: Several "hints of a newer table",
+    carbons: Devices "carbons received",
+    notifications: Devices "notifications of a node received",
     abroad: Two "messages between clusters acknowledged",
     abroad_again: Two "messages between clusters that were sent again",
     abroad_errors: Two "errors on the wire between clusters",
@@ -128,7 +132,7 @@ impl Coverage {
     /// Events that should have occurred, but did not.
     pub fn missing(&self, members: usize) -> Vec<&'static str> {
         let other = if members == 1 { Of::Several } else { Of::One };
-        let is_due = |of| of != other && of != Of::Two;
+        let is_due = |of| of != other && of != Of::Two && of != Of::Devices;
         let missing = self.counts().into_iter().filter(|(of, _, count)| is_due(*of) && *count == 0);
         missing.map(|(_, name, _)| name).collect()
     }

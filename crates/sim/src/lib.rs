@@ -20,6 +20,7 @@ mod arbiter;
 mod client;
 mod coverage;
 mod crowd;
+mod devices;
 mod faults;
 mod history;
 mod mail;

@@ -1,4 +1,4 @@
-//! Runs the simulator, one seed after the other: `stentor-sim [--members N] [--calm] [--federated]
+//! Runs the simulator, one seed after the other: `stentor-sim [--members N] [--calm] [--federated] [--devices]
 //! [--seeds N] [--from N] [--seed N] [--trace]`.
 
 use std::process::ExitCode;
@@ -22,6 +22,10 @@ fn main() -> ExitCode {
                 options.is_federated = true;
                 Some(())
             }
+            "--devices" => {
+                options.has_devices = true;
+                Some(())
+            }
             "--members" => {
                 number(arguments.next()).map(|number| members = Some(number.clamp(1, 16) as usize))
             }
@@ -32,7 +36,7 @@ fn main() -> ExitCode {
         };
         if taken.is_none() {
             eprintln!(
-                "usage: stentor-sim [--members N] [--calm] [--federated] [--seeds N] [--from N] [--seed N] [--trace]"
+                "usage: stentor-sim [--members N] [--calm] [--federated] [--devices] [--seeds N] [--from N] [--seed N] [--trace]"
             );
             return ExitCode::from(2);
         }

@@ -70,6 +70,11 @@ impl Plan {
         self.keeps && self.length.is_multiple_of(2)
     }
 
+    /// True if notifications are stored, and no limit refuses them.
+    pub(crate) fn has_room_for_nodes(&self) -> bool {
+        self.keeps && self.offline_messages_max >= 1_000 && self.burst == 0
+    }
+
     pub(crate) fn new(random: &mut Random, members: usize) -> Self {
         if members == 1 { Self::alone(random) } else { Self::cluster(random, members) }
     }

@@ -152,6 +152,8 @@ pub(crate) struct Stage {
     pub said: Vec<(Key, Event)>,
     /// The session that has just ended: its user, its attachment, and the reason.
     pub ended: Option<(Key, Attachment, EndReason)>,
+    /// Set if clients use carbons and a node.
+    pub devices: Option<crate::devices::Devices>,
     /// Processes that serve clients.
     pub serving: Vec<Place>,
     /// The process of every member that has ever joined.
@@ -185,6 +187,7 @@ impl Stage {
             coverage: Coverage::default(),
             faults: Faults::default(),
             abroad: None,
+            devices: None,
             here: Place { at: 0, incarnation: 0 },
             clock: Clock { boot: 0, rate: 1_000, unix: BEGIN },
             may_release: true,

@@ -7,6 +7,7 @@ mod questions;
 use crate::abroad::Abroad;
 use crate::client::{Client, account, check_room};
 use crate::coverage::Coverage;
+use crate::devices::Devices;
 use crate::faults::Fate;
 use crate::member::Died;
 use crate::process::Process;
@@ -26,6 +27,8 @@ pub struct Options {
     pub is_calm: bool,
     /// True if there are two such clusters, which speak with each other.
     pub is_federated: bool,
+    /// True if clients use carbons, and publish and subscribe at a durable node.
+    pub has_devices: bool,
     /// Bugs that a test switches on.
     pub planted: Planted,
     /// True to print each event to standard error.
@@ -34,7 +37,14 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { members: 1, is_calm: false, is_federated: false, planted: Planted::default(), traces: false }
+        Self {
+            members: 1,
+            is_calm: false,
+            is_federated: false,
+            has_devices: false,
+            planted: Planted::default(),
+            traces: false,
+        }
     }
 }
 
@@ -53,10 +63,13 @@ pub struct Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, options: Options { members, is_calm, is_federated, .. }, at, what } = self;
+        let Self { seed, options: Options { members, is_calm, is_federated, has_devices, .. }, at, what } =
+            self;
         let calm = if *is_calm { " --calm" } else { "" };
         let federated = if *is_federated { " --federated" } else { "" };
-        let again = format!("./scripts/sim --members {members} --seed {seed}{calm}{federated} --trace");
+        let devices = if *has_devices { " --devices" } else { "" };
+        let again =
+            format!("./scripts/sim --members {members} --seed {seed}{calm}{federated}{devices} --trace");
         write!(f, "seed {seed} with {members} members, after {at} ms: {what}\nagain: {again}")
     }
 }
@@ -100,6 +113,7 @@ impl World {
         let mut stage = Stage::new(Random::new(seed), options.members, options.traces);
         stage.trace(|| format!("{:?}", stage.plan));
         stage.abroad = options.is_federated.then(Abroad::default);
+        stage.devices = options.has_devices.then(Devices::default);
         stage.disk.plant(options.planted);
         stage.plan.link_limits.planted = options.planted;
         let (length, set_up) = (stage.plan.length, stage.plan.set_up());
@@ -279,6 +293,9 @@ impl World {
         }
         if stage.plan.has_archives() {
             stage.history.check_archives(stage.disk.durable());
+        }
+        if let Some(missing) = stage.devices.as_ref().and_then(Devices::missing) {
+            stage.history.violate(missing);
         }
         let may_lose_unmanaged = stage.coverage.taken_over > 0;
         stage.history.conclude(may_lose, |client, period| {

@@ -110,6 +110,7 @@ impl Client {
             }
         }
         self.ask_for_roster(stage);
+        self.ask_for_carbons(stage);
         if !self.habits.is_hasty {
             self.announce(PresenceType::Available, 0, stage);
         }
@@ -198,7 +199,7 @@ impl Client {
     }
 
     fn message(&mut self, stanza: &Stanza, bytes: &[u8], stage: &mut Stage) {
-        if self.hears_from_abroad(bytes, stage) {
+        if self.hears_as_device(stanza, bytes, stage) || self.hears_from_abroad(bytes, stage) {
             return;
         }
         let Some(stream) = &self.stream else { return };
@@ -240,6 +241,7 @@ impl Client {
     }
 
     fn iq(&mut self, stanza: &Stanza, stage: &mut Stage) {
+        self.node_answers(stanza, stage);
         if let Some(query) = stanza.child("query", ns::ROSTER) {
             if stanza.iq_type() == IqType::Result {
                 self.roster.clear();

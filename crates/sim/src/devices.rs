@@ -1,0 +1,88 @@
+//! Checks what devices get besides messages: the notifications of a durable node, and copies of what their account
+//! has sent.
+
+use crate::history::Delivery;
+use crate::stage::Id;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The records of a run with devices.
+#[derive(Debug, Default)]
+pub(crate) struct Devices {
+    /// True if a client knows that the node exists.
+    pub has_node: bool,
+    /// The clients that have asked for a subscription, and whether they know that they have it.
+    subscribers: BTreeMap<usize, bool>,
+    items: BTreeMap<Id, Item>,
+    /// Each copy of a sent message, with the client and the stream that got it.
+    copies: BTreeSet<(Id, usize, u64)>,
+}
+
+#[derive(Debug)]
+struct Item {
+    /// The clients that were subscribers when it was sent.
+    awaited: Vec<usize>,
+    /// True if its publisher got a result.
+    is_published: bool,
+    /// The clients and streams that were notified.
+    notified: BTreeSet<(usize, u64)>,
+}
+
+impl Devices {
+    pub(crate) fn is_subscriber(&self, client: usize) -> bool {
+        self.subscribers.get(&client) == Some(&true)
+    }
+
+    pub(crate) fn asks_to_subscribe(&mut self, client: usize) {
+        self.subscribers.entry(client).or_default();
+    }
+
+    pub(crate) fn subscribed(&mut self, client: usize) {
+        self.subscribers.insert(client, true);
+    }
+
+    /// The id of the item that this client is about to publish.
+    pub(crate) fn publishes(&mut self, client: usize) -> Id {
+        let id = Id { client, n: self.items.len() as u64 };
+        let awaited = self.subscribers.keys().copied().filter(|it| self.is_subscriber(*it)).collect();
+        self.items.insert(id, Item { awaited, is_published: false, notified: BTreeSet::new() });
+        id
+    }
+
+    pub(crate) fn published(&mut self, id: Id) {
+        if let Some(item) = self.items.get_mut(&id) {
+            item.is_published = true;
+        }
+    }
+
+    /// A client is notified of an item.
+    ///
+    /// # Errors
+    /// It has not subscribed, or its stream had the item before.
+    pub(crate) fn notified(&mut self, Delivery { id, client, stream, .. }: Delivery) -> Result<(), String> {
+        let is_new = self.items.get_mut(&id).is_some_and(|item| item.notified.insert((client, stream)));
+        match (self.subscribers.contains_key(&client), is_new) {
+            (false, _) => Err(format!("client {client} got the item {id} of another device")),
+            (true, false) => Err(format!("client {client} got the item {id} twice in stream {stream}")),
+            (true, true) => Ok(()),
+        }
+    }
+
+    /// A client gets the copy of a message that its account has sent.
+    ///
+    /// # Errors
+    /// Its stream had the copy before.
+    pub(crate) fn copied(&mut self, Delivery { id, client, stream, .. }: Delivery) -> Result<(), String> {
+        let is_new = self.copies.insert((id, client, stream));
+        is_new
+            .then_some(())
+            .ok_or_else(|| format!("client {client} got a copy of {id} twice in stream {stream}"))
+    }
+
+    /// At the end of a run: a published item that a subscriber lacks.
+    pub(crate) fn missing(&self) -> Option<String> {
+        self.items.iter().filter(|(_, item)| item.is_published).find_map(|(id, item)| {
+            let lacks = |client: &&usize| !item.notified.iter().any(|(other, _)| other == *client);
+            item.awaited.iter().find(lacks).map(|client| format!("client {client} never got the item {id}"))
+        })
+    }
+}
