@@ -20,8 +20,8 @@ mod resent;
 mod seen;
 
 pub(crate) use ids::{first_of, time_of};
-pub(crate) use outbox::{Letter, REFUSALS_MAX, REPEAT, Settled};
-pub(crate) use resent::{MARKS_MAX, Mark, SENT, exchange};
+pub(crate) use outbox::{Letter, REPEAT, Settled};
+pub(crate) use resent::{Mark, SENT, exchange};
 pub(crate) use seen::{SEEN, newest_of_oldest};
 
 use crate::seldom::Seldom;

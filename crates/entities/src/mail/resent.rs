@@ -21,7 +21,7 @@ const HOUR: u64 = 3_600 * 1_000;
 const HOURS: u64 = 24;
 /// Marks of one account. If it sends more messages in a day, the oldest marks are forgotten. A message without its
 /// mark is delivered twice if it is sent again.
-pub(crate) const MARKS_MAX: usize = 16_384;
+const MARKS_MAX: usize = 16_384;
 /// Marks in one record. The record is written again with every few marks.
 const RECORD_MARKS: usize = 64;
 /// The number of messages of one account that are remembered because an error came after they had arrived. They are

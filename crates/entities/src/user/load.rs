@@ -9,7 +9,7 @@ use super::timer::{ATTACHMENT_BITS, Timer};
 use super::{FEATURES, User};
 use crate::Hosts;
 use crate::mail::entry::{Entry, Way};
-use crate::mail::{Letter, MARKS_MAX, Mark, REFUSALS_MAX, SEEN, SENT};
+use crate::mail::{Letter, Mark, SEEN, SENT};
 use crate::stored;
 use serde_json::Value;
 use stentor_engine::{
@@ -55,9 +55,7 @@ pub(crate) fn queries(hosts: &Hosts) -> Vec<Query> {
     // with their answers.
     let waiting = limits.offline_messages_max.max(limits.online_messages_max);
     let waiting = waiting + limits.outbox_max + limits.errors_max + TAKEN_MAX;
-    // Errors from other servers are stored beyond their limit, but each takes the mark of a message.
-    let log = u32::try_from(waiting + 2 * limits.outbox_max + MARKS_MAX + REFUSALS_MAX + LOG_SPARE)
-        .unwrap_or(u32::MAX);
+    let log = u32::try_from(waiting + limits.outbox_max + LOG_SPARE).unwrap_or(u32::MAX);
     let all = |collection| Query::Records { collection, after: None, limit: RECORDS_MAX };
     let mut queries = vec![
         Query::Record { collection: ACCOUNT, key: CREDENTIALS.into() },

@@ -201,6 +201,9 @@ impl Entity for User {
         if self.is_unreadable {
             return self.decline(event, effects);
         }
+        if matches!(event, Event::MemberGone { .. }) {
+            self.doubt_seats(now, None, effects);
+        }
         if let Some(event) = self.gather(now, event, effects) {
             self.take_back_lost(now, effects);
             self.take(now, event, effects);
@@ -208,9 +211,9 @@ impl Entity for User {
         self.answer_rooms(effects);
         self.tell_nodes(now, effects);
         self.bounce_refused(now, effects);
+        self.settle_along(now, effects);
         self.keep_pace(now, effects);
         self.tend_journal(now, effects);
-        self.settle_along(now, effects);
         self.mail.record_lead(effects);
         self.end_guest(now, effects);
     }
@@ -315,10 +318,7 @@ impl User {
             Event::Timer(token) => self.timer(now, token, effects),
             Event::Derived(token, credentials) => self.derived(now, token, credentials, effects),
             Event::Command(ask, command) => self.command(now, ask, command, effects),
-            Event::MemberGone { member, gave } => {
-                self.member_gone(now, member, gave, effects);
-                self.doubt_seats(now, None, effects);
-            }
+            Event::MemberGone { member, gave } => self.member_gone(now, member, gave, effects),
             Event::TakenOver(_) | Event::Gathered | Event::Peer(_) => {}
         }
     }

@@ -12,7 +12,7 @@ const REMOTE_MAX: usize = 500;
 const REFUSED_MAX: usize = 64;
 /// Errors with which an account answers messages of other servers. They have room of their own, so that strangers
 /// cannot fill the account's outbox. One domain may take half of it.
-pub(crate) const REFUSALS_MAX: usize = 4_096;
+const REFUSALS_MAX: usize = 4_096;
 /// The size of one such error in bytes. It only has addresses, an id and a condition.
 const REFUSAL_BYTES_MAX: usize = 4 * 1024;
 

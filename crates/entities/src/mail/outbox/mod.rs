@@ -2,8 +2,6 @@
 
 mod limits;
 
-pub(crate) use limits::REFUSALS_MAX;
-
 use super::entry::{Entry, Way};
 use super::resent::{exchange, refusal};
 use super::{Mail, Mark};

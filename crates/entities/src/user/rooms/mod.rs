@@ -10,7 +10,6 @@ use super::feature::Feature;
 use super::timer::Timer;
 use crate::seldom::Seldom;
 use catch_up::Gaps;
-use journal::Journals;
 use list_pacing::Pings;
 use memberships::{Memberships, ROOMS};
 use xep_0410_remote_rooms::Seats;
@@ -33,12 +32,12 @@ pub(crate) const MUC: Feature = Feature {
 /// The rooms of a user.
 #[derive(Debug, Default)]
 pub(crate) struct Rooms {
+    /// Messages of rooms of other servers that clients have not acknowledged.
+    journals: Seldom<journal::Journals>,
     /// Rooms of this server to which the account belongs.
     memberships: Memberships,
     /// Clients in rooms of other servers.
     seats: Seldom<Seats>,
-    /// Messages of those rooms that clients have not acknowledged.
-    journals: Seldom<Journals>,
     /// Questions to rooms for messages that clients missed.
     gaps: Seldom<Gaps>,
     /// Questions of rooms to the account's clients.
