@@ -75,13 +75,18 @@ impl Client {
         let is_copy = is_sent || stanza.has_child("received", ns::CARBONS);
         stage.coverage.carbons += u64::from(is_copy);
         let is_delayed = text.contains("<delay ");
+        let is_to_self = text.contains(&format!(":{}", super::account(self.account)));
         let checked = match (text.split_once("<item id='"), Id::find(bytes)) {
             (Some((_, rest)), _) => {
                 stage.coverage.notifications += 1;
                 let id = rest.split('\'').next().and_then(item);
                 id.map_or(Ok(()), |id| devices.notified(Delivery { id, client, stream, is_delayed }))
             }
-            (None, Some(id)) if is_sent => devices.copied(Delivery { id, client, stream, is_delayed }),
+            // A message that is only in memory can reach a client as a copy, and later from the log.
+            (None, Some(_)) if is_copy && !stage.plan.keeps => Ok(()),
+            (None, Some(id)) if is_sent && !is_to_self => {
+                devices.copied(Delivery { id, client, stream, is_delayed })
+            }
             // The account has the message with the copy. So all rules for the message hold.
             (None, Some(id)) if is_copy => {
                 let delivery = Delivery { id, client, stream, is_delayed };

@@ -14,7 +14,7 @@ use crate::user::sessions::Resource;
 use std::collections::VecDeque;
 use stentor_engine::Effects;
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, IqType, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{Condition, IqType, Jid, Kind, MessageType, Stanza, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -73,7 +73,8 @@ fn is_eligible(user: &User, passing: Passing, stanza: &Stanza) -> bool {
     }
     let is_received_in_room = is_of_room && passing == Passing::Received;
     match stanza.message_type() {
-        _ if is_private => false,
+        // The log also has changes of subscriptions.
+        _ if is_private || stanza.kind() != Kind::Message => false,
         MessageType::Groupchat => false,
         _ if is_invitation => true,
         // Rooms send these to each client in the room.
