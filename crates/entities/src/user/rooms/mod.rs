@@ -1,6 +1,7 @@
 //! The user's side of rooms (MUC): memberships, missed messages, and rooms of other servers.
 
 mod catch_up;
+mod journal;
 mod list_pacing;
 mod memberships;
 mod xep_0410_remote_rooms;
@@ -13,6 +14,7 @@ use list_pacing::Pings;
 use memberships::{Memberships, ROOMS};
 use xep_0410_remote_rooms::Seats;
 
+pub(crate) use journal::JOURNAL;
 pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 
 /// The user's part in XEP-0045. The rest is in [`crate::room`].
@@ -30,6 +32,8 @@ pub(crate) const MUC: Feature = Feature {
 /// The rooms of a user.
 #[derive(Debug, Default)]
 pub(crate) struct Rooms {
+    /// Messages of rooms of other servers that clients have not acknowledged.
+    journals: Seldom<journal::Journals>,
     /// Rooms of this server to which the account belongs.
     memberships: Memberships,
     /// Clients in rooms of other servers.
