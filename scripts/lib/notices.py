@@ -1,4 +1,4 @@
-"""Prints the licence notices of the crates in the program `stentor`. Run it at the repository's root."""
+"""Prints the licence notices of the crates in `stentor` and `stentor-load`. Run it at the repository's root."""
 
 import json
 import re
@@ -14,12 +14,12 @@ Package = dict[str, Any]
 
 
 def dependencies() -> list[Package]:
-    """The crates of other projects that the server needs on this platform, without those for tests and builds."""
+    """The crates of other projects that the programs need on this platform, without those for tests and builds."""
     command = ["cargo", "metadata", "--quiet", "--locked", "--format-version=1", "--filter-platform=host-tuple"]
     metadata = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
     packages = {package["id"]: package for package in metadata["packages"]}
     edges = {node["id"]: node["deps"] for node in metadata["resolve"]["nodes"]}
-    waiting = [key for key, package in packages.items() if package["name"] == "stentor-server"]
+    waiting = [key for key, package in packages.items() if package["name"] in ("stentor-server", "stentor-load")]
     found = set(waiting)
     while waiting:
         for edge in edges[waiting.pop()]:
