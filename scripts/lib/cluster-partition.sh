@@ -18,6 +18,7 @@ partition() {
         start_proxies
         say "restarting the members behind proxies (only for the first partition)"
         for number in $(members); do put_behind_proxy "$number"; done
+        wait_for "every member's share of the accounts" is_spread "$(answering)"
     fi
     tell_proxies "$*"
 }
