@@ -97,7 +97,7 @@ impl Run<'_> {
             return Ok((self.play(servers, None).await?, Vec::new()));
         }
         let design = self.design()?;
-        eprintln!("Seed {}. Starting {} members and their database.", self.seed, design.members);
+        eprintln!("Seed {}. Starting the cluster and its database.", self.seed);
         let (testbed, servers) = Testbed::start(&design, self.clock).await?;
         let testbed = Rc::new(testbed);
         let result = tokio::select! { result = self.play(servers, Some(&testbed)) => result, error = testbed.supervise() => Err(error) };

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Instant;
 
-use rustix::process::{Resource, Rlimit, geteuid, prlimit};
+use rustix::process::geteuid;
 use tokio::sync::{Mutex, watch};
 
 use super::process::{self, Ending, Frozen, Guard, Process};
@@ -122,7 +122,10 @@ impl Database {
     }
 
     fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(self.installation.folder.join(program));
+        self.as_owner(Command::new(self.installation.folder.join(program)))
+    }
+
+    fn as_owner(&self, mut command: Command) -> Command {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"PG")) {
             command.env_remove(name);
         }
@@ -229,14 +232,15 @@ impl Database {
     pub(crate) async fn fill_disk(&self, duration: Millis) -> Result<(), String> {
         let (primary, _) = &mut *self.instances.lock().await;
         let Some(first) = primary.process.as_ref().map(Process::id) else { return Ok(()) };
-        let limit = |pid| {
-            let no_room = Rlimit { current: Some(0), maximum: Some(0) };
-            process::pid(pid).map_or(Ok(()), |pid| prlimit(Some(pid), Resource::Fsize, no_room).map(drop))
+        // Root in a container may not limit the processes of other users, so PostgreSQL's own user does it.
+        let limit = async |pid: u32| {
+            let mut prlimit = self.as_owner(Command::new("prlimit"));
+            process::run(&self.guard, prlimit.args(["--fsize=0", "--pid", &pid.to_string()])).await
         };
-        limit(first).map_err(|error| format!("cannot limit the files of PostgreSQL: {error}"))?;
-        // A child may have ended meanwhile.
+        limit(first).await?;
         for child in process::children(first) {
-            let _ = limit(child);
+            // A child may have ended meanwhile.
+            let _ = limit(child).await;
         }
         pause(duration).await;
         primary.end().await;

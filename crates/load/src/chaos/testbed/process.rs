@@ -93,6 +93,8 @@ pub(super) struct Process {
     child: Child,
     ending: Ending,
     guard: Rc<Guard>,
+    /// Files outside the folder of the run, which are deleted when the process has ended.
+    pub(super) leftovers: Vec<String>,
 }
 
 impl Process {
@@ -109,7 +111,7 @@ impl Process {
         command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log).process_group(0);
         let child = command.spawn().map_err(failed)?;
         guard.order(child.id(), ending.signal().1, true);
-        Ok(Self { child, ending, guard: guard.clone() })
+        Ok(Self { child, ending, guard: guard.clone(), leftovers: Vec::new() })
     }
 
     pub(super) fn id(&self) -> u32 {
@@ -150,6 +152,7 @@ impl Drop for Process {
         self.signal(self.ending.signal().0);
         self.signal(Signal::CONT);
         let _ = self.child.wait();
+        self.leftovers.iter().for_each(|file| drop(std::fs::remove_file(file)));
         self.guard.order(self.id(), self.ending.signal().1, false);
     }
 }
@@ -172,13 +175,9 @@ impl Drop for Frozen {
     }
 }
 
-pub(super) fn pid(number: u32) -> Option<Pid> {
-    Pid::from_raw(number.try_into().ok()?)
-}
-
 fn send(process: u32, signal: Signal) {
     // It fails only if the process has ended.
-    let _ = pid(process).map(|pid| kill_process(pid, signal));
+    let _ = process.try_into().ok().and_then(Pid::from_raw).map(|pid| kill_process(pid, signal));
 }
 
 /// The children of a process.

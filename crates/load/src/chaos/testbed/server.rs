@@ -84,10 +84,13 @@ impl Server {
             }
             command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-            // Otherwise each killed process leaves a semaphore behind.
-            command.env("FAKETIME_DISABLE_SHM", "1");
         }
-        let process = Process::spawn(&self.program.guard, &mut command, &self.file("log"), Ending::Kill)?;
+        let mut process = Process::spawn(&self.program.guard, &mut command, &self.file("log"), Ending::Kill)?;
+        if self.program.faketime.is_some() {
+            process.leftovers = ["faketime_shm", "sem.faketime_sem"]
+                .map(|name| format!("/dev/shm/{name}_{}", process.id()))
+                .into();
+        }
         write(&self.file("pid"), &process.id().to_string())?;
         self.process.replace(Some(process));
         Ok(())
