@@ -4,8 +4,10 @@
 use std::sync::{Arc, OnceLock};
 
 use stentor_config::Config;
+use stentor_store::Store;
 use tokio::sync::watch;
 
+use super::audit::Audited;
 use super::server::{Phase, Server};
 use crate::control::{
     ControlError, ControlErrorKind, ControlFuture, ControlHandler, ControlRequest, ControlResponse,
@@ -56,8 +58,19 @@ impl Desk {
 impl ControlHandler for Desk {
     fn handle(&self, request: ControlRequest) -> ControlFuture<'_> {
         match self.running.get() {
-            Some(server) => server.handle(request),
+            Some(server) => Box::pin(async move {
+                let audited = Audited::of(&request);
+                let answer = server.handle(request).await;
+                if let Some(audited) = audited {
+                    audited.log(&answer);
+                }
+                answer
+            }),
             None => Box::pin(async move { self.starting(&request) }),
         }
+    }
+
+    fn store(&self) -> Option<Store> {
+        self.running.get()?.store()
     }
 }
