@@ -213,6 +213,24 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
     script.shows(2, "running")?;
     assert!(script.run(&["stentor", "1", "user", "list"])?.contains("bob@localhost"));
 
+    let becomes = |is_linked: bool| {
+        let has_it = || {
+            let members = script.run(&["stentor", "1", "cluster", "members"]).ok()?;
+            let line = members.lines().find(|line| line.starts_with("m2 "))?;
+            (if is_linked {
+                line.contains("linked") && !line.contains("not ")
+            } else {
+                !line.contains("linked")
+            })
+            .then_some(())
+        };
+        until(DEADLINE, has_it).ok_or(format!("linked is not {is_linked}"))
+    };
+    script.run(&["partition", "2"])?;
+    becomes(false)?;
+    script.run(&["heal"])?;
+    becomes(true)?;
+
     // Kills the process that should stop the database.
     let database = script.database()?;
     let keeper = processes_with(&format!("postgres.sh start {}", database.display()));
