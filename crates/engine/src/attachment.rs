@@ -81,7 +81,7 @@ pub struct Attachment {
     snapshot: Box<Snapshot>,
     /// Log entries that the client has, oldest first. They may still be in the log.
     taken: VecDeque<LogId>,
-    /// The last message that the client got in each room. `None` until the user asks the session to remember it.
+    /// The client's stays in rooms, with the last message that it got in each.
     heard: Option<Box<Heard>>,
 }
 
@@ -116,7 +116,7 @@ impl Attachment {
         attachment.confirmed = resumed.handled;
         attachment.managed = resumed.snapshot.management.map(managed).map(Box::new);
         attachment.snapshot = resumed.snapshot.clone();
-        attachment.heard = Heard::of(&resumed.snapshot.switches).map(Box::new);
+        attachment.heard = Heard::take(&mut attachment.snapshot.switches);
         attachment.taken = resumed.taken.iter().copied().collect();
         attachment
     }
@@ -264,9 +264,7 @@ impl Attachment {
         let reached = self.snapshot.reached.max(snapshot.reached);
         self.snapshot = snapshot;
         self.snapshot.reached = reached;
-        if self.heard.is_none() {
-            self.heard = Heard::of(&self.snapshot.switches).map(Box::new);
-        }
+        self.heard = Heard::take(&mut self.snapshot.switches);
     }
 
     /// The data with which the session attaches to the user that replaces its own. `None` if the stream is not

@@ -34,7 +34,7 @@ pub use event::{
 };
 pub use gate::{Gate, Refused};
 pub use handover::{Attach, Expected, Managed, OutboundCopy, Snapshot, Switches, TakenOver, Unconfirmed};
-pub use heard::Heard;
+pub use heard::{Heard, Stay};
 pub use keeper::{Keeper, Mail, Next, Trouble};
 pub use key::{Epoch, Key, MemberId, SessionKey, Slot};
 pub use lane::{Batch, Lane, Settled};

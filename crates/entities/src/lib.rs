@@ -19,6 +19,7 @@ mod room_service;
 mod seldom;
 pub mod specifications;
 mod stanza;
+mod stay;
 mod stored;
 pub mod user;
 mod xep_0115_caps;

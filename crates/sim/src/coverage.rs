@@ -71,7 +71,7 @@ coverage! {
     answers: Any "answers about users, to operators",
     entered: Any "times a client entered a room",
     heard: Any "messages heard in a room",
-    heard_again: Any "of these heard again later",
+    heard_late: Several "of these heard by catching up",
     told_gone: Any "clients told that somebody is gone",
     told_early: Any "of these before the other's client knew",
     told_apart: Several "of these of whom members had been apart",

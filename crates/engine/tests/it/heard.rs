@@ -1,4 +1,4 @@
-//! The last message that a client got in each room.
+//! A client's stays in rooms, and the last message that it got in each.
 
 use stentor_engine::{Heard, Switches};
 
@@ -11,30 +11,32 @@ fn message(room: &str, by: &str, id: &str) -> String {
 }
 
 #[test]
-fn last_message_of_each_room_is_remembered() {
+fn last_message_of_each_stay_is_remembered() {
     let mut heard = Heard::default();
-    for (room, id) in [("x@rooms.b", "1"), ("a@rooms.b", "2"), ("x@rooms.b", "3")] {
+    for (room, id) in [("x@rooms.b", 1), ("a@rooms.b", 2), ("entering@rooms.b", 3)] {
+        assert!(heard.begin(room, id));
+        heard.get_mut(room).unwrap().last = (id < 3).then(|| "start".to_owned());
+    }
+    for (room, id) in [("x@rooms.b", "1"), ("a@rooms.b", "2"), ("entering@rooms.b", "2"), ("y@rooms.b", "2")]
+    {
         heard.note(message(room, room, id).as_bytes());
     }
+    // The room itself announces a retraction.
+    heard.note(message("x@rooms.b", "x@rooms.b", "3").replace("/from=1>", "").as_bytes());
     // Nothing of this is a message that a room of this server has named.
     heard.note(message("x@rooms.b", "y@rooms.b", "4").as_bytes());
     heard.note(message("x@rooms.b", "x@rooms.b", "5").replace("groupchat", "chat").as_bytes());
+    heard.note(message("x@rooms.b", "x@rooms.b", "6").replace("</message>", "</x></message>").as_bytes());
     heard.note(b"<message to='a@b/c' from='x@rooms.b' type='groupchat'><subject/></message>");
     heard.note(b"<presence/>");
-    // This message comes after later ones.
-    let delay = "<delay xmlns='urn:xmpp:delay'/><stanza-id xmlns='urn:xmpp:sid:0' by='x";
-    heard.note(
-        message("x@rooms.b", "x@rooms.b", "6")
-            .replace("<stanza-id xmlns='urn:xmpp:sid:0' by='x", delay)
-            .as_bytes(),
+    let stays: Vec<_> = heard.iter().map(|stay| (&*stay.room, stay.id, stay.last.as_deref())).collect();
+    assert_eq!(
+        stays,
+        [("a@rooms.b", 2, Some("2")), ("entering@rooms.b", 3, None), ("x@rooms.b", 1, Some("3"))]
     );
-    let lasts = ["a@rooms.b", "x@rooms.b", "y@rooms.b"].map(|room| heard.last(room));
-    assert_eq!(lasts, [Some("2"), Some("3"), None]);
 
     let mut switches = Switches::default();
-    assert_eq!(Heard::of(&switches), None);
     heard.put(&mut switches);
-    assert_eq!(Heard::of(&switches), Some(heard));
-    Heard::ask_for(&mut switches);
-    assert_eq!(Heard::of(&switches), Some(Heard::default()));
+    assert_eq!(Heard::take(&mut switches), Some(Box::new(heard)));
+    assert_eq!(Heard::take(&mut switches), None);
 }

@@ -30,6 +30,11 @@ pub(crate) trait Archived {
     /// nothing to do with the address `with`.
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza>;
 
+    /// True if a query may name this entry as the beginning or the end of a page.
+    fn is_position(&self, row: &LogRow) -> bool {
+        self.message(row, None).is_some()
+    }
+
     /// The text by which the log finds entries with this address. `None` if each entry has to be checked.
     ///
     /// # Errors

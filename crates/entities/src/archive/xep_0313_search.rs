@@ -156,7 +156,10 @@ impl Search {
         let mut pages = pages.into_iter();
         let mut of_ids = Vec::new();
         for id in std::mem::take(&mut self.named) {
-            let is_there = |row: &LogRow| archive.message(row, None).is_some();
+            let is_there = |row: &LogRow| match self.ids.contains(&id) {
+                true => archive.message(row, None).is_some(),
+                false => archive.is_position(row),
+            };
             let row =
                 pages.next().unwrap_or_default().pop().filter(is_there).ok_or(Condition::ItemNotFound)?;
             if self.ids.contains(&id) && self.after < id && id < self.before {

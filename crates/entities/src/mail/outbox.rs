@@ -220,6 +220,18 @@ impl Mail {
         self.accepted.record(now, &[mark], effects);
     }
 
+    /// The mail of an entity that has erased everything else ([`Mail::anew`]). Messages that are under way are written
+    /// again with their ids, so their recipients still recognise a repeat.
+    pub(crate) fn outlive_erasure(&mut self, effects: &mut Effects) {
+        let before = std::mem::replace(self, self.anew()).outbox;
+        for (id, unsettled) in &before.unsettled {
+            let now = Now { unix: unsettled.at, ..Now::default() };
+            effects.append(Entry::new(now, Way::Out(None), unsettled.letter.stanza.clone()).append(*id));
+            self.open.is_used = true;
+        }
+        self.outbox = Outbox { settled: Vec::new(), ..before };
+    }
+
     /// True if a forward names the one before it.
     fn names_previous(&self) -> bool {
         !self.planted.is_on(Planted::FORWARD_WITHOUT_PREDECESSOR)

@@ -21,6 +21,7 @@ mod guests;
 mod limits;
 mod link;
 mod outcome;
+mod readers;
 mod rival;
 mod sending;
 mod watchers;
@@ -30,6 +31,7 @@ use crate::{Hosts, Watched};
 use limits::LOOK_EVERY;
 use link::{Item, Link, Open, State};
 use outcome::Taken;
+use readers::Readers;
 use rival::Rival;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -58,6 +60,7 @@ pub struct RemoteDomain {
     taken: Taken,
     /// Users whose clients are in rooms of this domain.
     guests: BTreeSet<BareJid>,
+    readers: Readers,
     /// A second connection of the component, while it is not known whether the first one still works.
     rival: Option<Rival>,
     /// When the next timer runs out, on the monotonic clock.
@@ -78,6 +81,7 @@ impl Entity for RemoteDomain {
             last: PeerLink(0),
             taken: Taken::default(),
             guests: BTreeSet::new(),
+            readers: Readers::default(),
             rival: None,
             looks: None,
         };
@@ -102,7 +106,7 @@ impl Entity for RemoteDomain {
             Event::Relay(stanza) if stanza.has_child("arrived", ns::STENTOR_REMOTE) => {
                 self.note_arrived(&stanza, effects);
             }
-            Event::Relay(stanza) if self.inherits(&stanza) => {}
+            Event::Relay(stanza) if self.inherits(&stanza) || self.advances(now, &stanza, effects) => {}
             Event::Relay(stanza) => self.relayed(now, stanza, effects),
             Event::Peer(news) => self.news(now, news, effects),
             Event::Timer(_) => self.looks = None,

@@ -31,7 +31,7 @@ impl RemoteDomain {
 
     /// The peer has handled this many stanzas of a connection.
     fn handled(&mut self, now: Now, link: PeerLink, count: u64, effects: &mut Effects) {
-        let mut arrived = Vec::new();
+        let (mut arrived, mut stanzas) = (Vec::new(), Vec::new());
         for it in self.links.values_mut() {
             let State::Open(open) = &mut it.state else { continue };
             if open.link != link {
@@ -40,11 +40,13 @@ impl RemoteDomain {
             open.progress = now.monotonic;
             while let Some((_, item)) = open.under_way.pop_front_if(|(number, _)| *number <= count) {
                 arrived.extend(item.name);
+                stanzas.push(item.stanza);
             }
             if count > 0 {
                 it.succeeded();
             }
         }
+        self.report_handled(&stanzas, effects);
         for name in arrived {
             self.confirm(name, Outcome::Accepted, effects);
         }
@@ -321,7 +323,7 @@ impl Open {
 
 /// The stanza as it is sent. A message that has waited is stamped with its time (XEP-0203).
 fn stamped(now: Now, from: &str, item: &Item) -> Stanza {
-    let mut stanza = item.stanza.clone();
+    let mut stanza = crate::stay::plain(&item.stanza);
     if stanza.kind() == Kind::Message && item.at.saturating_add(DELAYED_AFTER) <= now.unix {
         crate::stanza::xep_0203_delay::stamp(&mut stanza, from, item.at);
     }

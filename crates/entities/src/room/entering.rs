@@ -4,13 +4,14 @@ use super::Room;
 use super::history::Wanted;
 use super::lists::{List, Then};
 use super::load::Stage;
-use super::occupants::Client;
+use super::occupants::{Client, Stay};
 use super::presence::Notice;
 use super::privileges::{Affiliation, Role};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
 use crate::RoomCreators;
 use crate::stanza::xep_0203_delay;
+use crate::stay::{Signal, plain};
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, ErrorType, FullJid, Jid, MessageType, PresenceType, Stanza, StanzaError, ns};
@@ -44,7 +45,7 @@ impl Room {
             // 7.2.1: the address has no nickname.
             return self.refuse_entry(stanza, Condition::JidMalformed.into(), effects);
         };
-        if stanza.size() > PRESENCE_BYTES_MAX {
+        if plain(stanza).size() > PRESENCE_BYTES_MAX {
             return self.refuse_entry(stanza, Condition::PolicyViolation.into(), effects);
         }
         let current = self.occupants.of(from).map(|occupant| occupant.address.clone());
@@ -58,12 +59,11 @@ impl Room {
                 }
                 // The client waits to enter. Its presence waits behind its request.
                 None if self.asked.defers(from) && self.asked.defer(stanza) => {}
-                None => self.turn_out(from, &address, effects),
+                None => self.turn_out(from, &address, stanza, effects),
             },
             (_, Some(_)) if self.asked.defer(stanza) => {}
             (None, Some(join)) => self.enters(now, from, &address, stanza, &join, effects),
             (Some(current), join) => {
-                self.note_presence(from, join.is_some());
                 if current != address && !self.renames(from, &current, &address, stanza, effects) {
                     return;
                 }
@@ -71,6 +71,7 @@ impl Room {
                     self.updates(from, &address, stanza, join.is_some(), effects);
                 }
                 if join.is_some() {
+                    self.asked.remove(from);
                     // 17.3: the client has lost its state, so it gets everything that it would get on entering.
                     let list = List::new(from, &address, Then::Welcome(stanza.clone()));
                     if let Some(list) = self.show_list(list, effects) {
@@ -83,7 +84,7 @@ impl Room {
 
     /// 7.2.18: a client that is not in the room has sent presence as if it were. This presence tells the client that
     /// it is not.
-    fn turn_out(&self, from: &FullJid, address: &FullJid, effects: &mut Effects) {
+    fn turn_out(&self, from: &FullJid, address: &FullJid, presence: &Stanza, effects: &mut Effects) {
         let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         x = x.attr("affiliation", "none").attr("role", "none");
         x = x.open("reason", ns::MUC_USER).text("You are not in the room.").close().close();
@@ -94,12 +95,17 @@ impl Room {
         stanza.set_from(Some(address.clone().into()));
         stanza.push(&x.build());
         stamp(&mut stanza, self.secret.id_of(&from.to_bare()));
+        Stay::named_in(presence, self.last_said).add_to(&mut stanza);
         self.send_to(&stanza, from, effects);
     }
 
     fn refuse_entry(&self, stanza: &Stanza, error: StanzaError, effects: &mut Effects) {
         if let Some(mut reply) = stanza.error_reply(error) {
             reply.push(&ElementBuilder::new("x", ns::MUC).build());
+            if let Some(Signal::Stay(stay)) = Signal::of(stanza) {
+                let kept = stanza.from().and_then(|from| self.occupants.stay_of(&from.to_full()?));
+                Signal::Refusal { stay, kept: kept.map(|kept| kept.id) }.add_to(&mut reply);
+            }
             self.hosts.send(reply, effects);
         }
     }
@@ -144,10 +150,13 @@ impl Room {
         match then {
             Then::Enter(request) => self.add_occupant(now, &client, &address, &request, effects),
             Then::Welcome(request) => {
-                let Some(occupant) = self.occupants.of(&client) else { return };
+                let stay = Stay::named_in(&request, self.last_said);
+                let renewed = self.occupants.renew(&client, stay, effects);
+                let Some((renewed, occupant)) = renewed.zip(self.occupants.of(&client)) else { return };
                 let own_codes: &[u16] = if self.config.is_non_anonymous { &[100] } else { &[] };
-                let notice = Notice { own_codes, id: request.id(), ..Notice::default() };
-                self.send_to(&self.presence_of(occupant, &notice, true, true), &client, effects);
+                let notice =
+                    Notice { own_codes, id: request.id(), newcomer: Some(&client), ..Notice::default() };
+                self.send_own(&self.presence_of(occupant, &notice, true, true), &renewed, &notice, effects);
                 self.show_history(now, &client, &request, effects);
             }
             Then::Nothing => {}
@@ -171,13 +180,14 @@ impl Room {
         self.accept_invitation(&person, effects);
         let role = self.role_of(from, address);
         let is_shown = self.should_show(role, false);
-        let client = Client::new(from.clone(), &without_claims(stanza));
+        let client =
+            Client::new(from.clone(), Stay::named_in(stanza, self.last_said), &without_claims(stanza));
         self.occupants.put(address, (role, is_shown), client, self.secret.id_of(&person), effects);
         self.hear(stanza.from(), effects);
         let is_renamed = stanza.to().is_some_and(|to| to.as_str() != address.as_str());
         let codes = [(100, self.config.is_non_anonymous), (201, is_new), (210, is_renamed)];
         let codes: Vec<u16> = codes.into_iter().filter_map(|(code, is_so)| is_so.then_some(code)).collect();
-        let notice = Notice { own_codes: &codes, id: stanza.id(), ..Notice::default() };
+        let notice = Notice { own_codes: &codes, id: stanza.id(), newcomer: Some(from), ..Notice::default() };
         if let Some(occupant) = self.occupants.get(address.resource()) {
             self.show(occupant, &notice, effects);
         }
@@ -276,7 +286,10 @@ impl Room {
     /// Shows a client the history and the subject. Live messages follow (7.2.13, 7.2.15).
     fn show_history(&self, now: Now, client: &FullJid, request: &Stanza, effects: &mut Effects) {
         let wanted = request.child("x", ns::MUC).map(|join| Wanted::of(join.root(), now.unix));
-        for said in self.recent.wanted(wanted.unwrap_or_default(), self.config.history_max, &self.jid) {
+        let has_stay = self.occupants.stay_of(client).is_some_and(|stay| stay.id != 0);
+        let start = has_stay.then(|| Signal::Said { after: self.ids.text(self.last_said), id: None });
+        for mut said in self.recent.wanted(wanted.unwrap_or_default(), self.config.history_max, &self.jid) {
+            start.iter().for_each(|start| start.clone().add_to(&mut said));
             self.send_to(&said, client, effects);
         }
         let set = self.subject.as_ref().and_then(|subject| {
@@ -305,7 +318,11 @@ impl Room {
         effects: &mut Effects,
     ) {
         let Some(occupant) = self.occupants.get(address.resource()) else { return };
-        let client = Client::new(from.clone(), &without_claims(stanza));
+        let client = Client::new(
+            from.clone(),
+            self.occupants.stay_of(from).unwrap_or_default(),
+            &without_claims(stanza),
+        );
         // 17.3: a repeated request to enter is shown to others only if the presence has changed.
         if is_join && occupant.shown() == Some(&client) {
             return;
@@ -336,6 +353,7 @@ impl Room {
         }
         let Some((before, others_stay)) = self.occupants.remove(from, effects) else { return false };
         let (role, id) = (before.role, before.id);
+        let stay = before.shown().map(|client| client.stay).unwrap_or_default();
         let notice =
             Notice { is_gone: true, new_nick: Some(address.resource()), codes: &[303], ..Notice::default() };
         // Other clients of the same person may keep the old nickname. Then it does not disappear.
@@ -344,7 +362,7 @@ impl Room {
         }
         self.show_self(&before, &notice, effects);
         let role = self.occupants.get(address.resource()).map_or(role, |occupant| occupant.role);
-        let client = Client::new(from.clone(), &without_claims(stanza));
+        let client = Client::new(from.clone(), stay, &without_claims(stanza));
         self.occupants.put(address, (role, self.should_show(role, before.is_shown)), client, id, effects);
         if let Some(occupant) = self.occupants.get(address.resource()) {
             self.show(occupant, &Notice { id: stanza.id(), ..Notice::default() }, effects);
@@ -365,7 +383,7 @@ pub(super) fn without_claims(stanza: &Stanza) -> Stanza {
     stanza.remove(|child| {
         let is_claim =
             matches!(child.namespace, ns::MUC | ns::MUC_USER | ns::OCCUPANT_ID | ns::STANZA_IDS | ns::DELAY);
-        is_claim || child.is("hats", hats::NS)
+        is_claim || child.namespace == ns::STENTOR_ROOMS || child.is("hats", hats::NS)
     });
     stanza
 }

@@ -6,7 +6,7 @@ use crate::stanza::xep_0203_delay;
 use std::collections::VecDeque;
 use stentor_engine::LogId;
 use stentor_xml::Node;
-use stentor_xmpp::{BareJid, Jid, Stanza};
+use stentor_xmpp::{BareJid, Stanza};
 
 /// The limit of bytes of the stored messages. An entering client gets them at once, after the end of the list of
 /// occupants. Both together must be less than a client may leave unacknowledged.
@@ -16,6 +16,8 @@ const BYTES_MAX: usize = 96 * 1024;
 #[derive(Clone, Debug)]
 pub(super) struct Said {
     pub id: LogId,
+    /// The message before it. Zero if there is none, or it is not known.
+    pub after: LogId,
     /// Milliseconds since 1970 UTC.
     pub at: u64,
     /// The stanza as it is sent to occupants, without `to`.
@@ -36,8 +38,8 @@ impl Said {
 pub(super) struct Recent {
     said: VecDeque<Said>,
     bytes: usize,
-    /// The last entry of the log that is not kept in memory any more.
-    forgotten: LogId,
+    /// True if an older message has found no room.
+    is_full: bool,
 }
 
 /// The part of the history that a client asks for when it enters (7.2.14).
@@ -81,7 +83,7 @@ impl Recent {
         while self.said.len() > HISTORY_MAX || self.bytes > BYTES_MAX {
             let Some(oldest) = self.said.pop_front() else { break };
             self.bytes -= oldest.stanza.size();
-            self.forgotten = oldest.id;
+            self.is_full = true;
             gone.push(oldest.id);
         }
         gone
@@ -92,35 +94,23 @@ impl Recent {
         self.said.front().map(|said| said.id)
     }
 
-    /// Notes that the log has entries up to this one, which were not read.
-    pub(super) fn begins_after(&mut self, id: LogId) {
-        self.forgotten = id;
+    /// Adds a message before all others, if there is room.
+    pub(super) fn push_older(&mut self, said: Said) {
+        self.is_full |= self.said.len() >= HISTORY_MAX || self.bytes + said.stanza.size() > BYTES_MAX;
+        if !self.is_full {
+            self.bytes += said.stanza.size();
+            self.said.push_front(said);
+        }
     }
 
-    /// True if all messages after this entry of the log are kept in memory.
-    pub(super) fn has_all_after(&self, id: LogId) -> bool {
-        self.forgotten <= id
+    /// True if it has so many messages, or no room for more.
+    pub(super) fn has_enough(&self, count: usize) -> bool {
+        self.is_full || self.said.len() >= count
     }
 
-    /// The messages after this entry of the log, oldest first.
-    pub(super) fn after(&self, id: LogId) -> impl Iterator<Item = &Said> {
-        self.said.iter().filter(move |said| said.id > id)
-    }
-
-    /// The last message before this time. If there is none, the last entry that is not kept in memory.
-    pub(super) fn last_before(&self, at: u64) -> LogId {
-        self.said.iter().rev().find(|said| said.at < at).map_or(self.forgotten, |said| said.id)
-    }
-
-    /// The last message with this sender and this id of the stanza.
-    pub(super) fn find(&self, from: Option<&Jid>, id: Option<&str>) -> Option<LogId> {
-        let is_it = |said: &&Said| said.stanza.from() == from && said.stanza.id() == id;
-        self.said.iter().rev().find(is_it).map(|said| said.id)
-    }
-
-    /// The message with this id in the log.
-    pub(super) fn get(&self, id: LogId) -> Option<&Said> {
-        self.said.iter().find(|said| said.id == id)
+    /// True if it has the message with this id in the log.
+    pub(super) fn has(&self, id: LogId) -> bool {
+        self.said.binary_search_by_key(&id, |said| said.id).is_ok()
     }
 
     /// Removes a message that was retracted, or has left the log.
@@ -166,7 +156,12 @@ mod tests {
         for number in 1..=10 {
             let text = format!("<message type='groupchat'><body>{number}</body></message>");
             let stanza = Stanza::parse(&text).expect("a stanza");
-            recent.push(Said { id: LogId(number), at: NOW - (10 - number) * 10_000, stanza });
+            recent.push(Said {
+                id: LogId(number),
+                after: LogId(0),
+                at: NOW - (10 - number) * 10_000,
+                stanza,
+            });
         }
         recent
     }
@@ -200,7 +195,7 @@ mod tests {
         let text = format!("<message><body>{}</body></message>", "x".repeat(BYTES_MAX / 4));
         let stanza = Stanza::parse(&text).expect("a stanza");
         for number in 0..10 {
-            recent.push(Said { id: LogId(number), at: 0, stanza: stanza.clone() });
+            recent.push(Said { id: LogId(number), after: LogId(0), at: 0, stanza: stanza.clone() });
         }
         assert_eq!((recent.said.len(), recent.bytes), (3, 3 * stanza.size()));
     }

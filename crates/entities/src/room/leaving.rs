@@ -24,7 +24,8 @@ impl Room {
     pub(super) fn leaves(&mut self, now: Now, client: &FullJid, stanza: &Stanza, effects: &mut Effects) {
         self.forget_list(client, effects);
         let farewell = super::entering::without_claims(stanza);
-        let notice = Notice { is_gone: true, farewell: Some(&farewell), ..Notice::default() };
+        let notice =
+            Notice { is_gone: true, farewell: Some(&farewell), id: stanza.id(), ..Notice::default() };
         self.take_out(now, client, &notice, effects);
     }
 
@@ -64,14 +65,14 @@ impl Room {
         // If the queue to another server is full, the client there has missed a message. It is removed, and gets the
         // message from the history when it enters again.
         let has_no_room = error.condition == Condition::ResourceConstraint;
-        let is_behind = has_no_room && self.is_foreign(&client);
+        let is_behind = has_no_room && self.is_foreign(&client) && stanza.kind() == Kind::Message;
         if GONE.contains(&error.condition) || is_behind {
             self.forget_list(&client, effects);
             self.drop_client(now, &client, &[333], effects);
         } else if has_no_room && stanza.kind() == Kind::Presence {
             self.owe(client, stanza.to(), effects);
         } else if has_no_room {
-            self.note_missed(client, stanza, effects);
+            self.note_missed(client, effects);
         }
     }
 }

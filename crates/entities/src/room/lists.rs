@@ -73,6 +73,11 @@ impl Lists {
         self.under_way.is_empty()
     }
 
+    /// True if this client is getting a list.
+    pub(super) fn has(&self, client: &FullJid) -> bool {
+        self.under_way.contains_key(client)
+    }
+
     /// The request of a client that is entering.
     pub(super) fn request_of(&mut self, client: &FullJid) -> Option<&mut Stanza> {
         match &mut self.under_way.get_mut(client)?.then {

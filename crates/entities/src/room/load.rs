@@ -1,30 +1,31 @@
 //! Creating, loading and ending a room.
 
 use super::affiliations::{AFFILIATIONS_MAX, Affiliated, Affiliations};
-use super::collection::{AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, ROOM, VOICES};
-use super::config::{Config, HISTORY_MAX};
-use super::history::{Recent, Said};
-use super::message_relay::Errands;
+use super::catch_up::Reads;
+use super::collection::{AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, READERS, ROOM, VOICES};
+use super::config::Config;
+use super::domains::Domains;
+use super::history::Recent;
+use super::log::{LOG_READ, Log};
 use super::privileges::Affiliation;
 use super::resting::Untold;
 use super::voice::{DECIDED_MAX, Voices};
 use super::xep_0317_hats::{HATS, Hats};
 use super::xep_0421_occupant_ids::Secret;
 use super::xep_0486_avatar::{AVATAR, Avatar};
-use super::{Room, messages, timer};
+use super::{Room, timer};
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
 use crate::stored;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Effects, LOG, LogRow, Now, Query, Record, Reply, Rows, Write};
+use stentor_engine::{Command, Effects, LOG, LogId, LogRow, Now, Query, Record, Reply, Rows, Write};
+use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, ns};
 
 /// Records of a collection that are read.
 const RECORDS_MAX: u32 = 20_000;
-/// Log entries that are read for the history. Subjects and mail are among them.
-const LOG_READ: u32 = HISTORY_MAX as u32 + 100;
 /// Milliseconds that the creator has to configure a new room. After that, the default configuration applies (10.1.1).
 const LOCKED_MAX: u64 = 120_000;
 /// Milliseconds for which only its former owners may create a destroyed room again.
@@ -47,6 +48,20 @@ impl Stage {
     /// True if the room exists.
     pub(super) fn exists(&self) -> bool {
         matches!(self, Self::Locked | Self::Open)
+    }
+
+    /// The element that tells an occupant that the room has ended (10.9), if it has.
+    pub(super) fn end(&self) -> Option<Element> {
+        let mut destroy = ElementBuilder::new("destroy", ns::MUC_USER);
+        if let Self::Destroyed(Tombstone { venue, reason, .. }) = self {
+            if let Some(venue) = venue {
+                destroy = destroy.attr("jid", venue);
+            }
+            if let Some(reason) = reason {
+                destroy = destroy.open("reason", ns::MUC_USER).text(reason).close();
+            }
+        }
+        (!self.exists()).then(|| destroy.build())
     }
 }
 
@@ -80,6 +95,13 @@ struct Founded {
     is_locked: bool,
 }
 
+/// The record of the end of the log when the room last began to show addresses to everybody.
+#[derive(Serialize, Deserialize)]
+struct Revealed {
+    v: u8,
+    after: u64,
+}
+
 /// The subject, who set it, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Subject {
@@ -108,6 +130,7 @@ pub(super) fn queries() -> Vec<Query> {
         all(ENTERING, RECORDS_MAX),
         all(LEFT, RECORDS_MAX),
         all(VOICES, DECIDED_MAX as u32),
+        all(READERS, RECORDS_MAX),
         Query::Tail,
         all(LOG, RECORDS_MAX),
         Query::LogOpen { limit: RECORDS_MAX },
@@ -118,7 +141,7 @@ pub(super) fn queries() -> Vec<Query> {
 impl Room {
     /// Restores the state from the store's answers, in the order of [`queries`].
     pub(super) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let Ok(rows) = <[Rows; 12]>::try_from(rows) else { return self.is_unreadable = true };
+        let Ok(rows) = <[Rows; 13]>::try_from(rows) else { return self.is_unreadable = true };
         let [
             Rows::Records(room),
             Rows::Records(affiliations),
@@ -128,6 +151,7 @@ impl Room {
             Rows::Records(entering),
             Rows::Records(left),
             Rows::Records(voices),
+            Rows::Records(readers),
             Rows::Tail(tail),
             Rows::Records(about_log),
             Rows::Log(open),
@@ -149,10 +173,8 @@ impl Room {
             }
         }
         open.iter().for_each(|row| self.load_open(row));
-        if let Some(oldest) = log.last().filter(|_| log.len() >= LOG_READ as usize) {
-            self.recent.begins_after(oldest.id);
-        }
-        log.iter().rev().for_each(|row| self.load_said(row));
+        self.load_log(&log, effects);
+        self.recover_domains(&readers, effects);
         self.expire(now, effects);
         self.mail.repeat(now, None, effects);
         let restored = occupants.iter().filter_map(|record| {
@@ -191,16 +213,8 @@ impl Room {
         self.avatar = avatar.map(|record| Avatar::recover(&record.value)).unwrap_or_default();
         self.ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
         self.subject = read(records, "subject");
+        self.revealed_after = LogId(read::<Revealed>(records, "revealed").map_or(0, |it| it.after));
         self.hats = read(records, HATS).unwrap_or_default();
-    }
-
-    /// Restores a message of the history. A retracted one is not shown any more.
-    fn load_said(&mut self, row: &LogRow) {
-        let Ok(Entry { at, way: Way::Said(_), stanza, .. }) = Entry::parse(&row.value) else { return };
-        if !messages::is_subject(&stanza) && !stanza.has_child("retracted", ns::RETRACT) {
-            let stanza = self.named(row.id, stanza);
-            self.recent.push(Said { id: row.id, at, stanza });
-        }
     }
 
     /// Restores an entry that is not settled, according to the store.
@@ -249,6 +263,12 @@ impl Room {
         put("config", &self.config, effects);
     }
 
+    /// The room begins to show addresses to everybody. The authors of earlier messages stay hidden in the archive.
+    pub(super) fn reveal_addresses(&mut self, effects: &mut Effects) {
+        self.revealed_after = self.mail.tail();
+        put("revealed", &Revealed { v: 1, after: self.revealed_after.0 }, effects);
+    }
+
     /// Stores the subject.
     pub(super) fn put_subject(&self, effects: &mut Effects) {
         put("subject", &self.subject, effects);
@@ -263,7 +283,7 @@ impl Room {
         }
     }
 
-    /// Ends the room, and deletes everything that it has. There must be no occupants left.
+    /// Ends the room, and deletes everything but the mail that it still has to deliver. There must be no occupants left.
     pub(super) fn end(&mut self, now: Now, effects: &mut Effects) {
         self.erase(now, effects);
         self.stage = Stage::Vacant;
@@ -292,9 +312,11 @@ impl Room {
         self.recent = Recent::default();
         self.config = Config::default();
         self.subject = None;
-        self.mail = self.mail.anew();
+        (self.log, self.reads, self.domains) = (Log::default(), Reads::default(), Domains::default());
+        (self.last_said, self.revealed_after) = Default::default();
+        self.mail.outlive_erasure(effects);
         self.mail.begin_at(now.unix);
-        self.errands = Errands::default();
+        self.errands.record_all(effects);
         self.untold = Untold::default();
         self.avatar = Avatar::default();
         self.hats = Hats::default();

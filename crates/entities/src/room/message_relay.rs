@@ -31,6 +31,13 @@ impl Errands {
         self.0 = records.iter().filter_map(read).collect();
     }
 
+    /// Stores all of them again, after the room has erased its records.
+    pub(super) fn record_all(&self, effects: &mut Effects) {
+        for (id, errand) in &self.0 {
+            effects.put(ERRANDS, name(*id), serde_json::json!(errand).to_string());
+        }
+    }
+
     fn take(&mut self, id: LogId, effects: &mut Effects) -> Option<Errand> {
         let errand = self.0.remove(&id)?;
         effects.delete(ERRANDS, name(id));

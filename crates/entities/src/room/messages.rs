@@ -2,18 +2,15 @@
 
 use super::Room;
 use super::config::Senders;
-use super::history::Said;
 use super::load::{Stage, Subject};
 use super::occupants::Occupant;
 use super::privileges::Role;
 use super::xep_0421_occupant_ids::stamp;
-use crate::Archive;
-use crate::mail::entry::{Entry, Way};
 use crate::stanza::{xep_0203_delay, xep_0334_hints};
 use crate::user;
-use stentor_engine::{Effects, LogId, Now, Outcome};
+use stentor_engine::{Effects, Now, Outcome};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{Condition, Jid, MessageType, Stanza, ns};
 
 /// True if a message sets the subject: it has a subject, but neither a body nor a thread (8.1).
 pub(super) fn is_subject(stanza: &Stanza) -> bool {
@@ -28,7 +25,7 @@ impl Room {
             self.forget_person(now, &stanza, effects);
             return Outcome::Accepted;
         }
-        if self.answer_catch_up(now, &stanza, effects) {
+        if self.answer_ask(&stanza, effects) || self.take_progress(&stanza, effects) {
             return Outcome::Accepted;
         }
         let decided = match (stanza.message_type(), stanza.to().and_then(Jid::resource)) {
@@ -91,38 +88,6 @@ impl Room {
         Ok(())
     }
 
-    /// Stores a message of this person, and sends it to all occupants. Returns it as it is sent.
-    pub(super) fn publish(
-        &mut self,
-        now: Now,
-        id: LogId,
-        by: &BareJid,
-        stanza: Stanza,
-        effects: &mut Effects,
-    ) -> Stanza {
-        let has_archive = self.archive() != Archive::Off;
-        let mut entry = Entry::new(now, Way::Said(by.clone()), stanza);
-        entry.is_archived = has_archive && !entry.stanza.has_child("no-permanent-store", ns::HINTS);
-        effects.append(entry.append(id));
-        self.untold.push(id);
-        let stanza = self.named(id, entry.stanza);
-        for client in self.occupants.clients().filter(|client| !self.asked.is_behind(client)) {
-            self.send_to(&stanza, client, effects);
-        }
-        if !is_subject(&stanza) {
-            let gone = self.recent.push(Said { id, at: now.unix, stanza: stanza.clone() });
-            gone.into_iter().filter(|_| !has_archive).for_each(|id| effects.remove(id));
-        }
-        stanza
-    }
-
-    /// A message from the log as occupants get it, with the id that it has in the archive.
-    pub(super) fn named(&self, id: LogId, mut stanza: Stanza) -> Stanza {
-        user::strip_own(&mut stanza, &self.jid);
-        user::add_stanza_id(&mut stanza, &self.jid, &self.ids.text(id));
-        stanza
-    }
-
     /// A message as occupants get it. It comes from the author's address in the room, keeps its id (7.4), and has no
     /// elements that only the room may add.
     fn reflected(&self, speaker: &Occupant, mut stanza: Stanza) -> Stanza {
@@ -130,6 +95,7 @@ impl Room {
         stanza.set_to(None);
         stanza.remove(|child| child.is("x", ns::MUC_USER));
         xep_0203_delay::strip(&mut stanza, |from| from == self.jid.as_str());
+        user::strip_own(&mut stanza, &self.jid);
         stamp(&mut stanza, speaker.id);
         stanza
     }

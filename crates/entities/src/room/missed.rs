@@ -1,39 +1,43 @@
-//! Repeats messages that an occupant did not get, because a link between members or the queue of his account was full.
-//! His client would not notice the gap, since later messages arrive. A moment later, the room sends the message again,
-//! with the time at which it was said (XEP-0203). A client of another server is removed from the room instead
-//! ([`leaving`](super::leaving)).
+//! Local clients that did not get a stanza, because a link between members or the queue of their account was full. The
+//! account would notice the gap at the next message, but there may be none. So a moment later, the room tells the account
+//! where its log ends, and the account asks for what it lacks ([`catch_up`](super::catch_up)).
 
 use super::{Room, timer};
-use stentor_engine::{Effects, Now};
-use stentor_xmpp::{FullJid, Stanza};
+use crate::stay::Signal;
+use std::collections::BTreeSet;
+use stentor_engine::Effects;
+use stentor_xmpp::FullJid;
+
+/// Milliseconds until the account is told. By then, a full link usually has room. If not, this is repeated.
+const AGAIN_AFTER: u64 = 1_000;
+/// Clients that are remembered although they are not in the room. They may have missed their removal.
+const STRANGERS_MAX: usize = 10_000;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Missed(BTreeSet<FullJid>);
 
 impl Room {
-    /// Notes that an occupant did not get the message to which this error belongs. Only messages of the history can be
-    /// repeated.
-    pub(super) fn note_missed(&mut self, client: FullJid, error: &Stanza, effects: &mut Effects) {
-        let is_here = self.occupants.of(&client).is_some();
-        let Some(id) = self.recent.find(error.to(), error.id()).filter(|_| is_here) else { return };
-        self.missed.add(client, id, timer::MISSED, effects);
+    /// Notes that a client did not get a stanza.
+    pub(super) fn note_missed(&mut self, client: FullJid, effects: &mut Effects) {
+        if self.missed.0.is_empty() {
+            effects.timer(AGAIN_AFTER, timer::MISSED);
+        }
+        if self.missed.0.len() < STRANGERS_MAX || self.occupants.of(&client).is_some() {
+            self.missed.0.insert(client);
+        }
     }
 
-    /// Sends these messages again. If a message has left the history since, its client is removed from the room. It
-    /// enters again, and finds the message in the archive.
-    pub(super) fn send_missed(&mut self, now: Now, effects: &mut Effects) {
-        for (client, id) in self.missed.take() {
-            if self.occupants.of(&client).is_none() {
-                continue;
-            }
-            let Some(said) = self.recent.get(id) else {
-                // A retracted message is not missed.
-                if self.recent.oldest().is_some_and(|oldest| id < oldest) {
-                    self.drop_client(now, &client, &[333], effects);
-                }
-                continue;
-            };
-            // With the delay before the id, it does not count as the last message that the client got
-            // (`stentor_engine::Heard`).
-            let late = self.named(id, said.repeated(&self.jid));
-            self.send_to(&late, &client, effects);
+    /// Tells the accounts of these clients.
+    pub(super) fn remind_missed(&mut self, effects: &mut Effects) {
+        for client in std::mem::take(&mut self.missed.0) {
+            self.tell_last(&client, effects);
         }
+    }
+
+    /// Tells a client's account where the log ends, or that the client is not in the room.
+    pub(super) fn tell_last(&self, client: &FullJid, effects: &mut Effects) {
+        let last = self.occupants.of(client).map(|_| self.ids.text(self.last_said));
+        self.signal(client, Signal::Last(last), effects);
     }
 }

@@ -1,13 +1,13 @@
 //! A room: XEP-0045 Multi-User Chat, version 1.35.5. Each room is an entity, on the member that owns its slot.
 //!
-//! The room's log is both its history and its archive ([`xep_0313_archive`]). [`recent`] is the end of the log. The
-//! list of occupants is stored ([`occupants`]), so they stay in the room if its process dies. When a room is loaded
-//! again, it asks its occupants whether they are still there ([`restored`]). Messages of occupants come by [`Mail`],
-//! which decides each message once.
+//! The room's [`log`] is both its [`history`] and its archive ([`xep_0313_archive`]). Each reader has a position in it,
+//! from which it can [`catch_up`]. The list of occupants is stored ([`occupants`]), so they stay in the room if its
+//! process dies. When a room is loaded again, it asks its occupants whether they are still there ([`restored`]). Messages
+//! of occupants come by [`Mail`], which decides each message once.
 //!
 //! - [`entering`] and [`leaving`] let clients in and out. [`lists`] sends the list of occupants to an entering
 //!   client.
-//! - [`showing`] sends presence to occupants, and [`messages`] sends messages. In a large room, [`crowd`] decides who
+//! - [`presence`] sends presence to occupants, and [`messages`] sends messages. In a large room, [`crowd`] decides who
 //!   is shown.
 //! - [`administration`] changes affiliations and roles, [`ownership`] the configuration. [`privileges`] has the
 //!   tables, and [`voice`] says who may speak.
@@ -20,6 +20,7 @@ mod changes;
 mod config;
 mod crowd;
 mod directory;
+mod domains;
 mod entering;
 mod foreign;
 mod history;
@@ -28,6 +29,7 @@ mod iq_relay;
 mod leaving;
 mod lists;
 mod load;
+mod log;
 mod message_relay;
 mod messages;
 mod missed;
@@ -52,16 +54,20 @@ use crate::Hosts;
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, REPEAT};
 use affiliations::Affiliations;
+use catch_up::Reads;
 use changes::Changes;
 use config::Config;
 use crowd::Crowd;
 use directory::Listed;
+use domains::Domains;
 use foreign::Foreign;
 use history::Recent;
 use iq_relay::Passing;
 use lists::Lists;
 use load::{Stage, Subject};
+use log::Log;
 use message_relay::Errands;
+use missed::Missed;
 use moderation::Retractions;
 use occupants::Occupants;
 use presence_resync::Owed;
@@ -94,6 +100,8 @@ pub mod collection {
     pub(crate) const LEFT: Collection = Collection("left");
     /// A record for each client that is entering while it gets a long list.
     pub(crate) const ENTERING: Collection = Collection("entering");
+    /// One record for each other server that has not acknowledged all messages.
+    pub(crate) const READERS: Collection = Collection("readers");
     /// One record with the room's picture.
     pub(crate) const VCARD: Collection = Collection("vcard");
     /// One record for each mail that is sent on behalf of somebody.
@@ -120,10 +128,12 @@ mod timer {
     pub(super) const CROWD: u64 = 8;
     /// Repeats presence that some clients did not get.
     pub(super) const OWED: u64 = 9;
-    /// Repeats messages that some clients did not get.
+    /// Tells accounts that their clients did not get a stanza.
     pub(super) const MISSED: u64 = 10;
     /// Forgets old changes of the list of occupants.
     pub(super) const CHANGES: u64 = 11;
+    /// Asks other servers that have not acknowledged all messages.
+    pub(super) const DOMAINS: u64 = 12;
 }
 
 /// See the module.
@@ -147,6 +157,13 @@ pub struct Room {
     crowd: Crowd,
     lists: Lists,
     recent: Recent,
+    log: Log,
+    /// The last message in the log.
+    last_said: LogId,
+    /// The end of the log when the room last began to show addresses to everybody.
+    revealed_after: LogId,
+    reads: Reads,
+    domains: Domains,
     /// The key of the names that clients use for log entries.
     ids: Ids,
     untold: Untold,
@@ -159,9 +176,8 @@ pub struct Room {
     asked: Asked,
     foreign: Foreign,
     /// The nicknames whose presence a client did not get.
-    owed: Owed<Box<str>>,
-    /// The messages that a client did not get.
-    missed: Owed<LogId>,
+    owed: Owed,
+    missed: Missed,
     listed: Listed,
     avatar: Avatar,
     /// The store could not be read, so the room decides nothing.
@@ -188,6 +204,11 @@ impl Entity for Room {
             crowd: Crowd::default(),
             lists: Lists::default(),
             recent: Recent::default(),
+            log: Log::default(),
+            last_said: LogId::default(),
+            revealed_after: LogId::default(),
+            reads: Reads::default(),
+            domains: Domains::default(),
             ids: Ids::default(),
             untold: Untold::default(),
             questions: Questions::default(),
@@ -199,7 +220,7 @@ impl Entity for Room {
             asked: Asked::default(),
             foreign: Foreign::default(),
             owed: Owed::default(),
-            missed: Owed::default(),
+            missed: Missed::default(),
             listed: Listed::default(),
             avatar: Avatar::default(),
             is_unreadable: false,
@@ -231,6 +252,10 @@ impl Entity for Room {
             Event::Rows(token, rows) if token & xep_0486_avatar::ASKED != 0 => {
                 self.vcard_goes_on(token, &rows, effects);
             }
+            Event::Rows(token, rows) if token & catch_up::READ != 0 => {
+                self.read_goes_on(now, token, &rows, effects)
+            }
+            Event::Rows(log::OLDER, rows) => self.load_older(now, &rows, effects),
             Event::Rows(token, rows) => self.retraction_goes_on(now, token, &rows, effects),
             Event::Timer(REPEAT) => self.mail.repeat_due(now, effects),
             Event::Timer(timer::SETTLED) => self.settled(now, effects),
@@ -245,7 +270,8 @@ impl Entity for Room {
             Event::Timer(timer::COUNT) => self.tell_count(now, effects),
             Event::Timer(timer::LISTS) => self.look_at_lists(now, effects),
             Event::Timer(timer::CROWD) => self.crowd_goes_on(effects),
-            Event::Timer(timer::MISSED) => self.send_missed(now, effects),
+            Event::Timer(timer::MISSED) => self.remind_missed(effects),
+            Event::Timer(timer::DOMAINS) => self.ask_domains(effects),
             Event::Timer(timer::CHANGES) => self.forget_changes(now, effects),
             Event::Command(ask, command) => {
                 let reply = self.command(now, command, effects);
@@ -272,10 +298,10 @@ impl Entity for Room {
 
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
         // Clients that wait to enter do so here, so that they are stored for the next owner of the slot.
-        self.settled(now, effects);
+        self.let_in(now, effects);
         self.end_lists(now, effects);
         self.show_owed(effects);
-        self.send_missed(now, effects);
+        self.remind_missed(effects);
     }
 
     fn is_idle(&self) -> bool {
@@ -284,6 +310,7 @@ impl Entity for Room {
             && !self.asked.is_waiting()
             && self.lists.is_empty()
             && self.questions.is_empty()
+            && self.reads.is_empty()
     }
 
     fn is_vacant(&self) -> bool {

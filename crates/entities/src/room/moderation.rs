@@ -194,6 +194,8 @@ impl Room {
             stanza.push(&author);
         }
         stanza.push(retracted);
+        let own = said.stanza.children().filter(|child| child.namespace == ns::STENTOR_ROOMS);
+        own.for_each(|child| stanza.push(&said.stanza.element(child)));
         self.recent.remove(id);
         let same = self.retractions.waiting.iter_mut().filter(|waiting| waiting.id == id);
         same.for_each(|waiting| waiting.is_late = true);

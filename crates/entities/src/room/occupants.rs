@@ -4,12 +4,13 @@
 use super::collection::OCCUPANTS;
 use super::privileges::Role;
 use super::xep_0421_occupant_ids::OccupantId;
+use crate::stay::Signal;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use stentor_engine::{Effects, Record};
+use stentor_engine::{Effects, LogId, Record};
 use stentor_xmpp::{BareJid, FullJid, PresenceType, Stanza, compared_nickname};
 
 /// A person in the room, under one nickname.
@@ -31,15 +32,39 @@ pub(super) struct Occupant {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Client {
     pub jid: FullJid,
+    pub stay: Stay,
     /// Its last presence as XML. A `Stanza` takes several times as much memory, and a room keeps this for as long as
     /// the client stays.
     presence: Box<str>,
 }
 
+/// A client's time in the room, from one request to enter until it leaves or asks again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Stay {
+    /// The number that the client's account gave it. Zero for a client of another server.
+    pub id: u64,
+    /// The last message before the stay.
+    pub start: LogId,
+}
+
+impl Stay {
+    /// The stay that a client's presence names, if it began behind this message.
+    pub(super) fn named_in(presence: &Stanza, start: LogId) -> Self {
+        Self { id: if let Some(Signal::Stay(id)) = Signal::of(presence) { id } else { 0 }, start }
+    }
+
+    /// Names the stay in a presence for its client, if the client's account knows it.
+    pub(super) fn add_to(self, presence: &mut Stanza) {
+        if self.id != 0 {
+            Signal::Stay(self.id).add_to(presence);
+        }
+    }
+}
+
 impl Client {
     /// A client with this presence, from which addresses and elements that only the room may add were removed.
-    pub(super) fn new(jid: FullJid, presence: &Stanza) -> Self {
-        Self { jid, presence: String::from_utf8_lossy(&presence.to_bytes()).into() }
+    pub(super) fn new(jid: FullJid, stay: Stay, presence: &Stanza) -> Self {
+        Self { jid, stay, presence: String::from_utf8_lossy(&presence.to_bytes()).into() }
     }
 
     /// Its last presence.
@@ -95,6 +120,11 @@ struct Stored {
     /// When it was written, in milliseconds since 1970 UTC. Zero outside a cluster.
     #[serde(default, skip_serializing_if = "is_zero")]
     at: u64,
+    /// The fields of its [`Stay`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    stay: u64,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    start: u64,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -113,7 +143,8 @@ impl Occupants {
     ) -> Option<(FullJid, u64)> {
         let stored: Stored = stored::read(&record.value)?;
         let (jid, address) = (FullJid::parse(&record.key).ok()?, room.with_resource(&stored.nick).ok()?);
-        let client = Client { jid: jid.clone(), presence: stored.presence.into() };
+        let stay = Stay { id: stored.stay, start: LogId(stored.start) };
+        let client = Client { jid: jid.clone(), stay, presence: stored.presence.into() };
         self.add(&address, (stored.role, !stored.is_hidden), client, id);
         Some((jid, stored.at))
     }
@@ -184,7 +215,8 @@ impl Occupants {
         let Some(client) = occupant.clients.iter().find(|client| client.jid == *jid) else { return };
         let presence = client.presence.to_string();
         let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_shown);
-        let stored = Stored { v: 1, nick, role, presence, is_hidden, at: self.now };
+        let (stay, start) = (client.stay.id, client.stay.start.0);
+        let stored = Stored { v: 1, nick, role, presence, is_hidden, at: self.now, stay, start };
         effects.put(OCCUPANTS, jid.as_str(), serde_json::json!(stored).to_string());
     }
 
@@ -241,6 +273,21 @@ impl Occupants {
     /// The occupant to whom a client belongs.
     pub(super) fn of(&self, client: &FullJid) -> Option<&Occupant> {
         self.get(self.addresses.get(client)?.resource())
+    }
+
+    /// The stay of a client that is in the room.
+    pub(super) fn stay_of(&self, client: &FullJid) -> Option<Stay> {
+        self.of(client)?.clients.iter().find(|it| it.jid == *client).map(|it| it.stay)
+    }
+
+    /// A client that is in the room begins a new stay. Returns the client.
+    pub(super) fn renew(&mut self, jid: &FullJid, stay: Stay, effects: &mut Effects) -> Option<Client> {
+        let address = self.addresses.get(jid)?.clone();
+        let client = self.get_mut(address.resource())?.clients.iter_mut().find(|it| it.jid == *jid)?;
+        client.stay = stay;
+        let client = client.clone();
+        self.record(jid, effects);
+        Some(client)
     }
 
     /// All of them, by nickname.

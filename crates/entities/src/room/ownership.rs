@@ -140,6 +140,9 @@ impl Room {
         if self.config.is_members_only && !before.is_members_only {
             self.take_out_strangers(now, effects);
         }
+        if self.config.is_non_anonymous && !before.is_non_anonymous {
+            self.reveal_addresses(effects);
+        }
         let code = match (before.is_non_anonymous, self.config.is_non_anonymous) {
             (false, true) => 172,
             (true, false) => 173,
@@ -196,7 +199,7 @@ impl Room {
             stanza.set_from(Some(occupant.address.clone().into()));
             stamp(&mut stanza, occupant.id);
             for client in &occupant.clients {
-                self.send_to(&stanza, &client.jid, effects);
+                self.send_own(&stanza, client, &Notice::default(), effects);
             }
         }
     }

@@ -4,6 +4,7 @@ use super::Room;
 use super::occupants::{Client, Occupant};
 use super::privileges::Role;
 use super::xep_0421_occupant_ids::stamp;
+use crate::stay::Signal;
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{FullJid, PresenceType, Stanza, ns};
@@ -27,6 +28,8 @@ pub(super) struct Notice<'a> {
     pub own_codes: &'a [u16],
     /// The id of the stanza to which this presence answers, for the occupant alone.
     pub id: Option<&'a str>,
+    /// The client whose stay begins with this presence.
+    pub newcomer: Option<&'a FullJid>,
 }
 
 impl Room {
@@ -102,8 +105,20 @@ impl Room {
     pub(super) fn show_self(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
         let own = self.presence_of(occupant, notice, true, true);
         for client in &occupant.clients {
-            self.send_to(&own, &client.jid, effects);
+            self.send_own(&own, client, notice, effects);
         }
+    }
+
+    /// Sends a client its own presence. For the account of a local client, it names the stay.
+    pub(super) fn send_own(&self, own: &Stanza, client: &Client, notice: &Notice<'_>, effects: &mut Effects) {
+        let mut own = own.clone();
+        if notice.newcomer == Some(&client.jid) && client.stay.id != 0 {
+            Signal::Welcome { stay: client.stay.id, position: self.ids.text(client.stay.start) }
+                .add_to(&mut own);
+        } else {
+            client.stay.add_to(&mut own);
+        }
+        self.send_to(&own, &client.jid, effects);
     }
 
     /// Sends to all occupants with another nickname, if they may see this one. Stanzas with the same content are sent

@@ -15,31 +15,9 @@ const AGAIN_AFTER: u64 = 2_000;
 /// The limit of remembered entries. A client that misses more has to enter again to get the right list.
 const OWED_MAX: usize = 4_096;
 
-/// Clients, and what each did not get: the presence of a nickname, or a message ([`missed`](super::missed)).
+/// Clients, each with a nickname whose presence it did not get.
 #[derive(Debug, Default)]
-pub(super) struct Owed<T>(BTreeSet<(FullJid, T)>);
-
-impl<T: Ord> Owed<T> {
-    /// Remembers an entry. The first one sets the timer.
-    pub(super) fn add(&mut self, client: FullJid, entry: T, timer: u64, effects: &mut Effects) {
-        if self.0.is_empty() {
-            effects.timer(AGAIN_AFTER, timer);
-        }
-        if self.0.len() < OWED_MAX {
-            self.0.insert((client, entry));
-        }
-    }
-
-    /// Removes the entries of a client after this one.
-    pub(super) fn forget_after(&mut self, client: &FullJid, last: &T) {
-        self.0.retain(|(of, entry)| of != client || entry <= last);
-    }
-
-    /// Removes all entries.
-    pub(super) fn take(&mut self) -> BTreeSet<(FullJid, T)> {
-        std::mem::take(&mut self.0)
-    }
-}
+pub(super) struct Owed(BTreeSet<(FullJid, Box<str>)>);
 
 impl Room {
     /// Notes that this client did not get the presence of this address. The client must be in the room, or entering.
@@ -47,14 +25,23 @@ impl Room {
     pub(super) fn owe(&mut self, client: FullJid, address: Option<&Jid>, effects: &mut Effects) {
         let Some(nick) = address.and_then(Jid::resource) else { return };
         if self.occupants.of(&client).is_none() && !self.lists.lets_in(&client) {
+            if !self.is_foreign(&client) {
+                // It may have missed its removal.
+                self.note_missed(client, effects);
+            }
             return;
         }
-        self.owed.add(client, nick.into(), timer::OWED, effects);
+        if self.owed.0.is_empty() {
+            effects.timer(AGAIN_AFTER, timer::OWED);
+        }
+        if self.owed.0.len() < OWED_MAX {
+            self.owed.0.insert((client, nick.into()));
+        }
     }
 
     /// Sends the current state to these clients.
     pub(super) fn show_owed(&mut self, effects: &mut Effects) {
-        for (client, nick) in self.owed.take() {
+        for (client, nick) in std::mem::take(&mut self.owed.0) {
             self.show_current(&client, &nick, effects);
         }
     }
@@ -68,7 +55,11 @@ impl Room {
         let presence = match self.occupants.get(nick) {
             Some(other) if own == Some(&other.address) || other.is_shown => {
                 let is_own = own == Some(&other.address);
-                self.presence_of(other, &Notice::default(), sees_addresses, is_own)
+                let mut presence = self.presence_of(other, &Notice::default(), sees_addresses, is_own);
+                if let Some(stay) = self.occupants.stay_of(client).filter(|_| is_own) {
+                    stay.add_to(&mut presence);
+                }
+                presence
             }
             _ => self.absence_of(nick),
         };

@@ -2,8 +2,8 @@
 //! address in the room. The user entity answers it (RFC 6121 4.3.2). Clients that want to enter wait for the answers, at
 //! most for a moment, so they see nobody who has left.
 //!
-//! In a cluster, the answer also says which message the client got last. Until then, the client gets none, since it may
-//! have missed some before ([`catching_up`](super::catch_up)).
+//! The room then tells the account where its log ends, since the client may have missed messages
+//! ([`catch_up`](super::catch_up)).
 //!
 //! So a room does not remove its occupants when the server stops, and never sends the status code 332 of XEP-0045 11.2.
 //! After a planned restart, clients that resume their streams are still in the room, and so are those of other servers.
@@ -12,8 +12,8 @@
 
 use super::{Room, timer};
 use std::collections::{BTreeMap, HashMap};
-use stentor_engine::{Effects, Key, LogId, Now};
-use stentor_xmpp::{FullJid, PresenceType, Stanza, ns};
+use stentor_engine::{Effects, Now};
+use stentor_xmpp::{FullJid, PresenceType, Stanza};
 
 /// The prefix of the ids of these probes.
 const ID: &str = "still-here-";
@@ -21,7 +21,7 @@ const ID: &str = "still-here-";
 const SETTLED_AFTER: u64 = 1_000;
 /// Milliseconds after which a client that has not answered is asked again.
 const AGAIN_AFTER: u64 = 30_000;
-/// The same if clients get no messages before they have answered.
+/// The same in a cluster, where the question can be lost with a member.
 const AGAIN_SOON: u64 = 5_000;
 /// Stanzas of clients that wait to enter. Further ones do not wait.
 const DEFERRED_MAX: usize = 1_000;
@@ -30,10 +30,10 @@ const DEFERRED_MAX: usize = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Asked {
     clients: BTreeMap<u32, FullJid>,
-    /// The number of each, and whether it gets no messages before it has answered.
-    numbers: HashMap<FullJid, (u32, bool)>,
-    /// The end of the log when the room was loaded.
-    loaded_at: LogId,
+    /// The number of each.
+    numbers: HashMap<FullJid, u32>,
+    /// True while clients that want to enter wait for the answers.
+    is_awaited: bool,
     /// Presence of clients that wait to enter.
     deferred: Option<Vec<Stanza>>,
 }
@@ -44,21 +44,16 @@ impl Asked {
         !self.clients.is_empty() || self.deferred.is_some()
     }
 
-    /// True if a client gets no messages yet.
-    pub(super) fn is_behind(&self, client: &FullJid) -> bool {
-        self.numbers.get(client).is_some_and(|(_, is_behind)| *is_behind)
+    /// A client need not answer any more.
+    pub(super) fn remove(&mut self, client: &FullJid) {
+        if let Some(number) = self.numbers.remove(client) {
+            self.clients.remove(&number);
+        }
     }
 
-    /// The end of the log when the room was loaded.
-    pub(super) fn loaded_at(&self) -> LogId {
-        self.loaded_at
-    }
-
-    /// A client need not answer any more. Returns whether it got no messages until now.
-    pub(super) fn remove(&mut self, client: &FullJid) -> bool {
-        let Some((number, was_behind)) = self.numbers.remove(client) else { return false };
-        self.clients.remove(&number);
-        was_behind
+    /// From now on, clients that want to enter wait.
+    pub(super) fn start_deferring(&mut self) {
+        self.deferred.get_or_insert_default();
     }
 
     /// Keeps a stanza until the occupants are known. Returns false if there is no need to wait, or no room.
@@ -102,15 +97,10 @@ impl Room {
         if restored.is_empty() {
             return;
         }
-        let is_behind = |client: &FullJid| {
-            self.hosts.is_clustered && matches!(self.hosts.entity_of(&client.to_jid()), Some(Key::User(_)))
-        };
-        let numbers =
-            (0..).zip(&restored).map(|(number, client)| (client.clone(), (number, is_behind(client))));
-        self.asked.numbers = numbers.collect();
-        self.asked.loaded_at = self.mail.tail();
+        self.asked.numbers = restored.iter().cloned().zip(0..).collect();
         self.asked.clients = (0..).zip(restored).collect();
-        self.asked.deferred = Some(Vec::new());
+        self.asked.is_awaited = true;
+        self.asked.start_deferring();
         effects.timer(SETTLED_AFTER, timer::SETTLED);
         self.ask_again(effects);
     }
@@ -125,8 +115,7 @@ impl Room {
             self.send_to(&probe, client, effects);
         }
         if !self.asked.clients.is_empty() {
-            let is_any_behind = self.asked.numbers.values().any(|(_, is_behind)| *is_behind);
-            let after = if is_any_behind { AGAIN_SOON } else { AGAIN_AFTER };
+            let after = if self.hosts.is_clustered { AGAIN_SOON } else { AGAIN_AFTER };
             effects.timer(after, timer::ASK_AGAIN);
         }
     }
@@ -143,12 +132,12 @@ impl Room {
         if stanza.presence_type() == PresenceType::Error {
             return true;
         }
-        let was_behind = self.asked.remove(&client);
+        self.asked.remove(&client);
         if stanza.presence_type() != PresenceType::Available {
             self.drop_client(now, &client, &[333], effects);
-        } else if was_behind {
-            let heard = stanza.child("heard", ns::STENTOR_ROOMS);
-            self.catch_up(now, &client, heard.as_ref().map(|heard| heard.root()), effects);
+        } else {
+            self.show_changes(&client, effects);
+            self.tell_last(&client, effects);
         }
         if self.asked.clients.is_empty() {
             self.settled(now, effects);
@@ -156,18 +145,23 @@ impl Room {
         true
     }
 
-    /// The occupants are known, or the time is over. Clients that waited can enter.
+    /// The occupants are known, or the time is over.
     pub(super) fn settled(&mut self, now: Now, effects: &mut Effects) {
-        for stanza in self.asked.take_deferred() {
-            self.presence(now, &stanza, effects);
+        self.asked.is_awaited = false;
+        self.let_in_if_ready(now, effects);
+    }
+
+    /// Lets clients in, unless the room still waits for its occupants or its history.
+    pub(super) fn let_in_if_ready(&mut self, now: Now, effects: &mut Effects) {
+        if !self.asked.is_awaited && !self.log.is_loading() {
+            self.let_in(now, effects);
         }
     }
 
-    /// A client has sent presence, so it need not be asked. But if it has not entered again, the last message that it got
-    /// is still to be found out.
-    pub(super) fn note_presence(&mut self, from: &FullJid, has_entered: bool) {
-        if has_entered || !self.asked.is_behind(from) {
-            self.asked.remove(from);
+    /// Handles the requests of clients that waited to enter.
+    pub(super) fn let_in(&mut self, now: Now, effects: &mut Effects) {
+        for stanza in self.asked.take_deferred() {
+            self.presence(now, &stanza, effects);
         }
     }
 }

@@ -3,11 +3,13 @@
 //! the archive, in the history and live. A retracted message is a tombstone there. Only the bare address of an author
 //! is stored, not the client's.
 
+use super::privileges::Role;
 use super::requests::Answer;
 use super::{Room, timer};
 use crate::Archive;
 use crate::archive::{Archived, Expiry, Ids, Question, Step};
 use crate::mail::entry::{Entry, Way, contact};
+use crate::stay::plain;
 use crate::user::strip_own;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, LogId, LogRow, Now, Rows};
@@ -48,7 +50,8 @@ impl Questions {
 /// The archive as one person may see it.
 struct Seen<'a> {
     room: &'a Room,
-    with_addresses: bool,
+    /// The person sees the authors of the messages behind this position. `None` if of no message.
+    with_addresses: Option<LogId>,
 }
 
 impl Archived for Seen<'_> {
@@ -59,17 +62,18 @@ impl Archived for Seen<'_> {
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
         let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         let Way::Said(person) = &entry.way else { return None };
-        let (mut stanza, room) = (entry.stanza, &self.room.jid);
+        let (mut stanza, room) = (plain(&entry.stanza), &self.room.jid);
+        let with_address = self.with_addresses.is_some_and(|after| after < row.id);
         // 4.1.1: the author, by the address in the room or by the author's own.
         let is_with = |with: &Jid| match with.to_bare() {
             bare if bare == *room => with.is_bare() || stanza.from() == Some(with),
-            bare => self.with_addresses && bare == *person,
+            bare => with_address && bare == *person,
         };
         if with.is_some_and(|with| !is_with(with)) {
             return None;
         }
         strip_own(&mut stanza, room);
-        if self.with_addresses && stanza.from().is_some_and(|from| !from.is_bare()) {
+        if with_address && stanza.from().is_some_and(|from| !from.is_bare()) {
             let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
             let item = item.attr("affiliation", self.room.affiliations.of(person).name());
             stanza.push(&item.attr("jid", person.as_str()).close().build());
@@ -77,10 +81,15 @@ impl Archived for Seen<'_> {
         Some(stanza)
     }
 
+    /// Occupants also get the ids of messages that ask not to be archived, and continue from the last id that they got.
+    fn is_position(&self, row: &LogRow) -> bool {
+        Entry::parse(&row.value).is_ok_and(|entry| matches!(entry.way, Way::Said(_)))
+    }
+
     fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, Condition> {
         match with.to_bare() == self.room.jid {
             true => Ok(None),
-            false if self.with_addresses => Ok(Some(contact(with))),
+            false if self.with_addresses.is_some() => Ok(Some(contact(with))),
             false => Err(Condition::Forbidden),
         }
     }
@@ -177,7 +186,9 @@ impl Room {
             Some(occupant) => occupant.role,
             None => self.affiliation_of(from).first_role(self.config.is_moderated),
         };
-        let with_addresses = self.sees_addresses(role);
+        // Messages from a time when only moderators saw addresses stay anonymous for all others.
+        let after = if role == Role::Moderator { LogId(0) } else { self.revealed_after };
+        let with_addresses = self.sees_addresses(role).then_some(after);
         if self.is_readable_by(from) {
             Ok(Seen { room: self, with_addresses })
         } else {
@@ -185,11 +196,10 @@ impl Room {
         }
     }
 
-    /// Asks the store for old entries. Without an archive, these are the entries before the history that is shown on
-    /// entering.
+    /// Asks the store for old entries. Without an archive, these are the entries that nobody can get any more.
     pub(super) fn expire(&self, now: Now, effects: &mut Effects) {
         let oldest = match self.archive() {
-            Archive::Off => self.recent.oldest(),
+            Archive::Off => self.oldest_needed(),
             archive => archive.oldest_kept(now),
         };
         if let Some(oldest) = oldest.filter(|_| self.stage.exists()) {

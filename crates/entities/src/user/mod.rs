@@ -303,7 +303,10 @@ impl User {
             Event::Timer(token) => self.timer(now, token, effects),
             Event::Derived(token, credentials) => self.derived(now, token, credentials, effects),
             Event::Command(ask, command) => self.command(now, ask, command, effects),
-            Event::MemberGone { member, gave } => self.member_gone(now, member, gave, effects),
+            Event::MemberGone { member, gave } => {
+                self.doubt_stays(gave);
+                self.member_gone(now, member, gave, effects);
+            }
             Event::TakenOver(_) | Event::Gathered | Event::Peer(_) => {}
         }
     }

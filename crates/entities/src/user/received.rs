@@ -50,7 +50,7 @@ const IQ: Option<Kind> = Some(Kind::Iq);
 
 /// Everything that sees a received stanza before its delivery, in order, each with the kind of stanza that it wants.
 const STEPS: &[(Option<Kind>, Take)] = &[
-    (MESSAGE, User::hold_behind_missed),
+    (ANY, User::follow_stay),
     (ANY, User::watch_remote_rooms),
     (MESSAGE, User::take_domain_return),
     // Before the guards: a user who blocks the component still gets its answers in the server's name.

@@ -36,7 +36,7 @@ pub(crate) enum Timer {
     SelfPing,
     /// Ends questions to components that have waited too long.
     Delegation,
-    /// Ends the wait for messages that clients missed in rooms.
+    /// Repeats questions to rooms that have no answer.
     RoomCatchUp,
     /// Ends the wait for clients of contacts whose server was lost.
     DoubtedClients,

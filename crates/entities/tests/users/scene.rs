@@ -47,6 +47,8 @@ pub(crate) struct Scene {
     to_components: Vec<ToSession>,
     /// True if messages between entities are lost.
     pub(crate) loses_forwards: bool,
+    /// An entity that gets no relayed stanzas, and those that it has not got.
+    pub(crate) cut_off: Option<(Key, Vec<Stanza>)>,
     /// The entity whose next commit the store refuses.
     refuses: Option<Key>,
     /// Epochs of users that have moved. All others have epoch 1.
@@ -91,6 +93,7 @@ impl Scene {
             unreadable: Vec::new(),
             to_components: Vec::new(),
             loses_forwards: false,
+            cut_off: None,
             refuses: None,
             epochs: BTreeMap::new(),
             serial: 0,
@@ -360,6 +363,9 @@ impl Scene {
     fn deliver(&mut self, key: &Key, sent: Sent) {
         match sent {
             Sent::Event(_, Event::Forward(_)) if self.loses_forwards => {}
+            Sent::Event(to, Event::Relay(stanza)) if self.cut_off.as_ref().is_some_and(|it| it.0 == to) => {
+                self.cut_off.iter_mut().for_each(|(_, lost)| lost.push(stanza.clone()));
+            }
             Sent::Event(to, event) => self.events.push_back((to, event)),
             Sent::Session(session, message) => {
                 let client = self.clients.values_mut().find(|client| client.session == session);

@@ -1,5 +1,5 @@
 //! The actions of a client in a room (XEP-0045), and the checks of what it gets there. Some clients share one room.
-//! They enter, leave, write, and change their nicknames.
+//! They enter, leave, return at once, write, and change their nicknames.
 
 use super::Client;
 use crate::history::Said;
@@ -19,6 +19,9 @@ const LAST_WORDS: u64 = 300_000;
 /// The id of the ping with which a client asks whether it is in the room (XEP-0410).
 const SELF_PING: &str = "self-ping";
 
+/// The beginning of the namespaces in which entities speak among themselves.
+const INTERNAL: &[u8] = b"urn:stentor:";
+
 /// A client that is in the room, or is entering it.
 #[derive(Debug)]
 pub(super) struct Visit {
@@ -29,12 +32,12 @@ pub(super) struct Visit {
     is_in: bool,
     /// The nicknames that the client sees in the room, including its own.
     seen: BTreeSet<Box<str>>,
-    /// The position in the log of the last live message that the client received.
-    last_live: u64,
-    /// The positions of all messages that it received, also of those that came late.
-    heard: BTreeSet<u64>,
-    /// The positions of those that it received before its own presence. They may belong to an earlier visit.
-    heard_before: BTreeSet<u64>,
+    /// The client has received the subject, so the history is over.
+    is_live: bool,
+    /// The position in the log of the last message that the client received since its own presence.
+    last: u64,
+    /// The end of the log when the client received its own presence. It must get all later messages.
+    entered_at: u64,
     has_said_last_word: bool,
     /// The room has confirmed that the client is in it.
     is_confirmed: bool,
@@ -60,7 +63,11 @@ impl Client {
         match &self.visit {
             Some(visit) if visit.is_in => match stage.random.below(10) {
                 0..7 => self.speak(stage),
-                7..9 => self.rename(stage),
+                7 => self.rename(stage),
+                8 => {
+                    self.leave(stage);
+                    self.enter(stage);
+                }
                 _ => self.leave(stage),
             },
             Some(visit) if stage.queue.now() < visit.since + AGAIN => {}
@@ -102,9 +109,9 @@ impl Client {
             since: stage.queue.now(),
             is_in: false,
             seen: BTreeSet::new(),
-            last_live: 0,
-            heard: BTreeSet::new(),
-            heard_before: BTreeSet::new(),
+            is_live: false,
+            last: 0,
+            entered_at: 0,
             has_said_last_word: false,
             is_confirmed: false,
         });
@@ -149,6 +156,7 @@ impl Client {
                 visit.seen.insert(nick.into());
                 if is_own && !std::mem::replace(&mut visit.is_in, true) {
                     stage.coverage.entered += 1;
+                    visit.entered_at = stage.history.said_in_room();
                 }
                 if has("201") {
                     // A message accepts the default settings of a new room. Before that, nobody else can enter.
@@ -166,34 +174,24 @@ impl Client {
         }
     }
 
-    /// Handles a message in the room. Each must come once. Those without a delay must come in the order of the room's log.
+    /// Handles a message in the room. Each must come once, in the order of the room's log, and behind the history without
+    /// a gap.
     pub(super) fn hears(&mut self, stanza: &Stanza, bytes: &[u8], stage: &mut Stage) {
-        let Some((visit, said)) = self.visit.as_mut().zip(Said::find(bytes)) else { return };
-        if stanza.is_error() || !stage.plan.keeps {
-            return;
+        let client = self.index;
+        if bytes.windows(INTERNAL.len()).any(|part| part == INTERNAL) {
+            return stage.history.violate(format!("client {client} gets an element of the server"));
         }
-        let (client, place) = (self.index, stage.history.place_in_room(said));
-        if !visit.is_in {
-            visit.heard_before.insert(place);
-            return;
-        }
-        let is_late = stanza.has_child("delay", ns::DELAY);
-        let is_first = visit.heard.insert(place);
-        if is_late {
-            // A message for which a link had no room is sent again. It may come with the history too, or with what the room
-            // sends after a take-over.
-            stage.coverage.heard_again += u64::from(!is_first);
-            return;
-        }
-        if !is_first {
-            return stage.history.violate(format!("client {client} hears {said} at {place} twice"));
-        }
-        stage.coverage.heard += 1;
-        if place <= visit.last_live {
-            let last = visit.last_live;
+        let Some(visit) = self.visit.as_mut().filter(|visit| visit.is_in) else { return };
+        visit.is_live |= stanza.has_child("subject", ns::CLIENT);
+        let Some(said) = Said::find(bytes).filter(|_| !stanza.is_error() && stage.plan.keeps) else { return };
+        let place = stage.history.place_in_room(said);
+        let last = std::mem::replace(&mut visit.last, place);
+        let is_gap = place > last.max(visit.entered_at) + 1;
+        if place <= last || is_gap {
             return stage.history.violate(format!("client {client} hears {said} at {place} after {last}"));
         }
-        visit.last_live = place;
+        stage.coverage.heard += 1;
+        stage.coverage.heard_late += u64::from(visit.is_live && stanza.has_child("delay", ns::DELAY));
     }
 
     /// Handles the room's answer to whether the client is in it. If it is not, the client missed its removal, and
@@ -212,7 +210,7 @@ impl Client {
 /// Checks the room when nothing is left to do. All clients that use it must be in it, by their own view and by the
 /// room's. They must see the same occupants, and must have received everything that was said since each entered.
 pub(crate) fn check_room(clients: &[Client], stage: &mut Stage) {
-    // If a link has no room, the room sends later what a client has missed. It forgets this if its member dies before.
+    // If a link has no room, the room sends later the presence that a client has missed. It forgets this if its member dies before.
     let may_have_missed = stage.plan.link_limits.events_max < LinkLimits::default().events_max;
     let guests = || clients.iter().filter(|client| client.is_guest());
     let visits = || guests().filter_map(|client| client.visit.as_ref().filter(|visit| visit.is_in));
@@ -230,11 +228,11 @@ pub(crate) fn check_room(clients: &[Client], stage: &mut Stage) {
             let seen = &visit.seen;
             stage.history.violate(format!("client {index} sees {seen:?} in the room, where {nicks:?} are"));
         }
-        let first = visit.heard.first().copied().unwrap_or_default();
-        let has_heard = |place: &u64| visit.heard.contains(place) || visit.heard_before.contains(place);
-        let gap = (first..=stage.history.said_in_room()).find(|place| !has_heard(place));
-        if let Some(gap) = gap.filter(|_| stage.plan.keeps && !may_have_missed) {
-            stage.history.violate(format!("client {index} heard what was said at {first}, but not at {gap}"));
+        let (last, end) = (visit.last.max(visit.entered_at), stage.history.said_in_room());
+        if last < end && stage.plan.keeps {
+            stage
+                .history
+                .violate(format!("client {index} heard what was said up to {last}, but not at {end}"));
         }
     }
 }

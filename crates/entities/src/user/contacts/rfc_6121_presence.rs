@@ -68,6 +68,7 @@ impl User {
         resource.has_last_items = false;
         let directed = resource.directed.take();
         self.leaves_seat(index, None);
+        self.leaves_stays(index);
         let Some(resource) = self.resources.get_mut(index) else { return };
         let was_available = resource.presence.take().is_some();
         let is_by_client = stanza.is_some();
@@ -186,9 +187,6 @@ impl User {
             })
         };
         for mut answer in answers {
-            if let Some(heard) = answer.from().and_then(|client| self.last_heard(client, from)) {
-                answer.push(&heard);
-            }
             answer.set_to(Some(from.clone()));
             let is_contact = self.roster.get(&from.to_bare()).is_some();
             if answer.presence_type() == PresenceType::Unsubscribed && is_contact {
@@ -255,7 +253,9 @@ impl User {
             let named = stanza.to().and_then(Jid::resource);
             for resource in self.resources.iter_mut().filter(|r| named.is_none_or(|named| r.name() == named))
             {
-                if resource.forget_directed(from) {
+                // A room of this server says which stay has ended.
+                let has_stay = resource.heard.as_ref().is_some_and(|heard| heard.get(from.bare()).is_some());
+                if !has_stay && resource.forget_directed(from) {
                     resource.show(effects);
                 }
             }
@@ -305,7 +305,6 @@ impl User {
             PresenceType::Available => {
                 self.add_decided(&mut stanza);
                 self.takes_seat(now, index, &stanza, effects);
-                self.listens_to(index, &to);
             }
             _ => self.leaves_seat(index, Some(&to)),
         }
@@ -327,6 +326,7 @@ impl User {
                 self.record_online(now, index, true, effects);
             }
         }
+        self.name_stay(now, index, &mut stanza, effects);
         self.relay_or_refuse(index, stanza, effects);
     }
 

@@ -1,161 +1,183 @@
-//! Messages of rooms that a client has missed, because the account was lost with its member. The account remembers the
-//! last message that each client got in each room, and so does the client's session, which hands it to the next owner of
-//! the account. That one asks the room for the later messages. Only in a cluster, and only for rooms of this server.
+//! Gives a client the messages of a room once, and in the order of the room's log. Each message names the one before
+//! it. If that is not the last one that the client got, the message is dropped, and the account asks the room for
+//! everything behind the client's position. The room answers page by page, as fast as the client takes them.
 
-use crate::seldom::Empty;
+use super::asks::Asks;
+use super::stays::has_no_room;
+use crate::stay::Signal;
 use crate::user::User;
-use crate::user::received::{Received, Step};
+use crate::user::contacts::bare_presence;
+use crate::user::received::Step;
+use crate::user::sessions::Resource;
 use crate::user::timer::Timer;
-use std::collections::BTreeSet;
-use stentor_engine::{Effects, Heard, Key, Now};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, FullJid, Jid, Kind, MessageType, Stanza, ns};
+use stentor_engine::{Effects, Event, Key, Now};
+use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
-/// The prefix of the ids of questions to rooms. The number of the client's attachment follows. So the answer to a question
-/// of an earlier owner of the account is recognised.
-const ID: &str = "missed-";
-/// Milliseconds for which messages wait for the room's answer.
-const ANSWERS_WITHIN: u64 = 15_000;
-/// Messages of one room that wait for one client. With more, the client gets them before the answer.
-const WAITING_MAX: usize = 1_000;
-
-/// A client that may have missed messages in a room.
-#[derive(Debug)]
-struct Gap {
-    client: FullJid,
-    room: BareJid,
-    /// The id of the question.
-    id: String,
-    /// When waiting ends, on the monotonic clock.
-    until: u64,
-    /// Messages that have arrived since. The room repeats them behind those that are missing. So they are dropped if the
-    /// account moves to another member, which gets the room's answer.
-    waiting: Vec<Stanza>,
-}
-
-/// The questions to rooms that have no answer yet.
-#[derive(Debug, Default)]
-pub(super) struct Gaps(Vec<Gap>);
-
-impl Empty for Gaps {
-    const EMPTY: &'static Self = &Self(Vec::new());
-}
+/// The id of questions to rooms, by which their errors are recognised.
+const ID: &str = "stay-question";
+/// Milliseconds of a tick, in which [`Asks`] counts.
+const TICK: u64 = 1_000;
+/// Ticks over which the questions of all accounts are spread after the loss of a member.
+const SPREAD: usize = 4;
 
 impl User {
-    fn is_room(&self, address: &Jid) -> bool {
-        matches!(self.hosts.entity_of(address), Some(Key::Room(_)))
-    }
-
-    /// The client at `index` enters a room of this server, or changes its nickname there.
-    pub(crate) fn listens_to(&mut self, index: usize, to: &Jid) {
-        if self.hosts.is_clustered
-            && self.is_room(to)
-            && let Some(resource) = self.resources.get_mut(index)
-        {
-            resource.heard.get_or_insert_default();
+    /// The client at `index` has attached to this user, which replaces a lost one. Asks its rooms what it has missed.
+    pub(crate) fn ask_for_missed(&mut self, index: usize) {
+        if let Some(resource) = self.resources.get(index) {
+            doubt(&mut self.rooms.asks, resource, 0, true);
         }
     }
 
-    /// The last message that a client got in a room, for an answer to the room. The room then sends all later ones.
-    /// `None` if the question was not from a room, or nobody remembers the message.
-    pub(crate) fn last_heard(&mut self, client: &Jid, room: &Jid) -> Option<Element> {
-        let resource = self.resources.iter().find(|resource| resource.jid.as_str() == client.as_str())?;
-        let heard = resource.heard.as_deref()?;
-        if !self.is_room(room) {
-            return None;
+    /// A member was lost, and may have taken stanzas of rooms with it. `gave`: it had this account before.
+    pub(crate) fn doubt_stays(&mut self, gave: bool) {
+        let ticks = 2 + self.jid.as_str().bytes().map(usize::from).sum::<usize>() % SPREAD;
+        for resource in &self.resources {
+            doubt(&mut self.rooms.asks, resource, ticks as u8, gave);
         }
-        if !self.rooms.gaps.0.is_empty() {
-            self.rooms.gaps.0.retain(|gap| gap.client != resource.jid || gap.room.as_str() != room.bare());
-        }
-        Some(told(heard, room.bare()))
     }
 
-    /// The client at `index` has attached to this user, which replaces a lost one. Asks its rooms for the messages that
-    /// it missed.
-    pub(crate) fn ask_for_missed(&mut self, now: Now, index: usize, effects: &mut Effects) {
-        let Some(resource) = self.resources.get(index) else { return };
-        let Some(heard) = &resource.heard else { return };
-        let shown_to = resource.directed.iter().flat_map(|directed| directed.iter());
-        let rooms: BTreeSet<BareJid> = shown_to.filter(|to| self.is_room(to)).map(Jid::to_bare).collect();
-        let questions = rooms.into_iter().map(|room| (told(heard, room.as_str()), room));
-        let questions: Vec<(Element, BareJid)> = questions.collect();
-        let (client, id) = (resource.jid.clone(), format!("{ID}{}", resource.attachment));
-        if !self.rooms.gaps.0.is_empty() {
-            // If the client attaches a second time, the new answers cover the old ones.
-            self.rooms.gaps.0.retain(|gap| gap.client != client);
-        }
-        if questions.is_empty() {
+    /// Called after each event. Sends the questions that are due.
+    pub(super) fn ask_due(&mut self, effects: &mut Effects) {
+        if self.rooms.asks.is_empty() || self.gathering.is_some() {
             return;
         }
-        for (heard, room) in questions {
+        let (resources, limits) = (&self.resources, &self.hosts.limits);
+        self.rooms.asks.send_due(|ask| {
+            let Ok(room) = BareJid::parse(&ask.room) else { return true };
+            let resource = resources.iter().find(|resource| resource.jid == ask.client);
+            let stay = resource.and_then(|resource| resource.stay(&ask.room));
+            let mut after = None;
+            match resource.filter(|resource| resource.address_in(&ask.room).is_some()) {
+                None => Self::leave_again(&ask.client, Key::Room(room.clone()), effects),
+                Some(resource) if resource.request_to(&ask.room).is_some() => {}
+                // A stream that waits to be resumed takes messages too, so that they can wake its client.
+                Some(it) if it.has_room(limits) || it.session.is_none() && !it.is_behind(limits) => {
+                    after = stay.and_then(|stay| stay.last.clone());
+                }
+                Some(_) => return false,
+            }
             let mut question = Stanza::message(MessageType::Normal);
-            question.set_from(Some(client.clone().into()));
+            question.set_from(Some(ask.client.to_jid()));
             question.set_to(Some(room.to_jid()));
-            question.set_id(Some(&id));
-            question.push(&heard);
-            self.route(question, effects);
-            let (client, id) = (client.clone(), id.clone());
-            let until = now.monotonic.saturating_add(ANSWERS_WITHIN);
-            self.rooms.gaps.0.push(Gap { client, room, id, until, waiting: Vec::new() });
+            question.set_id(Some(ID));
+            let stay = stay.map_or(0, |stay| stay.id);
+            Signal::Ask { stay, after, wants_changes: ask.wants_changes }.add_to(&mut question);
+            effects.send(Key::Room(room), Event::Relay(question));
+            true
+        });
+        if self.rooms.asks.start_tick() {
+            Timer::RoomCatchUp.set(TICK, effects);
         }
-        Timer::RoomCatchUp.set(ANSWERS_WITHIN, effects);
     }
 
-    /// Holds back a message of a room for a client that may have missed others, and takes the room's answer.
-    pub(crate) fn hold_behind_missed(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
-        let Received { now, stanza, .. } = received;
-        if !self.hosts.is_clustered {
-            return Step::Continue;
+    /// Handles a message from a room, or from an address in it.
+    pub(super) fn take_room_message(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        room: &str,
+        signal: Option<Signal>,
+        effects: &mut Effects,
+    ) -> Step {
+        if stanza.is_error() && stanza.id() == Some(ID) {
+            if !has_no_room(stanza) {
+                // The room cannot be read. Its next message shows a gap, if there is one.
+                stanza.to().into_iter().for_each(|client| self.rooms.asks.forget(client.as_str(), room));
+            }
+            return Step::TAKEN;
         }
-        let (Kind::Message, Some(from), Some(to)) = (stanza.kind(), stanza.from(), stanza.to()) else {
+        let index = self.named_resource(stanza);
+        let resource = index.and_then(|index| self.resources.get_mut(index));
+        let Some((index, resource)) = index.zip(resource.filter(|it| it.stay(room).is_some())) else {
+            return self.take_without_stay(now, stanza, room, signal, effects);
+        };
+        let Some(stay) = resource.stay_mut(room) else { return Step::Continue };
+        match signal {
+            // The client has missed the beginning of its stay. It gets the subject when it has entered again.
+            None => {
+                return Step::taken_if(
+                    stay.last.is_none() && stanza.message_type() == MessageType::Groupchat,
+                );
+            }
+            Some(Signal::Said { after, id }) if stay.last.as_ref() == Some(&after) => {
+                stay.last = id.or(Some(after));
+                self.pass_to_client(now, stanza, effects);
+            }
+            Some(Signal::Last(last)) if last.is_some() && last == stay.last => {}
+            Some(Signal::Said { .. } | Signal::Last(_)) => self.rooms.asks.note_gap(&resource.jid, room),
+            Some(Signal::Page { stay: of, after, id, has_more }) if of == stay.id => {
+                let is_whole = stay.last == Some(after);
+                if is_whole {
+                    stay.last = Some(id);
+                }
+                let is_in = resource.address_in(room).is_some() && resource.request_to(room).is_none();
+                if is_in {
+                    self.rooms.asks.answered(&resource.jid, room, is_whole && !has_more);
+                }
+            }
+            Some(Signal::Out(of)) if of == stay.id => self.is_out(now, index, stanza, room, effects),
+            Some(_) => {}
+        }
+        Step::TAKEN
+    }
+
+    /// The same for a client that has no stay in the room, or does not exist.
+    fn take_without_stay(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        room: &str,
+        signal: Option<Signal>,
+        effects: &mut Effects,
+    ) -> Step {
+        let resource = self.named_resource(stanza).and_then(|index| self.resources.get(index));
+        let Some((signal, client)) = signal.zip(stanza.to().and_then(Jid::to_full)) else {
             return Step::Continue;
         };
-        // A room never forwards anything from its bare address.
-        let is_of_room = from.is_bare() && self.hosts.has_rooms(from.domain());
-        let is_answer = is_of_room && stanza.id().is_some_and(|id| id.starts_with(ID));
-        let is_its = |gap: &Gap| gap.room.as_str() == from.bare() && gap.client.as_str() == to.as_str();
-        let Some(place) = self.rooms.gaps.0.iter().position(is_its) else { return Step::taken_if(is_answer) };
-        let Some(gap) = self.rooms.gaps.0.get_mut(place) else { return Step::taken_if(is_answer) };
-        if is_answer && stanza.id() != Some(&gap.id) {
-            return Step::TAKEN;
+        match (signal, resource.map(|resource| resource.address_in(room).is_some())) {
+            // The error removes the client from the room.
+            (Signal::Said { .. }, None) => self.pass_to_client(now, stanza, effects),
+            // The client entered before a restart, with a version of the server that had no stays.
+            (Signal::Said { .. }, Some(true)) => self.pass_to_client(now, stanza, effects),
+            (Signal::Said { .. } | Signal::Last(Some(_)), None | Some(false)) => {
+                self.rooms.asks.note_gap(&client, room);
+            }
+            (Signal::Out(_), _) => self.rooms.asks.forget(client.as_str(), room),
+            _ => {}
         }
-        if !is_answer && stanza.message_type() != MessageType::Groupchat {
-            return Step::Continue;
-        }
-        if !is_answer && gap.waiting.len() < WAITING_MAX {
-            gap.waiting.push(stanza.clone());
-            return Step::TAKEN;
-        }
-        let gap = self.rooms.gaps.0.swap_remove(place);
-        if !is_answer || stanza.is_error() {
-            self.let_through(now, gap, effects);
-        }
-        Step::taken_if(is_answer)
+        Step::TAKEN
     }
 
-    /// Ends the wait for rooms that have not answered in time.
-    pub(super) fn stop_waiting_for_missed(&mut self, now: Now, effects: &mut Effects) {
-        if self.rooms.gaps.0.is_empty() {
-            return;
+    /// The room does not know the stay of the client at `index`. Its answer has the elements for a presence that says so.
+    fn is_out(&mut self, now: Now, index: usize, answer: &Stanza, room: &str, effects: &mut Effects) {
+        let Some(resource) = self.resources.get(index) else { return };
+        if let Some(request) = resource.request_to(room) {
+            return self.enter_again(index, request, effects);
         }
-        let late = self.rooms.gaps.0.extract_if(.., |gap| gap.until <= now.monotonic);
-        let late: Vec<Gap> = late.collect();
-        late.into_iter().for_each(|gap| self.let_through(now, gap, effects));
-    }
-
-    /// Handles the messages that have waited.
-    fn let_through(&mut self, now: Now, gap: Gap, effects: &mut Effects) {
-        for stanza in gap.waiting {
-            self.received(now, stanza, false, effects);
+        // Without the elements, this answers a question from the time when the client was entering.
+        let is_removal = answer.has_child("x", ns::MUC_USER);
+        match resource.address_in(room) {
+            Some(_) if !is_removal => return,
+            Some(address) => {
+                let removal = removal(address, &resource.jid, answer);
+                self.pass_to_client(now, &removal, effects);
+            }
+            None => {}
         }
+        self.end_stay(now, index, room, effects);
     }
 }
 
-/// The last message that a client got in a room, for the room.
-fn told(heard: &Heard, room: &str) -> Element {
-    let element = ElementBuilder::new("heard", ns::STENTOR_ROOMS);
-    match heard.last(room) {
-        Some(id) => element.attr("id", id).build(),
-        None => element.build(),
+fn doubt(asks: &mut Asks, resource: &Resource, ticks: u8, wants_changes: bool) {
+    for stay in resource.heard.iter().flat_map(|heard| heard.iter()) {
+        asks.doubt(&resource.jid, &stay.room, ticks, wants_changes);
     }
+}
+
+/// The presence that tells a client that it is not in a room, with the elements of the room's answer.
+fn removal(address: &Jid, client: &FullJid, answer: &Stanza) -> Stanza {
+    let mut removal = bare_presence(PresenceType::Unavailable, address.clone());
+    removal.set_to(Some(client.to_jid()));
+    answer.children().for_each(|child| removal.push(&answer.element(child)));
+    removal
 }

@@ -37,8 +37,9 @@ impl User {
     }
 
     /// Called after each event. Answers the pings for clients that have room again, and removes those for clients
-    /// that have left.
+    /// that have left. Also sends the account's own questions.
     pub(crate) fn answer_rooms(&mut self, effects: &mut Effects) {
+        self.ask_due(effects);
         if self.rooms.pings.0.is_empty() {
             return;
         }

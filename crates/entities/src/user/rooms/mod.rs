@@ -1,14 +1,16 @@
-//! The user's side of rooms (MUC): memberships, missed messages, and rooms of other servers.
+//! The user's side of rooms (MUC): memberships, stays, missed messages, and rooms of other servers.
 
+mod asks;
 mod catch_up;
 mod list_pacing;
 mod memberships;
+mod stays;
 mod xep_0410_remote_rooms;
 
 use super::feature::Feature;
 use super::timer::Timer;
 use crate::seldom::Seldom;
-use catch_up::Gaps;
+use asks::Asks;
 use list_pacing::Pings;
 use memberships::{Memberships, ROOMS};
 use xep_0410_remote_rooms::Seats;
@@ -18,11 +20,12 @@ pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 /// The user's part in XEP-0045. The rest is in [`crate::room`].
 pub(crate) const MUC: Feature = Feature {
     records: &[(ROOMS, |user, record| user.rooms.memberships = Memberships::recover(record))],
-    on_timer: |user, now, timer, effects| {
+    on_timer: |user, _, timer, _| {
         if timer == Timer::RoomCatchUp {
-            user.stop_waiting_for_missed(now, effects);
+            user.rooms.asks.tick();
         }
     },
+    is_idle: |user| user.rooms.asks.is_empty(),
     on_removed: super::User::leave_rooms,
     ..Feature::named("XEP-0045", "Multi-User Chat", "1.35.5")
 };
@@ -34,8 +37,8 @@ pub(crate) struct Rooms {
     memberships: Memberships,
     /// Clients in rooms of other servers.
     seats: Seldom<Seats>,
-    /// Questions to rooms for messages that clients missed.
-    gaps: Seldom<Gaps>,
+    /// Questions to rooms about the stays of clients.
+    asks: Asks,
     /// Questions of rooms to the account's clients.
     pings: Pings,
 }

@@ -133,7 +133,7 @@ impl User {
         for index in 0..self.resources.len() {
             self.record_online(now, index, false, effects);
             self.read_on(index, effects);
-            self.ask_for_missed(now, index, effects);
+            self.ask_for_missed(index);
         }
         self.exchange_soon(effects);
         for event in gathering.deferred {
@@ -192,7 +192,7 @@ impl User {
         self.given_at = None;
         self.exchange_soon(effects);
         self.read_on(index, effects);
-        self.ask_for_missed(now, index, effects);
+        self.ask_for_missed(index);
     }
 
     /// Restores a resource with the data of its session.

@@ -73,7 +73,7 @@ pub(crate) struct Resource {
     pub paged: Seldom<Vec<LogId>>,
     /// Data that features remember for it.
     pub switches: Switches,
-    /// The last message that its client got in each room. `None` if it was in no room yet, and outside a cluster.
+    /// Its stays in rooms of this server. `None` if it was in no room yet.
     pub heard: Option<Box<Heard>>,
 }
 
@@ -225,9 +225,6 @@ impl Resource {
         effects: &mut Effects,
     ) -> bool {
         let entry = source.entry();
-        if let Some(heard) = &mut self.heard {
-            heard.note(&bytes);
-        }
         let is_settled = self.management.is_none();
         if is_settled {
             source.taken();

@@ -7,21 +7,14 @@ use stentor_engine::{Attach, Effects, Heard, LogId, Managed, SessionKey, Snapsho
 impl Resource {
     /// The state that the next user needs if this one is lost.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        let mut snapshot = self.state();
-        if let Some(heard) = &self.heard {
-            heard.put(&mut snapshot.switches);
-        }
-        snapshot
-    }
-
-    /// The same without what the client got in rooms.
-    fn state(&self) -> Snapshot {
         let managed = |management: &Management| Managed {
             stream: management.stream,
             is_resumable: management.is_resumable,
             max: management.max,
             unmanaged: management.unmanaged,
         };
+        let mut switches = self.switches.clone();
+        self.heard.iter().for_each(|heard| heard.put(&mut switches));
         Snapshot {
             since: self.since,
             presence: self.presence.as_ref().map(|presence| presence.stanza.clone()),
@@ -29,7 +22,7 @@ impl Resource {
             directed: self.directed.clone(),
             management: self.management.as_deref().map(managed),
             reached: self.reached,
-            switches: self.switches.clone(),
+            switches,
         }
     }
 
@@ -61,18 +54,13 @@ impl Resource {
         self.directed = snapshot.directed;
         self.reached = snapshot.reached;
         self.switches = snapshot.switches;
-        self.heard = Heard::of(&self.switches).map(Box::new);
-        Heard::remove(&mut self.switches);
+        self.heard = Heard::take(&mut self.switches);
     }
 
     /// Sends the current state to the session, which keeps it.
     pub(crate) fn show(&self, effects: &mut Effects) {
         if let Some(session) = self.session {
-            let (attachment, mut snapshot) = (self.attachment, Box::new(self.state()));
-            if self.heard.is_some() {
-                // The session knows better what the client got.
-                Heard::ask_for(&mut snapshot.switches);
-            }
+            let (attachment, snapshot) = (self.attachment, Box::new(self.snapshot()));
             effects.session(session, ToSession::Snapshot { attachment, snapshot });
         }
     }

@@ -1,7 +1,11 @@
-//! Messages that clients missed because a member died: the member of the room, that of their account, or both.
+//! Messages that clients missed, because a queue was full or a member died: the member of the room, that of their
+//! account, or both.
 
 use super::{A, B, R, join, said};
 use crate::Scene;
+use crate::scene::key;
+use stentor_engine::Event;
+use stentor_xmpp::{Condition, Stanza};
 
 /// Alice and Bob are in the room, and Bob has got a message there.
 fn scene() -> Scene {
@@ -14,15 +18,21 @@ fn scene() -> Scene {
     scene
 }
 
-/// Alice says something. The member of the room stores it, and dies before it is sent.
-fn says_unheard(scene: &mut Scene, body: &str) {
-    let from_alice = super::says(body).replacen("<message ", &format!("<message from='{A}' "), 1);
-    let unsent = scene.tells_room(R, &from_alice);
-    assert!(unsent.iter().any(|stanza| stanza.has_child("body", "jabber:client")), "{unsent:?}");
+/// Alice says something. The room stores it, but nobody gets it. Returns the stanza for Bob.
+pub(super) fn says_unheard(scene: &mut Scene, body: &str) -> Stanza {
+    let message = format!("<message from='{A}' to='{R}' type='groupchat'><body>{body}</body></message>");
+    let mut unsent = scene.tells_room(R, &message).into_iter();
+    unsent.find(|stanza| stanza.to().is_some_and(|to| to.as_str() == B)).expect("Bob is in the room")
+}
+
+/// The texts that a client has got since the last call, without dots at their ends.
+fn texts(scene: &mut Scene, client: &str) -> Vec<String> {
+    let text = |got: &String| Some(got.split_once("<body>")?.1.split(['.', '<']).next()?.to_owned());
+    scene.take(client).iter().filter_map(text).collect()
 }
 
 /// The member of Bob's account dies, and another one takes the account over.
-fn account_is_lost(scene: &mut Scene) {
+pub(super) fn account_is_lost(scene: &mut Scene) {
     scene.moves("bob@b.example");
     scene.attaches(B);
     scene.gathered("bob@b.example");
@@ -80,9 +90,8 @@ fn nothing_is_missing_or_doubled_after_both_are_lost() {
     gets_late(&mut scene, B, &[]);
 }
 
-/// The room's member has no memory of what the client got, and the client has got nothing.
 #[test]
-fn client_that_got_no_message_yet_gets_those_of_the_last_seconds() {
+fn first_message_survives_a_slow_takeover() {
     let mut scene = Scene::clustered(&[A, B]);
     scene.sends(A, &join("ann"));
     super::configures(&mut scene, A, &[]);
@@ -92,19 +101,100 @@ fn client_that_got_no_message_yet_gets_those_of_the_last_seconds() {
     scene.sends(B, &join("bob").replace("/></presence>", &format!(">{no_history}</presence>")));
     scene.clear();
     says_unheard(&mut scene, "2");
+    scene.forgets("bob@b.example");
+    scene.passes(600);
     account_is_lost(&mut scene);
     gets_late(&mut scene, B, &["2"]);
 }
 
-/// The room has forgotten the message after which the client missed something. The client enters again, and reads the
-/// archive.
+/// A room without an archive has removed some of the messages from its log.
 #[test]
 fn client_that_missed_too_much_leaves_the_room() {
     let mut scene = scene();
-    for number in 0..210 {
+    for number in 0..1_010 {
         says_unheard(&mut scene, &format!("{number}"));
     }
     account_is_lost(&mut scene);
     let got = scene.take(B).concat();
     assert!(got.contains("<status code='333'/>") && !got.contains("<body>"), "{got}");
+}
+
+#[test]
+fn large_messages_come_at_the_clients_pace() {
+    let mut scene = scene();
+    let expected: Vec<String> = (0..80).map(|number| number.to_string()).collect();
+    for number in &expected {
+        says_unheard(&mut scene, &format!("{number}{}", ".".repeat(20_000)));
+    }
+    account_is_lost(&mut scene);
+    let mut got = texts(&mut scene, B);
+    assert!((1..10).contains(&got.len()), "{got:?}");
+    for _ in 0..20 {
+        scene.flushes(B, 10_000);
+        got.extend(texts(&mut scene, B));
+    }
+    assert_eq!(got, expected);
+    scene.sends(A, &super::says("live"));
+    scene.gets(B, &[&said(B, "ann", "live")]);
+}
+
+/// A message that comes back from a slot's former owner is sent on behind later ones.
+#[test]
+fn overtaken_message_comes_once_and_in_order() {
+    let mut scene = scene();
+    let late = says_unheard(&mut scene, "2");
+    scene.sends(A, &super::says("3"));
+    scene.give(key(B), Event::Relay(late));
+    scene.sends(A, &super::says("4"));
+    assert_eq!(texts(&mut scene, B), ["2", "3", "4"]);
+}
+
+#[test]
+fn refused_message_comes_once_and_in_order() {
+    for later in [&[][..], &["3"]] {
+        let mut scene = super::room(&[], &[(B, "bob")]);
+        let refusal = says_unheard(&mut scene, "2").error_reply(Condition::ResourceConstraint.into());
+        scene.give(stentor_engine::Key::Room(crate::scene::bare(R)), Event::Relay(refusal.unwrap()));
+        later.iter().for_each(|body| scene.sends(A, &super::says(body)));
+        scene.passes(5);
+        assert_eq!(texts(&mut scene, B), [&["2"], later].concat());
+    }
+}
+
+/// The message was on its way through a third member, so neither the room nor the account has moved.
+#[test]
+fn loss_of_any_member_makes_accounts_ask() {
+    let mut scene = scene();
+    says_unheard(&mut scene, "2");
+    scene.giver_is_lost("bob@b.example");
+    scene.passes(10);
+    gets_late(&mut scene, B, &["2"]);
+}
+
+#[test]
+fn nothing_from_between_two_stays_is_repeated() {
+    let mut scene = scene();
+    super::configures(&mut scene, A, &[("muc#maxhistoryfetch", "0")]);
+    scene.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
+    scene.sends(A, &super::says("while he is out"));
+    scene.sends(B, &join("bob"));
+    scene.room_dies(R);
+    scene.wakes_room(R);
+    account_is_lost(&mut scene);
+    scene.sends(A, &super::says("after"));
+    assert_eq!(texts(&mut scene, B), ["after"]);
+}
+
+#[test]
+fn history_is_not_repeated_after_a_takeover() {
+    let mut scene = scene();
+    let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>";
+    scene.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));
+    scene.sends(B, &join("bob"));
+    scene.clear();
+    says_unheard(&mut scene, "2");
+    account_is_lost(&mut scene);
+    let got = scene.take(B);
+    let messages: Vec<_> = got.iter().filter(|got| got.starts_with("<message")).collect();
+    assert!(messages.len() == 1 && messages[0].contains("<body>2<"), "{got:#?}");
 }

@@ -118,3 +118,34 @@ fn a_restart_takes_nobody_out() {
     let got = scene.take(A);
     assert!(got[0].contains("/romeo'") && got[1].contains("code='110'"), "{got:#?}");
 }
+
+/// The texts that were sent to the other server, which acknowledges them.
+fn texts_sent(scene: &mut Scene) -> Vec<String> {
+    let sent = scene.sent_away();
+    assert!(!sent.concat().contains("urn:stentor"), "{sent:#?}");
+    sent.iter().filter_map(|sent| Some(sent.split_once("<body>")?.1.split_once('<')?.0.to_owned())).collect()
+}
+
+#[test]
+fn unacknowledged_messages_survive_the_domains_entity() {
+    for (room_dies, later) in [(false, &["3"][..]), (false, &[]), (true, &["3"]), (true, &[])] {
+        let (mut scene, _) = room();
+        scene.sends(A, &says("1"));
+        assert_eq!(texts_sent(&mut scene), ["1"]);
+        scene.sends(A, &says("2"));
+        scene.domain_dies(THERE);
+        if room_dies {
+            scene.room_dies(R);
+            scene.wakes_room(R);
+        }
+        later.iter().for_each(|body| scene.sends(A, &says(body)));
+        scene.passes(3);
+        scene.reaches(THERE);
+        assert_eq!(texts_sent(&mut scene), [&["2"], later].concat(), "room dies: {room_dies}");
+        scene.domain_dies(THERE);
+        scene.passes(10);
+        scene.sends(A, &says("4"));
+        scene.reaches(THERE);
+        assert_eq!(texts_sent(&mut scene), ["4"], "room dies: {room_dies}");
+    }
+}

@@ -186,22 +186,6 @@ fn a_message_to_many_is_one_text() {
     assert_eq!((sent.len(), changes), (1_001, 2), "one moderator, the others, himself");
 }
 
-/// A link between members is full, and refuses a message to an occupant. The room sends it again a moment later, or
-/// at once if it is about to move.
-#[test]
-fn an_occupant_gets_a_refused_message_later() {
-    let mut scene = room(&[], &[(B, "bob")]);
-    let speaks = says("1").replacen("<message ", &format!("<message from='{A}' "), 1);
-    assert_eq!(scene.tells_room(R, &speaks).len(), 2);
-    let error =
-        "<error type='wait'><resource-constraint xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
-    scene.tells_room(R, &format!("<message type='error' id='1' from='{B}' to='{R}/ann'>{error}</message>"));
-    let again = scene.room_retires(R);
-    let bodies: Vec<_> =
-        again.iter().filter_map(|stanza| Some((stanza.to()?.as_str(), stanza.text_of("body")?))).collect();
-    assert_eq!(bodies, [(B, "1".to_owned())]);
-}
-
 /// A client that does not acknowledge stanzas gets only as many as it may leave unacknowledged.
 #[test]
 fn a_slow_client_gets_the_list_at_its_pace() {

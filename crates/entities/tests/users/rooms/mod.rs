@@ -10,6 +10,7 @@ mod occupants;
 mod owners;
 mod passing;
 mod settings;
+mod stays;
 mod strangers;
 mod voice;
 

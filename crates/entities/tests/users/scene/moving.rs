@@ -40,6 +40,14 @@ impl Scene {
         self.timers.retain(|(_, owner, _)| *owner != key);
     }
 
+    /// The entity of another server is lost with its member, and so is its connection.
+    pub(crate) fn domain_dies(&mut self, domain: &str) {
+        let key = Key::Domain(super::bare(domain));
+        self.shells.remove(&key);
+        self.timers.retain(|(_, owner, _)| *owner != key);
+        self.orders.clear();
+    }
+
     /// The owner of this account's slot dies, and another member takes over. The new owner has another clock.
     pub(crate) fn moves(&mut self, jid: &str) {
         self.becomes_anothers(jid, false);

@@ -1,0 +1,113 @@
+//! The remote domain as a reader of this server's rooms. A room sends each message once, with the clients here that are
+//! to get it. The domain accepts it only behind the one before, and reports to the room how far the peer has handled
+//! them. The room stores that position. So if this entity is lost, the room sends the rest again from its log.
+
+use super::RemoteDomain;
+use super::link::{Item, Link, State};
+use crate::stay::{Advance, Progress, plain};
+use std::collections::{BTreeMap, HashMap};
+use stentor_engine::{Effects, Event, Key, LogId, Now};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};
+
+/// Rooms whose position is remembered. For others, the position that the room has stored counts.
+const ROOMS_MAX: usize = 100_000;
+/// Copies of a message after which the connection gets its turn. Otherwise they could fill the queue.
+const COPIES_AT_ONCE: usize = 100;
+
+/// The position in each room.
+#[derive(Debug, Default)]
+pub(super) struct Readers(HashMap<BareJid, Reader>);
+
+#[derive(Debug, Default)]
+struct Reader {
+    founded: u64,
+    /// The last message that was accepted for the peer.
+    position: LogId,
+    /// True if the room has later messages that it has to be asked for.
+    is_behind: bool,
+}
+
+impl RemoteDomain {
+    /// Handles a step in the log of a room. Returns false for other stanzas.
+    pub(super) fn advances(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let Some((advance, room)) = Advance::of(stanza).zip(stanza.from().map(Jid::to_bare)) else {
+            return false;
+        };
+        if self.readers.0.len() >= ROOMS_MAX && !self.readers.0.contains_key(&room) {
+            self.readers.0.clear();
+        }
+        let reader = self.readers.0.entry(room.clone()).or_default();
+        if reader.founded != advance.founded {
+            *reader = Reader { founded: advance.founded, ..Reader::default() };
+        }
+        reader.position = reader.position.max(advance.settled);
+        let (is_next, is_new) = (advance.after <= reader.position, advance.id > reader.position);
+        let is_first_gap = !is_next && !reader.is_behind;
+        if is_next {
+            reader.position = reader.position.max(advance.id);
+        }
+        let Some((last, others)) = advance.clients.split_last() else {
+            reader.is_behind = !is_next || advance.has_more;
+            self.report_if_handled(&room, effects);
+            return true;
+        };
+        reader.is_behind |= !is_next;
+        if is_next && is_new {
+            let mut copy = plain(stanza);
+            for clients in others.chunks(COPIES_AT_ONCE) {
+                for client in clients {
+                    copy.set_to(Some(client.to_jid()));
+                    self.relayed(now, copy.clone(), effects);
+                }
+                self.look(now, false, effects);
+            }
+            // The peer handles stanzas in order, so the last copy stands for all. The mark is not sent.
+            copy.set_to(Some(last.to_jid()));
+            Progress { handled: advance.id, is_behind: false }.add_to(&mut copy);
+            self.relayed(now, copy, effects);
+        } else if is_first_gap {
+            self.report_if_handled(&room, effects);
+        }
+        true
+    }
+
+    /// The peer has handled these stanzas. Reports that to the rooms whose messages are among them.
+    pub(super) fn report_handled(&self, stanzas: &[Stanza], effects: &mut Effects) {
+        let mark = |stanza: &Stanza| Some((Progress::of(stanza)?.handled, stanza.from()?.to_bare()));
+        let last: BTreeMap<BareJid, LogId> =
+            stanzas.iter().filter_map(mark).map(|(id, room)| (room, id)).collect();
+        for (room, handled) in last {
+            let is_behind =
+                self.readers.0.get(&room).is_some_and(|it| it.is_behind && it.position == handled);
+            self.report(room, Progress { handled, is_behind }, effects);
+        }
+    }
+
+    /// Reports the position in a room, unless messages of the room still wait for the peer.
+    fn report_if_handled(&self, room: &BareJid, effects: &mut Effects) {
+        let is_of_room = |item: &Item| {
+            item.stanza.from().is_some_and(|from| from.bare() == room.as_str())
+                && item.stanza.has_child("stanza-id", stentor_xmpp::ns::STANZA_IDS)
+        };
+        let has_some = |link: &Link| {
+            link.waiting.iter().any(is_of_room)
+                || matches!(&link.state, State::Open(open) if open.under_way.iter().any(|(_, it)| is_of_room(it)))
+        };
+        if let Some(reader) = self.readers.0.get(room).filter(|_| !self.links.values().any(has_some)) {
+            self.report(
+                room.clone(),
+                Progress { handled: reader.position, is_behind: reader.is_behind },
+                effects,
+            );
+        }
+    }
+
+    fn report(&self, room: BareJid, progress: Progress, effects: &mut Effects) {
+        // Nobody answers an error. If the report is lost, the room asks again.
+        let mut report = Stanza::message(MessageType::Error);
+        report.set_from(Some(self.domain.to_jid()));
+        report.set_to(Some(room.to_jid()));
+        progress.add_to(&mut report);
+        effects.send(Key::Room(room), Event::Relay(report));
+    }
+}
