@@ -57,6 +57,7 @@ use affiliations::Affiliations;
 use catch_up::Reads;
 use changes::Changes;
 use config::Config;
+pub use config::OWN_FIELDS;
 use crowd::Crowd;
 use directory::Listed;
 use domains::Domains;

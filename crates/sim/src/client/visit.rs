@@ -26,7 +26,7 @@ const INTERNAL: &[u8] = b"urn:stentor:";
 #[derive(Debug)]
 pub(super) struct Visit {
     nick: Box<str>,
-    /// When the client asked to enter.
+    /// When the client asked to enter. This is also the id of its request.
     since: u64,
     /// The client has received its own presence from the room.
     is_in: bool,
@@ -116,6 +116,7 @@ impl Client {
             is_confirmed: false,
         });
         let mut presence = Stanza::presence(PresenceType::Available);
+        presence.set_id(Some(&stage.queue.now().to_string()));
         presence.push(&ElementBuilder::new("x", ns::MUC).build());
         self.send_to_room(presence, Some(&nick), stage);
     }
@@ -154,7 +155,8 @@ impl Client {
         match stanza.presence_type() {
             PresenceType::Available => {
                 visit.seen.insert(nick.into());
-                if is_own && !std::mem::replace(&mut visit.is_in, true) {
+                let is_answer = is_own && stanza.id() == Some(&visit.since.to_string());
+                if is_answer && !std::mem::replace(&mut visit.is_in, true) {
                     stage.coverage.entered += 1;
                     visit.entered_at = stage.history.said_in_room();
                 }
