@@ -157,12 +157,12 @@ impl User {
         // Without the elements, this answers a question from the time when the client was entering.
         let is_removal = answer.has_child("x", ns::MUC_USER);
         match resource.address_in(room) {
-            Some(_) if !is_removal => return,
-            Some(address) => {
+            Some(address) if is_removal => {
                 let removal = removal(address, &resource.jid, answer);
                 self.pass_to_client(now, &removal, effects);
             }
-            None => {}
+            Some(_) if resource.stay(room).is_some_and(|stay| stay.last.is_some()) => return,
+            _ => {}
         }
         self.end_stay(now, index, room, effects);
     }

@@ -255,7 +255,8 @@ impl User {
                     self.pass_to_client(now, stanza, effects);
                     return self.end_stay(now, index, room, effects);
                 }
-                stay.last = None;
+                // The stay before the one that the client has asked for is over.
+                stay.last.take_if(|_| is_entering);
             }
             Signal::Stay(id) if id == stay.id && !is_gone && !is_leaving => {
                 is_moved = resource.set_address(room, Some(from));
