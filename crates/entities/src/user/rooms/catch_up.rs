@@ -115,7 +115,7 @@ impl User {
                     self.rooms.asks.answered(&resource.jid, room, is_whole && !has_more);
                 }
             }
-            Some(Signal::Out(of)) if of == stay.id => self.is_out(now, index, stanza, room, effects),
+            Some(Signal::Out(of)) if of == stay.id => self.take_out(now, index, stanza, room, effects),
             Some(_) => {}
         }
         Step::TAKEN
@@ -149,7 +149,7 @@ impl User {
     }
 
     /// The room does not know the stay of the client at `index`. Its answer has the elements for a presence that says so.
-    fn is_out(&mut self, now: Now, index: usize, answer: &Stanza, room: &str, effects: &mut Effects) {
+    fn take_out(&mut self, now: Now, index: usize, answer: &Stanza, room: &str, effects: &mut Effects) {
         let Some(resource) = self.resources.get(index) else { return };
         if let Some(request) = resource.request_to(room) {
             return self.enter_again(index, request, effects);
