@@ -49,6 +49,8 @@ pub(crate) struct Scene {
     pub(crate) loses_forwards: bool,
     /// An entity that gets no relayed stanzas, and those that it has not got.
     pub(crate) cut_off: Option<(Key, Vec<Stanza>)>,
+    /// If set, events for nodes of services wait here.
+    pub(crate) delayed: Option<Vec<(Key, Event)>>,
     /// The entity whose next commit the store refuses.
     refuses: Option<Key>,
     /// Epochs of users that have moved. All others have epoch 1.
@@ -94,6 +96,7 @@ impl Scene {
             to_components: Vec::new(),
             loses_forwards: false,
             cut_off: None,
+            delayed: None,
             refuses: None,
             epochs: BTreeMap::new(),
             serial: 0,
@@ -366,7 +369,10 @@ impl Scene {
             Sent::Event(to, Event::Relay(stanza)) if self.cut_off.as_ref().is_some_and(|it| it.0 == to) => {
                 self.cut_off.iter_mut().for_each(|(_, lost)| lost.push(stanza.clone()));
             }
-            Sent::Event(to, event) => self.events.push_back((to, event)),
+            Sent::Event(to, event) => match &mut self.delayed {
+                Some(delayed) if matches!(to, Key::Node(_)) => delayed.push((to, event)),
+                _ => self.events.push_back((to, event)),
+            },
             Sent::Session(session, message) => {
                 let client = self.clients.values_mut().find(|client| client.session == session);
                 let Some(client) = client else { return self.to_components.push(message) };

@@ -36,7 +36,7 @@ impl Session {
         if !is_invited && !settings.host(host).is_some_and(|host| host.registration) {
             return self.registration_answered(&request, Err(Condition::ServiceUnavailable.into()));
         }
-        let made = make(Arc::clone(&self.services), account, password, self.invitation.clone());
+        let made = make(Arc::clone(&self.services), self.address, account, password, self.invitation.clone());
         let answer = wrap_future::<_, Self>(made).map(move |made, session, actor| {
             if let (Err(Condition::Conflict), Some(one)) = (&made, &session.unauthenticated) {
                 one.name_was_taken(Instant::now());
@@ -83,14 +83,23 @@ fn account(host: &str, request: &Stanza) -> Result<(BareJid, String), StanzaErro
         // XEP-0077 3.2: the client is not registered yet.
         return Err(Condition::UnexpectedRequest.into());
     }
+    let text = |name| query.child(name, ns::REGISTER).map(|field| field.text()).unwrap_or_default();
+    let password = text("password");
+    Ok((checked(host, &text("username"), &password)?, password))
+}
+
+/// The account with this username, if both the name and the password are allowed.
+pub(super) fn checked(host: &str, username: &str, password: &str) -> Result<BareJid, StanzaError> {
     let refused = |text: &str| StanzaError::from(Condition::NotAcceptable).with_text(text);
-    let text =
-        |name| query.child(name, ns::REGISTER).map(|field| field.text()).filter(|text| !text.is_empty());
-    let (Some(username), Some(password)) = (text("username"), text("password")) else {
+    if username.is_empty() || password.is_empty() {
         return Err(refused("A username and a password are needed."));
+    }
+    let wrong = |_| {
+        refused(
+            "The username is too long, or has a character that no address may have, such as a space or @.",
+        )
     };
-    let wrong = |_| refused("The username has characters that no address may have, or is too long.");
-    let username = stentor_xmpp::prepare_localpart(&username).map_err(wrong)?;
+    let username = stentor_xmpp::prepare_localpart(username).map_err(wrong)?;
     if let Some(other) = stentor_xmpp::spelling_elsewhere(&username) {
         return Err(refused(&format!(
             "Other servers cannot reach this username. Please choose {other} instead."
@@ -100,14 +109,20 @@ fn account(host: &str, request: &Stanza) -> Result<(BareJid, String), StanzaErro
     if account.local() != Some(&*username) || account.domain() != host {
         return Err(refused("The username is the part of the address before the @."));
     }
-    if stentor_xmpp::prepare_password(&password).is_err() {
-        return Err(refused("The password has characters that no password may have."));
+    if stentor_xmpp::prepare_password(password).is_err() {
+        return Err(refused("The password is too long, or has a character that no password may have."));
     }
-    Ok((account, password))
+    Ok(account)
 }
 
-async fn make(
+/// The beginning of an invitation's token, by which the log names it. The rest cannot be guessed.
+pub fn invitation_label(token: &str) -> Option<&str> {
+    token.get(..6)
+}
+
+pub(super) async fn make(
     services: Arc<Services>,
+    address: std::net::IpAddr,
     account: BareJid,
     password: String,
     invitation: Option<Box<str>>,
@@ -134,12 +149,13 @@ async fn make(
         }
     }
     let keys = administration.derive(password).await.ok_or(Condition::NotAcceptable)?;
+    let label = invitation.as_deref().and_then(invitation_label).map(str::to_owned);
     let claim = Claim::begin(administration, &account, invitation).await?;
     let reply = administration.ask(Key::User(account.clone()), Command::CreateAccount(keys)).await;
     claim.end(administration, &account, reply == Some(Reply::Done)).await;
     match reply {
         Some(Reply::Done) => {
-            tracing::info!(%account, "registered an account");
+            tracing::info!(%account, %address, invitation = label, "registered an account");
             Ok(())
         }
         Some(Reply::Exists) => Err(Condition::Conflict),

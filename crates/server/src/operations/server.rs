@@ -9,6 +9,7 @@ use stentor_net::federation::Federation;
 use stentor_net::{Certificates, Services};
 use stentor_runtime::Derive;
 use stentor_runtime::cluster::ClusterHandle;
+use stentor_store::Store;
 use stentor_upload::SlotKey;
 use tokio::sync::watch;
 
@@ -191,13 +192,25 @@ impl Server {
             process: std::process::id(),
             uptime_seconds: self.started.elapsed().as_secs(),
             hosts: config.hosts.iter().map(|host| host.domain.clone()).collect(),
+            services: services(&config),
             is_draining: *self.phase.borrow() != Phase::Running,
             sessions: Some(sessions),
         }
     }
 }
 
+/// The domains of this server that are no hosts.
+fn services(config: &Config) -> Vec<String> {
+    let of_hosts = config.hosts.iter().flat_map(|host| [host.rooms_at(), host.pubsub_at()]).flatten();
+    let components = config.components.secrets.keys().chain(config.components.names.values().flatten());
+    of_hosts.chain(components.cloned()).collect()
+}
+
 impl ControlHandler for Server {
+    fn store(&self) -> Option<Store> {
+        Some(self.connections.services.administration.store().clone())
+    }
+
     fn handle(&self, request: ControlRequest) -> ControlFuture<'_> {
         Box::pin(async move {
             match request {
@@ -237,6 +250,7 @@ impl ControlHandler for Server {
                     Ok(ControlResponse::Done)
                 }
                 ControlRequest::Backup { path } => self.operator.backup(path).await,
+                ControlRequest::BackupStream => Ok(ControlResponse::Done),
                 ControlRequest::ArchiveRead { jid, after } => self.operator.archive(jid, after).await,
                 ControlRequest::ArchiveDelete { jid, before } => {
                     self.operator.delete_archive(jid, before.as_deref()).await
