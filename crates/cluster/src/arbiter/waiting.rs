@@ -195,7 +195,7 @@ impl Returned {
 
 /// True if a returned event must not be sent again, because a later event of the same sender may have overtaken it.
 /// This is so for presence. The presence event is [declined], and its sender then sends its current presence.
-/// Messages name the message before them, and other stanzas need no order.
+/// Mail and the messages of rooms name the message before them. Other stanzas need no order.
 pub(crate) fn is_overtaken(event: &Event) -> bool {
     use PresenceType::{Available, Probe, Unavailable};
     let Event::Relay(stanza) = event else { return false };

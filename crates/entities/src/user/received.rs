@@ -50,11 +50,13 @@ const IQ: Option<Kind> = Some(Kind::Iq);
 
 /// Everything that sees a received stanza before its delivery, in order, each with the kind of stanza that it wants.
 const STEPS: &[(Option<Kind>, Take)] = &[
-    // First, since it removes an element that no other step may store or deliver.
+    // These two come first, since they remove elements that no other step may store or deliver.
     (MESSAGE, User::judge_author),
-    (MESSAGE, User::hold_behind_missed),
+    (ANY, User::follow_stay),
     (ANY, User::watch_remote_rooms),
     (MESSAGE, User::take_domain_return),
+    // Before the guards: the rights of a blocked account also end with it.
+    (MESSAGE, User::take_rights_message),
     // Before the guards: a user who blocks the component still gets its answers in the server's name.
     (IQ, User::take_delegated_answer),
     (ANY, User::apply_guards),

@@ -9,6 +9,7 @@ pub(crate) const ATTACHMENT_BITS: u32 = 61;
 /// The bits of a token that say what the attachment in its other bits waits for.
 const READ_AGAIN: u64 = 1 << ATTACHMENT_BITS;
 const RESUMPTION: u64 = 1 << 62;
+const SILENCE: u64 = READ_AGAIN | RESUMPTION;
 const ARRIVAL: u64 = 1 << 63;
 /// The first token of [`Timer::PushAwaited`].
 const PUSH_AWAITED: u64 = 256;
@@ -18,6 +19,8 @@ const PUSH_AWAITED: u64 = 256;
 pub(crate) enum Timer {
     /// Forwards unconfirmed messages again.
     Repeat,
+    /// Lets sessions go on that were held back.
+    Pace,
     /// Removes settled entries of received messages from the log.
     SettleReceived,
     /// Removes settled entries of sent messages from the log.
@@ -32,11 +35,15 @@ pub(crate) enum Timer {
     Resync,
     /// Removes old entries from the archive.
     Retention,
+    /// Begins the next round of publications at services.
+    Round,
+    /// Removes expired items from the account's nodes.
+    ItemExpiry,
     /// Asks rooms of other servers whether clients are still there.
     SelfPing,
     /// Ends questions to components that have waited too long.
     Delegation,
-    /// Ends the wait for messages that clients missed in rooms.
+    /// Repeats questions to rooms that have no answer.
     RoomCatchUp,
     /// Ends the wait for clients of contacts whose server was lost.
     DoubtedClients,
@@ -46,6 +53,8 @@ pub(crate) enum Timer {
     ReadAgain(u64),
     /// Ends the time in which the lost stream of this attachment can be resumed.
     Resumption(u64),
+    /// Ends the wait for the first element that the client of this attachment sends.
+    Silence(u64),
     /// Ends the wait for the first presence of this attachment.
     Arrival(u64),
 }
@@ -60,6 +69,7 @@ impl Timer {
     pub(crate) const fn token(self) -> u64 {
         match self {
             Self::Repeat => REPEAT,
+            Self::Pace => 20,
             Self::SettleReceived => 1,
             Self::Gathered => 2,
             Self::Online => 3,
@@ -67,6 +77,8 @@ impl Timer {
             Self::SettleSent => 5,
             Self::Resync => 6,
             Self::Retention => 7,
+            Self::Round => 32,
+            Self::ItemExpiry => 33,
             Self::SelfPing => 8,
             Self::Delegation => 9,
             Self::RoomCatchUp => 10,
@@ -74,6 +86,7 @@ impl Timer {
             Self::PushAwaited(number) => PUSH_AWAITED + number as u64,
             Self::ReadAgain(attachment) => READ_AGAIN | attachment,
             Self::Resumption(attachment) => RESUMPTION | attachment,
+            Self::Silence(attachment) => SILENCE | attachment,
             Self::Arrival(attachment) => ARRIVAL | attachment,
         }
     }
@@ -81,6 +94,7 @@ impl Timer {
     fn of(token: u64) -> Option<Self> {
         Some(match token {
             REPEAT => Self::Repeat,
+            20 => Self::Pace,
             1 => Self::SettleReceived,
             2 => Self::Gathered,
             3 => Self::Online,
@@ -88,11 +102,14 @@ impl Timer {
             5 => Self::SettleSent,
             6 => Self::Resync,
             7 => Self::Retention,
+            32 => Self::Round,
+            33 => Self::ItemExpiry,
             8 => Self::SelfPing,
             9 => Self::Delegation,
             10 => Self::RoomCatchUp,
             11 => Self::DoubtedClients,
             ARRIVAL.. => Self::Arrival(token - ARRIVAL),
+            SILENCE.. => Self::Silence(token - SILENCE),
             RESUMPTION.. => Self::Resumption(token - RESUMPTION),
             READ_AGAIN.. => Self::ReadAgain(token - READ_AGAIN),
             _ => Self::PushAwaited(u8::try_from(token.checked_sub(PUSH_AWAITED)?).ok()?),
@@ -106,6 +123,7 @@ impl User {
         let Some(timer) = Timer::of(token) else { return };
         match timer {
             Timer::Repeat => self.mail.repeat_due(now, effects),
+            Timer::Pace => self.pause_ends(now, effects),
             Timer::SettleReceived => self.settle_received(now, effects),
             Timer::SettleSent => self.settle_sent(now, effects),
             Timer::Gathered => self.stop_expecting(now, effects),
@@ -114,6 +132,7 @@ impl User {
             Timer::Resync => self.resend_next(effects),
             Timer::ReadAgain(attachment) => self.page(attachment, None, effects),
             Timer::Resumption(attachment) => self.expired(now, attachment, effects),
+            Timer::Silence(attachment) => self.only_listens(attachment, effects),
             Timer::Arrival(attachment) => {
                 let index = self.resources.iter().position(|resource| resource.attachment == attachment);
                 if let Some(index) = index {
@@ -132,7 +151,8 @@ mod tests {
     #[test]
     fn each_token_names_its_timer() {
         let last = (1 << ATTACHMENT_BITS) - 1;
-        let attachments = [READ_AGAIN, RESUMPTION, ARRIVAL].into_iter().flat_map(|kind| [kind, kind | last]);
+        let attachments =
+            [READ_AGAIN, RESUMPTION, SILENCE, ARRIVAL].into_iter().flat_map(|kind| [kind, kind | last]);
         for token in (0..2 * PUSH_AWAITED).chain(attachments) {
             assert!(Timer::of(token).is_none_or(|timer| timer.token() == token), "{token}");
         }

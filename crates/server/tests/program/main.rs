@@ -1,18 +1,22 @@
 //! The program as a process: start, stop, signals and exit codes.
 
+mod audit;
 mod authorities;
 mod bucket;
+mod columns;
 mod delegation;
 mod descriptors;
 mod fuzz;
 mod ipv6;
 mod json;
+mod listeners;
 mod postgres;
 mod process;
 mod rooms;
 mod saved;
 mod service;
 mod settings;
+mod threads;
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};

@@ -1,8 +1,8 @@
 //! Carries out the decisions of `stentor_cluster::arbiter` in the simulator, with its event queue.
 
 use super::Turn;
-use crate::abroad::{ARRIVE_AGAIN, Home, ToWire};
-use crate::client::{account, room};
+use crate::abroad::{Home, ToWire};
+use crate::client::{account, node_request, room};
 use crate::mail::Asked;
 use crate::member::Parcel;
 use crate::queue::End;
@@ -17,7 +17,8 @@ use stentor_engine::{
     Ask, Command, Epoch, Event, Key, Mail, MemberId, Password, PeerOrder, Query, Reply, Sent, SessionKey,
     Slot, ToSession, WriteSet,
 };
-use stentor_xmpp::{Jid, Stanza};
+use stentor_entities::Arrival;
+use stentor_xmpp::Jid;
 
 /// The open questions of one member.
 pub(crate) type Questions = Asks<Questioner>;
@@ -27,8 +28,8 @@ pub(crate) type Questions = Asks<Questioner>;
 pub(crate) enum Questioner {
     /// An operator who has asked about a user.
     Operator,
-    /// The other cluster, which has sent this stanza with this number on a connection.
-    Peer(u64, u64, Stanza),
+    /// The other cluster, which has sent the stanza with this number on a connection.
+    Peer(u64, u64),
 }
 
 impl Asker for Questioner {
@@ -169,11 +170,8 @@ impl Driver for Turn<'_> {
     }
 
     fn reply(&mut self, asker: Questioner, reply: Reply) {
-        if let Questioner::Peer(connection, number, stanza) = asker {
-            return match reply {
-                Reply::Done => self.stage.handled(connection, number),
-                _ => self.stage.after(ARRIVE_AGAIN, InMember::Foreign(connection, number, stanza)),
-            };
+        if let Questioner::Peer(connection, number) = asker {
+            return self.stage.after(0, InMember::Delivered(connection, number, reply));
         }
         self.stage.coverage.answers += 1;
         if !matches!(reply, Reply::Account { .. } | Reply::Failed) {
@@ -191,6 +189,13 @@ impl Driver for Turn<'_> {
         let users = (0..self.stage.plan.accounts).map(|number| Key::User(account(number)));
         // A simulation with a crowd has no accounts to check here, and no room.
         let all = users.chain((self.stage.plan.accounts > 0).then(|| Key::Room(room())));
+        let node = self.stage.devices.as_ref().and_then(|_| {
+            match self.arbiter.hosts.arrival(node_request(account(0).as_str(), "", "<items node='n'/>")) {
+                Arrival::Deliver(key, _) => Some(key),
+                Arrival::Relay(..) | Arrival::Drop => None,
+            }
+        });
+        let all = all.chain(node);
         let concerned: Vec<Key> = all.filter(|key| slots.contains(&key.slot())).collect();
         for user in concerned {
             let settle = Event::Command(Ask(0), Command::Settle);

@@ -81,6 +81,10 @@ impl Archived for User {
         &self.ids
     }
 
+    fn lead(&self) -> u64 {
+        self.mail.lead()
+    }
+
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
         let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         if let Some(with) = with {
@@ -118,7 +122,8 @@ impl User {
             return Source::Passing;
         };
         let is_for_other = waiting.named.as_deref().is_some_and(|name| {
-            name != resource.name() && self.resources.iter().any(|other| other.name() == name)
+            let exists = || self.resources.iter().any(|other| other.name() == name);
+            name != resource.name() && (waiting.is_of_device || (!waiting.is_shared && exists()))
         });
         if is_for_other {
             return Source::Passing;

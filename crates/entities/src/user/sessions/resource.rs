@@ -73,15 +73,15 @@ pub(crate) struct Resource {
     pub paged: Seldom<Vec<LogId>>,
     /// Data that features remember for it.
     pub switches: Switches,
-    /// The last message that its client got in each room. `None` if it was in no room yet, and outside a cluster.
+    /// Its stays in rooms of this server. `None` if it was in no room yet.
     pub heard: Option<Box<Heard>>,
 }
 
 /// How a resource gets stored messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reading {
-    /// Not yet. The client has sent nothing since it was bound. If the connection ends, the client may never have
-    /// read from it.
+    /// Not yet. The client was bound a moment ago, and has sent nothing since. If the connection ends, the client may
+    /// never have read from it.
     Silent,
     /// Not yet. Older messages are stored for the account, and the client gets them after its first presence. If that
     /// does not come soon, messages to its full address are delivered without them.
@@ -225,9 +225,6 @@ impl Resource {
         effects: &mut Effects,
     ) -> bool {
         let entry = source.entry();
-        if let Some(heard) = &mut self.heard {
-            heard.note(&bytes);
-        }
         let is_settled = self.management.is_none();
         if is_settled {
             source.taken();

@@ -67,6 +67,9 @@ impl Peers for Direct {
     }
 }
 
+/// The threads of each member. Each reports the end of its handover.
+pub(crate) const ARBITERS: usize = 3;
+
 pub(crate) struct Member {
     pub runtime: Runtime,
     pub reports: mpsc::UnboundedReceiver<Report>,
@@ -109,7 +112,14 @@ pub(crate) async fn pair() -> Pair {
         let name = id.0.to_string().into();
         empty.join(
             id,
-            MemberInfo { name, link: address, gossip: address, weight: 1, wire: (1, 1), settings: 0 },
+            MemberInfo {
+                name,
+                link: address,
+                gossip: address,
+                weight: 1,
+                wire: stentor_cluster::wire::Version::RANGE,
+                settings: 0,
+            },
         );
     }
     let table = change(&empty, Slot::all().map(|slot| (slot, A)).collect());
@@ -124,7 +134,8 @@ pub(crate) async fn pair() -> Pair {
         let peers = Arc::new(Direct { dead, me, others, reports: sender, log, is_full });
         let membership = Membership::member(me, Arc::clone(&table), peers);
         let store = Store::over(Box::new(backend.clone())).expect("the threads start");
-        let runtime = Runtime::start(2, membership, Arc::clone(&hosts), store, Arc::new(|_| None)).await;
+        let runtime =
+            Runtime::start(ARBITERS as u16, membership, Arc::clone(&hosts), store, Arc::new(|_| None)).await;
         members.push(Member { runtime: runtime.expect("it starts"), reports });
     }
     let b = members.pop().expect("two");
