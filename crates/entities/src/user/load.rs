@@ -3,7 +3,7 @@
 use super::account::{Account, CREDENTIALS, DISABLED, Disabled};
 use super::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
 use super::contacts::Item;
-use super::messages::{TAKEN, TAKEN_MAX};
+use super::messages::TAKEN;
 use super::sessions::RESTING;
 use super::timer::{ATTACHMENT_BITS, Timer};
 use super::{FEATURES, User};
@@ -17,9 +17,9 @@ use stentor_engine::{
 };
 use stentor_xmpp::{Condition, ErrorType, Jid, StanzaError, StreamCondition, StreamError};
 
-const RECORDS_MAX: u32 = 20_000;
-/// Log entries that no limit counts.
-const LOG_SPARE: usize = 4_096;
+/// Records of one collection, and open log entries, that are loaded. Further ones would be lost, so this is far above
+/// what the highest settings allow. It does not follow the settings, since an operator can lower them.
+const ROWS_MAX: u32 = 10_000_000;
 /// Milliseconds for which the number of handled stanzas is remembered after a stream has ended.
 const STREAMS_KEPT: u64 = 24 * 3_600 * 1_000;
 /// Ended streams of one account that are remembered.
@@ -49,14 +49,7 @@ pub(crate) struct Over {
 
 /// The questions to the store before the first event.
 pub(crate) fn queries(hosts: &Hosts) -> Vec<Query> {
-    let limits = &hosts.limits;
-    // This covers everything that can be there: waiting messages with errors, messages under way, and entries that
-    // stay for other clients. The rest covers settled entries that are not removed yet, and subscription requests
-    // with their answers.
-    let waiting = limits.offline_messages_max.max(limits.online_messages_max);
-    let waiting = waiting + limits.outbox_max + limits.errors_max + TAKEN_MAX;
-    let log = u32::try_from(waiting + limits.outbox_max + LOG_SPARE).unwrap_or(u32::MAX);
-    let all = |collection| Query::Records { collection, after: None, limit: RECORDS_MAX };
+    let all = |collection| Query::Records { collection, after: None, limit: ROWS_MAX };
     let mut queries = vec![
         Query::Record { collection: ACCOUNT, key: CREDENTIALS.into() },
         all(ROSTER),
@@ -66,7 +59,7 @@ pub(crate) fn queries(hosts: &Hosts) -> Vec<Query> {
         all(STREAMS),
         Query::Tail,
         all(LOG),
-        Query::LogOpen { limit: log },
+        Query::LogOpen { limit: ROWS_MAX },
     ];
     queries.push(all(ONLINE));
     if !hosts.is_clustered {
