@@ -302,7 +302,9 @@ impl User {
             Ok(Reply::Itself) => None,
             // A request that has its turn was counted already.
             Ok(Reply::Ask(..) | Reply::InTurn(_)) if !has_turn && self.is_full_for(stanza) => {
-                stanza.error_reply(Condition::ResourceConstraint.into())
+                let text =
+                    format!("{WAITING_MAX} requests with {WAITING_BYTES_MAX} bytes can be under way at once");
+                stanza.error_reply(StanzaError::new(Condition::ResourceConstraint).with_text(text))
             }
             Ok(Reply::InTurn(handler)) => {
                 self.waiting.turns.push_back((origin, stanza.clone(), handler));

@@ -1,5 +1,7 @@
 //! RFC 6121 2: rosters.
 
+use crate::client::matches;
+use crate::scene::error_saying;
 use crate::{Scene, error};
 use stentor_engine::Command;
 use stentor_entities::UserLimits;
@@ -117,7 +119,11 @@ fn errors() {
         set(&mut scene, item);
         let head = "<iq to='alice@a.example/x' type='error' id='s'>";
         let got = scene.take(X);
-        assert_eq!(got, [error(head, kind, condition)], "RFC 6121 2.3.3: {row}");
+        let expected = match condition {
+            "not-acceptable" => error_saying(head, kind, condition, " "),
+            _ => error(head, kind, condition),
+        };
+        assert!(matches!(&*got, [got] if matches(got, &expected)), "RFC 6121 2.3.3: {row}: {got:?}");
         scene.gets(Y, &[]);
     }
     let (get, empty) = roster("", VERSION, "");
@@ -208,15 +214,31 @@ fn items_are_limited() {
     scene.clear();
     set(&mut scene, "<item jid='three@b.example'/>");
     let head = "<iq to='alice@a.example/x' type='error' id='s'>";
-    scene.gets(X, &[&error(head, "wait", "resource-constraint")]);
+    scene.gets(X, &[&error_saying(head, "wait", "resource-constraint", "2 contacts")]);
     for kind in ["subscribe", "subscribed"] {
         scene.sends(X, &format!("<presence to='three@b.example' type='{kind}' id='4'/>"));
         let head = "<presence to='alice@a.example/x' from='three@b.example' type='error' id='4'>";
-        scene.gets(X, &[&error(head, "wait", "resource-constraint")]);
+        scene.gets(X, &[&error_saying(head, "wait", "resource-constraint", "2 contacts")]);
     }
     set(&mut scene, "<item jid='one@b.example' name='1'/>");
     scene.gets(
         X,
         &["<iq …ver='…'><item jid='one@b.example' name='1' subscription='none'/></query></iq>", DONE],
     );
+}
+
+/// The settings allow 100,000 contacts.
+#[test]
+fn very_large_roster_is_loaded_whole() {
+    const CLIENT: &str = "many@a.example/x";
+    let mut scene = Scene::new();
+    scene.account("many@a.example");
+    for number in 0..20_100 {
+        let jid = crate::scene::bare(&format!("{number}@far.example"));
+        scene.command("many@a.example", Command::AddContact { jid, name: String::new() });
+    }
+    scene.restarts();
+    scene.connects(CLIENT);
+    scene.sends(CLIENT, "<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
+    assert_eq!(scene.take(CLIENT).concat().matches("<item ").count(), 20_100);
 }

@@ -10,7 +10,7 @@ mod others;
 mod resting;
 mod stored;
 
-pub(crate) use answers::error;
+pub(crate) use answers::{error, error_saying};
 
 use crate::client::{Client, matches};
 use std::collections::{BTreeMap, VecDeque};

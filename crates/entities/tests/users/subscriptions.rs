@@ -306,3 +306,23 @@ fn presence_follows_a_late_approval() {
         ],
     );
 }
+
+#[test]
+fn request_beyond_a_limit_gets_an_error() {
+    let mut scene = Scene::new();
+    scene.account("star@a.example");
+    let mut asks = |number: usize, status: &str| {
+        let fan = format!("fan{number}@b.example/x");
+        scene.account(crate::scene::bare(&fan).as_str());
+        scene.connects(&fan);
+        scene.sends(&fan, "<presence/>");
+        scene.sends(
+            &fan,
+            &format!("<presence to='star@a.example' type='subscribe'><status>{status}</status></presence>"),
+        );
+        scene.take(&fan).into_iter().find(|stanza| stanza.contains("type='error'"))
+    };
+    assert!(asks(0, &"x".repeat(9_000)).unwrap().contains("8192 bytes"));
+    (1..=500).for_each(|number| assert_eq!(asks(number, "hi"), None));
+    assert!(asks(501, "hi").unwrap().contains("500 requests"));
+}

@@ -8,7 +8,7 @@ use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{BareJid, Condition, IqType, Stanza, ns};
+use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -28,6 +28,12 @@ const NAME_BYTES_MAX: usize = 1_023;
 const GROUPS_MAX: usize = 64;
 
 impl User {
+    /// The error for a contact that finds no room on the roster.
+    pub(super) fn roster_full(&self) -> StanzaError {
+        let text = format!("the roster can have {} contacts", self.hosts.limits.roster_items_max);
+        StanzaError::new(Condition::ResourceConstraint).with_text(text)
+    }
+
     /// A roster get (2.2), which also asks for pushes, or a roster set (2.3 to 2.5).
     fn roster_iq(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
         match request.kind {
@@ -89,14 +95,14 @@ impl User {
         let mut item = match self.roster.get(&jid) {
             Some(item) => item.clone(),
             None if self.roster.visible() >= self.hosts.limits.roster_items_max => {
-                return Err(Condition::ResourceConstraint.into());
+                return Err(self.roster_full());
             }
             None => Item::new(jid),
         };
         item.name = given.attribute("name").filter(|name| !name.is_empty()).map(Into::into);
         item.set_groups(groups(given)?);
         if item.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES_MAX) {
-            return Err(Condition::NotAcceptable.into());
+            return Err(beyond(format!("the name of a contact may have {NAME_BYTES_MAX} bytes")));
         }
         item.is_listed = true;
         // A component (XEP-0356) decides for its own addresses, so nobody has to approve.
@@ -169,17 +175,25 @@ impl User {
     }
 }
 
+/// The error for an item that is beyond the limit in this text (2.3.3).
+fn beyond(text: String) -> StanzaError {
+    StanzaError::new(Condition::NotAcceptable).with_text(text)
+}
+
 /// The groups of an item (2.1.2.6). None may be empty, too long, or there twice.
-fn groups(item: Node<'_>) -> Result<Vec<Box<str>>, Condition> {
+fn groups(item: Node<'_>) -> Result<Vec<Box<str>>, StanzaError> {
     let mut groups: Vec<Box<str>> = Vec::new();
     for group in item.children().filter(|child| child.is("group", ns::ROSTER)) {
         let name: Box<str> = group.text().into();
         // 2.3.3.
-        if name.is_empty() || name.len() > NAME_BYTES_MAX || groups.len() >= GROUPS_MAX {
-            return Err(Condition::NotAcceptable);
+        if name.is_empty() || name.len() > NAME_BYTES_MAX {
+            return Err(beyond(format!("the name of a group must have 1 to {NAME_BYTES_MAX} bytes")));
+        }
+        if groups.len() >= GROUPS_MAX {
+            return Err(beyond(format!("a contact can be in {GROUPS_MAX} groups")));
         }
         if groups.contains(&name) {
-            return Err(Condition::BadRequest);
+            return Err(Condition::BadRequest.into());
         }
         groups.push(name);
     }

@@ -6,12 +6,12 @@ use super::roster::Item;
 use crate::Responsible;
 use crate::user::User;
 use stentor_engine::{Effects, Event, Now};
-use stentor_xmpp::{BareJid, Condition, Kind, PresenceType, Stanza};
+use stentor_xmpp::{BareJid, Condition, Kind, PresenceType, Stanza, StanzaError};
 
-/// Requests that may wait for the user's answer, without those of contacts on the roster. Further ones are ignored,
+/// Requests that may wait for the user's answer, without those of contacts on the roster. Further ones are refused,
 /// so that mass requests cannot exhaust the server (3.1.3).
 const REQUESTS_MAX: usize = 500;
-/// Bytes of a request that is stored completely. Of a longer one, only its existence is stored.
+/// Bytes of a request. It is stored until the user answers.
 const REQUEST_BYTES_MAX: usize = 8 * 1024;
 
 impl User {
@@ -46,8 +46,13 @@ impl User {
         let limits = &self.hosts.limits;
         let is_full =
             is_new && change.subscription.needs_item() && self.roster.visible() >= limits.roster_items_max;
-        if is_full || (change.route && self.mail.is_full(limits, &target)) {
-            return self.refuse(index, &stanza, Condition::ResourceConstraint, effects);
+        if is_full {
+            return self.refuse(index, &stanza, self.roster_full(), effects);
+        }
+        if change.route && self.mail.is_full(limits, &target) {
+            let text = "too many of your stanzas are still on their way";
+            let error = StanzaError::new(Condition::ResourceConstraint).with_text(text);
+            return self.refuse(index, &stanza, error, effects);
         }
         // 3.1.2: from bare JID to bare JID. This comes last, since an error must go to the full JID that sent the
         // stanza (RFC 6120 8.3.1).
@@ -62,6 +67,14 @@ impl User {
         self.move_to(item, change.subscription, change.push, effects);
         if change.notify == Some(Notify::Available) && !self.keeps_sent() {
             self.show_to(&contact, true, effects);
+        }
+    }
+
+    /// Answers a request that is beyond the limit in this text.
+    fn refuse_subscription(&self, request: &Stanza, text: String, effects: &mut Effects) {
+        if let Some(error) = request.error_reply(StanzaError::new(Condition::PolicyViolation).with_text(text))
+        {
+            self.route(error, effects);
         }
     }
 
@@ -88,10 +101,12 @@ impl User {
         let change = item.subscription.inbound(kind);
         if change.deliver && kind == SubscriptionType::Subscribe {
             if !item.is_visible() && self.roster.requests() >= REQUESTS_MAX {
-                return;
+                let text = format!("{REQUESTS_MAX} requests already wait for an answer of the recipient");
+                return self.refuse_subscription(&stanza, text, effects);
             }
             if stanza.size() > REQUEST_BYTES_MAX {
-                stanza.remove(|_| true);
+                let text = format!("a subscription request may have {REQUEST_BYTES_MAX} bytes");
+                return self.refuse_subscription(&stanza, text, effects);
             }
             item.set_request(Some(text(&stanza)));
         }

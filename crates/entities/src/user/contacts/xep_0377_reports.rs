@@ -73,6 +73,9 @@ impl User {
         if !comment.is_empty() {
             written.push_str("\nComment: ");
             written.push_str(cut(&comment, COMMENT_BYTES_MAX));
+            if comment.len() > COMMENT_BYTES_MAX {
+                written.push_str(&format!(" [cut after {COMMENT_BYTES_MAX} bytes]"));
+            }
         }
         let messages = ids(report).take(MESSAGES_MAX).map(|id| match self.ids.parse(id) {
             Some(id) => timestamp(time_of(id)),

@@ -23,8 +23,9 @@ pub(crate) const FEATURE: Feature = Feature {
 
 /// The name of the record of all tokens, in the collection `state`.
 const EXPECTED: &str = "expected contacts";
-/// Tokens of one account. When there are more, the oldest is removed.
-const TOKENS_MAX: usize = 100;
+/// Tokens of one account. When there are more, the oldest is removed. Its holder's request then waits for the
+/// user's answer, like any other.
+const TOKENS_MAX: usize = 1_000;
 
 /// Tokens that an account has given out, each with its expiry time.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use crate::user::iq::{Answer, Reply, Request};
 use serde::{Deserialize, Serialize};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, ns};
+use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
 
 /// See the module. Its requests have the namespace of the archive, which passes them on.
 pub(crate) const FEATURE: Feature = Feature {
@@ -84,7 +84,8 @@ pub(crate) fn preferences(user: &mut User, request: &Request<'_>, effects: &mut 
     if request.kind == IqType::Set {
         let given = Preferences::parse(&request.payload).ok_or(Condition::BadRequest)?;
         if given.always.len() + given.never.len() > ADDRESSES_MAX {
-            return Err(Condition::ResourceConstraint.into());
+            let text = format!("both lists together can have {ADDRESSES_MAX} addresses");
+            return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
         }
         effects.put(STATE, PREFERENCES, serde_json::to_vec(&given).unwrap_or_default());
         user.preferences = Some(Box::new(given));

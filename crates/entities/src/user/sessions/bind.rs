@@ -4,7 +4,7 @@ use super::resource::Resource;
 use crate::user::User;
 use core::net::IpAddr;
 use stentor_engine::{Effects, Now, SessionKey, ToSession};
-use stentor_xmpp::{Condition, StreamCondition};
+use stentor_xmpp::{Condition, StanzaError, StreamCondition};
 
 impl User {
     /// Binds a resource (RFC 6120 7). If it is in use, the newer session gets it (7.7.2.2, first choice). Usually
@@ -41,7 +41,8 @@ impl User {
             self.end_resource(now, index, Some(StreamCondition::Conflict.into()), effects);
         }
         if !self.makes_room(now, effects) {
-            return refuse(Condition::ResourceConstraint, effects);
+            let error = StanzaError::new(Condition::ResourceConstraint).with_text(self.resources_full());
+            return effects.session(session, ToSession::BindRefused(error));
         }
         self.ended.retain(|ended| *ended != jid);
         let attachment = self.next_attachment();
@@ -68,6 +69,11 @@ impl User {
             None => self.tell_stranger(session, effects),
         }
         asked_again.is_some()
+    }
+
+    /// The text for a client that finds no room.
+    pub(super) fn resources_full(&self) -> String {
+        format!("an account can have {} clients connected", self.hosts.limits.resources_max)
     }
 
     /// Makes room for one more resource, and returns whether there is room. If there are too many, the one whose

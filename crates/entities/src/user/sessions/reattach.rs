@@ -238,7 +238,8 @@ impl User {
             }
             self.end_resource(now, index, Some(StreamCondition::Conflict.into()), effects);
         } else if !self.makes_room(now, effects) {
-            let error = StreamCondition::ResourceConstraint.into();
+            let error =
+                StreamError::new(StreamCondition::ResourceConstraint).with_text(self.resources_full());
             effects.session(session, ToSession::End(error));
             return None;
         }

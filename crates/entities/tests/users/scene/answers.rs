@@ -1,5 +1,10 @@
 //! Answers of the server.
 
+/// The same as [`error`] as a pattern, with a text that has these words.
+pub(crate) fn error_saying(head: &str, kind: &str, condition: &str, words: &str) -> String {
+    error(head, kind, condition).replace("</error>", &format!("<text …{words}…</text></error>"))
+}
+
 /// The error that answers a stanza, as the server writes it.
 pub(crate) fn error(head: &str, kind: &str, condition: &str) -> String {
     let name = head.split_whitespace().next().unwrap_or_default().trim_start_matches('<');
