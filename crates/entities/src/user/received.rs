@@ -2,7 +2,7 @@
 //! with the rest.
 
 use super::User;
-use super::contacts::{SubscriptionType, hidden_from};
+use super::contacts::{SubscriptionType, hidden_from, unmarked};
 use super::feature::Passing;
 use super::iq::Origin;
 use super::messages::{Addressed, Available, Delivery, of_message};
@@ -178,7 +178,7 @@ impl User {
             }
         };
         if !self.has_room_for(delivery, stanza.size()) {
-            return self.refuse_kept(now, origin.client(), &stanza, Condition::ServiceUnavailable, effects);
+            return self.refuse_kept(now, origin.client(), &stanza, self.inbox_full(), effects);
         }
         let counted = origin.client().and_then(|index| self.resources.get_mut(index)?.logged());
         if let Some(mark) = mark {
@@ -208,9 +208,11 @@ impl User {
         }
         let decision = self.decide(Passing::Received, stanza);
         if is_kept || delivery == Delivery::Offline {
-            if !self.has_room_for(delivery, stanza.size()) {
+            if !self.has_room_for(delivery, stanza.size())
+                && !self.make_room_in_inbox(stanza, decision.is_archived)
+            {
                 // XEP-0160 3: if the queue is full, the message is refused before anything is written.
-                return refused(Condition::ServiceUnavailable);
+                return Outcome::Refused(self.inbox_full());
             }
             let whom = if delivery == Delivery::Named { For::Named } else { For::Any };
             self.take_in(Entry::new(now, Way::In(whom), stanza.clone()), effects);
@@ -248,7 +250,8 @@ impl User {
             None if kind == PresenceType::Probe => self.probed(now, stanza, effects),
             None if self.repeats_known_end(now, stanza) => {}
             None => {
-                let (stanza, hidden) = hidden_from(stanza);
+                let stanza = unmarked(stanza);
+                let (stanza, hidden) = hidden_from(&stanza);
                 self.show_contact(&stanza, effects);
                 self.learn_from_contact(now, &stanza, effects);
                 self.notified(&stanza, &hidden, effects);

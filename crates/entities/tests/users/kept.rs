@@ -153,7 +153,7 @@ fn message_beyond_the_quota_is_refused() {
             scene.sends(B, &chat("alice@a.example", id));
             let head =
                 format!("<message to='bob@b.example/x' from='alice@a.example' type='error' id='{id}'>");
-            scene.gets(B, &[&error(&head, "cancel", "service-unavailable")]);
+            scene.gets(B, &[&crate::scene::error_saying(&head, "cancel", "service-unavailable", "at most")]);
         }
         assert_eq!(scene.rows("alice@a.example"), rows, "S113: no row");
         assert_eq!(scene.log("alice@a.example").len(), 2);
@@ -179,7 +179,7 @@ fn quota_of_zero_does_not_stop_online_users() {
         scene.closes(A);
         scene.sends(B, &chat("alice@a.example", "2"));
         let head = "<message to='bob@b.example/x' from='alice@a.example' type='error' id='2'>";
-        scene.gets(B, &[&error(head, "cancel", "service-unavailable")]);
+        scene.gets(B, &[&crate::scene::error_saying(head, "cancel", "service-unavailable", "at most")]);
         assert_settled(&mut scene);
     }
 }

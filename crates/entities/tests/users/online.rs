@@ -374,3 +374,13 @@ fn single_server_keeps_no_presence_records() {
     let clustered = Scene::clustered(&[A]);
     assert_eq!(alone.rows(ALICE) + 1, clustered.rows(ALICE));
 }
+
+/// RFC 6121 8.5.2.1.2, 8.5.3.1: only the repeats of the server itself are dropped.
+#[test]
+fn every_unavailable_of_a_client_is_delivered() {
+    let mut scene = friends();
+    for to in [BOB, BOB, B, B] {
+        scene.sends(A, &format!("<presence to='{to}' type='unavailable'/>"));
+        scene.gets(B, &[&format!("<presence to='{to}' from='{A}' type='unavailable'/>")]);
+    }
+}

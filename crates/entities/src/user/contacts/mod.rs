@@ -13,7 +13,7 @@ mod xep_0377_reports;
 mod xep_0379_preauth;
 
 pub(crate) use online::Online;
-pub(crate) use presence_resync::{GIVEN_LATELY, Gone, Owed};
+pub(crate) use presence_resync::{GIVEN_LATELY, Gone, Owed, unmarked};
 pub(crate) use rfc_6121_presence::bare_presence;
 pub(crate) use rfc_6121_roster::FEATURE as ROSTER;
 pub(crate) use rfc_6121_subscription::{State, SubscriptionType};

@@ -9,10 +9,14 @@ use super::rfc_6121_presence::bare_presence;
 use crate::user::User;
 use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
+use std::borrow::Cow;
 use std::collections::VecDeque;
-use stentor_engine::{Effects, Now};
+use stentor_engine::{Effects, Key, Now};
+use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Condition, FullJid, Jid, Kind, PresenceType, Stanza, ns};
 
+/// The namespace of the mark on presence that a client has directed to an account.
+const DIRECTED: &str = "urn:stentor:directed:1";
 /// The id of probes that ask again. The answer also has the resources that ended lately.
 pub(crate) const AGAIN: &str = "once-more";
 /// The id of probes that only ask which resources are available.
@@ -210,10 +214,25 @@ impl User {
         }
     }
 
-    /// True if this presence only repeats that a resource has ended, and clients know that. A single server never
-    /// repeats it.
+    /// True if this presence only repeats that a resource has ended, and clients know that. Only members of this
+    /// cluster are taken to repeat it. What a client or another server sends is always delivered.
     pub(crate) fn repeats_known_end(&mut self, now: Now, presence: &Stanza) -> bool {
-        self.hosts.is_clustered && self.gone.knows(now, presence)
+        let is_remote = |from: &Jid| matches!(self.hosts.entity_of(from), Some(Key::Domain(_)));
+        self.hosts.is_clustered
+            && self.gone.knows(now, presence)
+            && !presence.has_child("directed", DIRECTED)
+            && !presence.from().is_some_and(is_remote)
+    }
+
+    /// Marks `unavailable` that a client directs to an account of this cluster, so that it is not taken for a repeat.
+    pub(super) fn mark_directed(&self, presence: &mut Stanza) {
+        let is_account = |to: &Jid| matches!(self.hosts.entity_of(to), Some(Key::User(_)));
+        if self.hosts.is_clustered
+            && presence.presence_type() == PresenceType::Unavailable
+            && presence.to().is_some_and(is_account)
+        {
+            presence.push(&ElementBuilder::new("directed", DIRECTED).build());
+        }
     }
 
     /// Unavailable presence of the resources that ended lately.
@@ -230,6 +249,16 @@ impl User {
         }
         self.ended.push(jid);
     }
+}
+
+/// Presence as clients get it, without the mark of [`User::mark_directed`].
+pub(crate) fn unmarked(presence: &Stanza) -> Cow<'_, Stanza> {
+    if presence.presence_type() != PresenceType::Unavailable || !presence.has_child("directed", DIRECTED) {
+        return Cow::Borrowed(presence);
+    }
+    let mut presence = presence.clone();
+    presence.remove(|child| child.namespace == DIRECTED);
+    Cow::Owned(presence)
 }
 
 fn is_gone(resource: &FullJid) -> Stanza {

@@ -9,7 +9,7 @@ use crate::user::sessions::{Available, Source};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{Effects, Key, Now};
-use stentor_xmpp::{BareJid, Condition, Jid, PresenceType, Stanza};
+use stentor_xmpp::{BareJid, Condition, Jid, PresenceType, Stanza, StanzaError};
 
 /// Recipients of one resource's directed presence. All of them must be notified when it ends.
 const DIRECTED_MAX: usize = 1_000;
@@ -325,12 +325,16 @@ impl User {
             let gets_broadcast = is_subscribed && resource.presence.is_some();
             if !gets_broadcast && is_served {
                 if !resource.note_directed(to, DIRECTED_MAX) {
-                    return self.refuse(index, &stanza, Condition::ResourceConstraint, effects);
+                    let text =
+                        format!("a client can direct presence to {DIRECTED_MAX} addresses, rooms included");
+                    let error = StanzaError::new(Condition::ResourceConstraint).with_text(text);
+                    return self.refuse(index, &stanza, error, effects);
                 }
                 resource.show(effects);
                 self.record_online(now, index, true, effects);
             }
         }
+        self.mark_directed(&mut stanza);
         self.relay_or_refuse(index, stanza, effects);
     }
 

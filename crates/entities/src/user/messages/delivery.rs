@@ -9,7 +9,7 @@
 //! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
 //! lost before their sessions have it, they get it from the next user.
 
-use super::inbox::is_of_device;
+use super::inbox::{TAKEN_MAX, is_of_device};
 use super::xep_0359_stanza_ids;
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0203_delay;
@@ -19,8 +19,8 @@ use crate::user::sessions::{Reading, Resource, Source};
 use crate::user::timer::Timer;
 use bytes::Bytes;
 use core::ops::RangeBounds;
-use stentor_engine::{Effects, LogId, LogRow, Query};
-use stentor_xmpp::Stanza;
+use stentor_engine::{Effects, LogId, LogRow, Now, Query, ToSession};
+use stentor_xmpp::{Stanza, StreamCondition, StreamError};
 
 /// Entries that a resource reads at once while it catches up.
 const PAGE: u32 = 50;
@@ -179,6 +179,31 @@ impl User {
         let lagging = self.resources.iter().filter(is_lagging);
         let lagging = lagging.map(|resource| resource.reached).min();
         self.settled.extend(self.inbox.sweep(range, lagging));
+        let excess = self.inbox.excess();
+        if excess.is_empty() {
+            return;
+        }
+        for index in 0..self.resources.len() {
+            let is_missed = excess.iter().any(|id| self.is_due(*id, index));
+            if let Some(resource) = self.resources.get_mut(index) {
+                resource.is_overrun |= is_missed && matches!(resource.reading, Reading::CatchingUp(_));
+            }
+        }
+        self.settled.extend(self.inbox.remove_taken(&excess));
+    }
+
+    /// Called after each event. Ends the streams that have a gap. A client notices none on a stream that goes on, but
+    /// reads the archive after a new login.
+    pub(crate) fn end_overrun(&mut self, now: Now, effects: &mut Effects) {
+        while let Some(index) = self.resources.iter().position(|resource| resource.is_overrun) {
+            // Without its session the resource counts as lost, so its client is reminded of its rooms.
+            if let Some(session) = self.resources.get_mut(index).and_then(|it| it.session.take()) {
+                let text = format!("your other clients are more than {TAKEN_MAX} messages ahead");
+                let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
+                effects.session(session, ToSession::End(error));
+            }
+            self.end_resource(now, index, None, effects);
+        }
     }
 
     /// A resource no longer keeps this entry. If no client has it, it waits again.

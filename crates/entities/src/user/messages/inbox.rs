@@ -1,5 +1,6 @@
 //! Received messages that are not settled: the log entries with `way='in'`.
 
+use super::overflow::is_marker;
 use super::rfc_6121_delivery::Delivery;
 use super::xep_0359_stanza_ids::Whispered;
 use crate::mail::entry::{Entry, For, Way};
@@ -11,12 +12,12 @@ use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Confirm, Effects, Forward, Key, LogId, Now, StreamId};
-use stentor_xmpp::{Condition, Kind, Stanza};
+use stentor_xmpp::{Kind, Stanza};
 
 /// Entries that one client has, and that stay in the log for the account's other clients. When there are more, the
-/// oldest are removed, and slower clients miss them. Entries that are under way to a client still arrive, unless the
-/// user is lost.
-pub(crate) const TAKEN_MAX: usize = 1_000;
+/// oldest are removed, and the streams of clients that would miss them end. Entries that are under way to a client
+/// still arrive, unless the user is lost.
+pub(super) const TAKEN_MAX: usize = 1_000;
 /// The key of the record of such entries, in the collection `state`.
 pub(crate) const TAKEN: &str = "taken";
 
@@ -31,14 +32,14 @@ pub(crate) struct Inbox {
     /// True if the record exists.
     is_recorded: bool,
     /// Bytes of the entries that no client has.
-    bytes: usize,
+    pub(super) bytes: usize,
     /// The last private message from a room.
     pub(super) whispered: Option<Box<Whispered>>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Waiting {
-    bytes: usize,
+    pub(super) bytes: usize,
     /// The number of resources that were sent it, and may still acknowledge it.
     pub(crate) holders: u32,
     /// True if a client has the message. Then it only stays for others that still have to read or acknowledge it.
@@ -52,7 +53,9 @@ pub(crate) struct Waiting {
     /// True if the entry is the error for a message that this user sent.
     pub(crate) is_error: bool,
     /// True if the entry stays in the log after it is settled.
-    is_archived: bool,
+    pub(super) is_archived: bool,
+    /// True if the entry is only a read marker or a receipt.
+    pub(super) is_marker: bool,
     /// For a message to oneself: the stream that brought it, and its number there.
     counted: Option<(StreamId, u64)>,
     /// For an error: the mark of the message that it answers.
@@ -105,6 +108,7 @@ impl Inbox {
             is_shared: false,
             is_error,
             is_archived,
+            is_marker: is_marker(&entry.stanza),
             counted,
             answers,
         };
@@ -186,8 +190,7 @@ impl Inbox {
     }
 
     /// Removes entries of a range that a client has and no other needs. Some resources still have to read what
-    /// follows `lagging`, so later entries stay. If there are too many entries that a client has, the oldest of all
-    /// are removed too. Returns the removed entries.
+    /// follows `lagging`, so later entries stay. Returns the removed entries.
     pub(super) fn sweep(&mut self, range: impl RangeBounds<LogId>, lagging: Option<LogId>) -> Vec<Settled> {
         if self.taken == 0 {
             return Vec::new();
@@ -195,11 +198,22 @@ impl Inbox {
         let is_settled = |id: &LogId, waiting: &mut Waiting| {
             waiting.is_taken && waiting.holders == 0 && lagging.is_none_or(|lagging| *id <= lagging)
         };
-        let mut swept: Vec<_> = self.waiting.extract_if(range, is_settled).collect();
-        let excess = (self.taken - swept.len()).saturating_sub(TAKEN_MAX);
-        if excess > 0 {
-            swept.extend(self.waiting.extract_if(.., |_, waiting| waiting.is_taken).take(excess));
-        }
+        let swept = self.waiting.extract_if(range, is_settled).collect();
+        self.settled(swept)
+    }
+
+    /// The oldest entries that a client has, as far as there are too many.
+    pub(super) fn excess(&self) -> Vec<LogId> {
+        self.taken().take(self.taken.saturating_sub(TAKEN_MAX)).collect()
+    }
+
+    /// Removes entries that a client has, even if others need them. Returns them.
+    pub(super) fn remove_taken(&mut self, ids: &[LogId]) -> Vec<Settled> {
+        let removed = ids.iter().filter_map(|id| self.waiting.remove_entry(id)).collect();
+        self.settled(removed)
+    }
+
+    fn settled(&mut self, swept: Vec<(LogId, Waiting)>) -> Vec<Settled> {
         self.taken -= swept.len();
         if self.taken == 0 {
             self.unrecorded = 0;
@@ -305,7 +319,7 @@ impl User {
         let Some(stanza) = Stanza::from_bytes(bytes) else { return };
         if self.has_room(stanza.size()) {
             self.append_in(&Entry::new(now, Way::In(For::Any), stanza), effects);
-        } else if let Some(error) = stanza.error_reply(Condition::ServiceUnavailable.into()) {
+        } else if let Some(error) = stanza.error_reply(self.inbox_full()) {
             self.route(error, effects);
         }
     }

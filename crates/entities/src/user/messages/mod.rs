@@ -3,6 +3,7 @@
 mod copies;
 mod delivery;
 mod inbox;
+mod overflow;
 mod rfc_6121_delivery;
 mod settle;
 mod stranded;
@@ -12,7 +13,7 @@ mod xep_0359_stanza_ids;
 mod xep_0441_preferences;
 
 pub(crate) use copies::Missed;
-pub(crate) use inbox::{Inbox, TAKEN, TAKEN_MAX};
+pub(crate) use inbox::{Inbox, TAKEN};
 pub(crate) use rfc_6121_delivery::{Addressed, Available, Delivery, of_message};
 pub(crate) use stranded::Stranded;
 pub(crate) use xep_0280_carbons::{FEATURE as CARBONS, Uncopied};

@@ -63,6 +63,8 @@ pub(crate) struct Resource {
     /// room before it has acknowledged these.
     pub takes_errors: bool,
     pub reading: Reading,
+    /// True if messages that it still had to read were removed, since other clients are far ahead.
+    pub is_overrun: bool,
     /// The last log entry that it has handled. It gets all later entries, even if another client has them. It gets
     /// earlier ones only if no client has them.
     pub reached: LogId,
@@ -124,6 +126,8 @@ pub(crate) struct Management {
     pub is_named: bool,
     /// Seconds for which it can be resumed.
     pub max: u32,
+    /// How full the queue of a sleeping client was after its last compaction, in percent of its limits.
+    pub compacted: u16,
     /// Inbound stanzas before `<enable/>`.
     pub unmanaged: u64,
     /// The stanzas that the client has not acknowledged.
@@ -146,6 +150,7 @@ impl Management {
             is_named: is_resumable,
             is_overfull: false,
             max,
+            compacted: 0,
             unmanaged,
             queue,
             durable: 0,
@@ -182,6 +187,7 @@ impl Resource {
             directed: None,
             takes_errors: false,
             reading: Reading::Live,
+            is_overrun: false,
             reached: LogId(0),
             missed: None,
             paged: Seldom::default(),

@@ -1,0 +1,70 @@
+//! The inbox of an account that is away for long. When it is full, older messages give way if nobody misses them:
+//! read markers and receipts first. For a contact's message, also those that the archive has. These stay there, and
+//! are no longer sent at the next login. If nothing can give way, the new message is refused (XEP-0160 3).
+
+use super::inbox::Waiting;
+use crate::user::User;
+use crate::user::sessions::Resource;
+use stentor_engine::LogId;
+use stentor_xmpp::{Condition, Stanza, StanzaError, ns};
+
+/// Texts give way only if at least this many messages wait. Under a lower limit, a client that does not read the
+/// archive would miss most of them, so senders get errors instead.
+const WAITING_MIN: usize = 100;
+
+/// True if a message is only a read marker (XEP-0333) or a receipt (XEP-0184).
+pub(super) fn is_marker(stanza: &Stanza) -> bool {
+    let mut has_marker = false;
+    let has_no_more = stanza.children().all(|child| match (child.namespace, child.name) {
+        (ns::MARKERS, "received" | "displayed" | "acknowledged") | (ns::RECEIPTS, "received") => {
+            has_marker = true;
+            true
+        }
+        (ns::HINTS | ns::CHAT_STATES | ns::STANZA_IDS | ns::DELAY, _) | (ns::CLIENT, "thread") => true,
+        _ => false,
+    });
+    has_marker && has_no_more
+}
+
+impl User {
+    /// The error for a message that finds no room.
+    pub(crate) fn inbox_full(&self) -> StanzaError {
+        let (messages, bytes) = (self.hosts.limits.offline_messages_max, self.hosts.limits.offline_bytes_max);
+        let text = format!("at most {messages} messages with {bytes} bytes can wait for the recipient");
+        StanzaError::new(Condition::ServiceUnavailable).with_text(text)
+    }
+
+    /// Makes room for a message in a full inbox, and returns whether there is room. Nothing gives way while a client
+    /// reads: then the sender is too fast.
+    pub(crate) fn make_room_in_inbox(&mut self, stanza: &Stanza, is_archived: bool) -> bool {
+        let named = stanza.to().and_then(|to| to.resource());
+        let reads = |it: &Resource| it.session.is_some() && (it.takes_messages() || named == Some(it.name()));
+        if self.resources.iter().any(reads) {
+            return false;
+        }
+        let is_text = !is_marker(stanza);
+        let is_of_contact = stanza.from().is_some_and(|from| self.sees_presence(from));
+        let displaces_texts = is_text && is_archived && is_of_contact && self.inbox.len() >= WAITING_MIN;
+        let is_open = |(_, it): &(&LogId, &Waiting)| !it.is_taken && !it.is_error && !it.is_of_device;
+        let open = || self.inbox.waiting.iter().filter(is_open);
+        let markers = open().filter(|(_, it)| it.is_marker && (is_text || it.is_archived));
+        let texts = open().filter(|(_, it)| displaces_texts && !it.is_marker && it.is_archived);
+        let limits = &self.hosts.limits;
+        let mut messages = (self.inbox.len() + 1).saturating_sub(limits.offline_messages_max);
+        let mut bytes = (self.inbox.bytes + stanza.size()).saturating_sub(limits.offline_bytes_max);
+        let mut displaced = Vec::new();
+        for (id, waiting) in markers.chain(texts) {
+            if (messages, bytes) == (0, 0) {
+                break;
+            }
+            (messages, bytes) = (messages.saturating_sub(1), bytes.saturating_sub(waiting.bytes));
+            displaced.push(*id);
+        }
+        if (messages, bytes) != (0, 0) {
+            return false;
+        }
+        displaced.into_iter().for_each(|id| self.note_taken(id));
+        self.settle_taken();
+        true
+    }
+}
