@@ -31,6 +31,9 @@ pub(super) trait Component: Clone + Default + 'static {
     const SETTINGS: &'static [Setting<Self>];
     /// The keys that have no default.
     const REQUIRED: &'static [&'static str] = &[];
+
+    /// Sets the defaults that depend on which other settings the table has.
+    fn complete(&mut self, _table: &Table) {}
 }
 
 /// One setting of component `C`.
@@ -218,6 +221,7 @@ impl Reader {
                 self.mistake(place, format!("lacks {}", setting.key), setting.field.allowed());
             }
         }
+        component.complete(table);
         component
     }
 

@@ -4,12 +4,15 @@ use stentor_entities::UserLimits;
 
 use super::rule::Integer;
 use super::setting::{At, Component, Setting, live};
+use super::tree::Table;
 
 /// Stream management. Changes hold for streams that enable it afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamManagementConfig {
     /// Seconds for which a broken stream can be resumed, at most; a client may ask for less.
     pub resume_seconds_max: u64,
+    /// The same for clients with push, if it is more.
+    pub push_resume_seconds_max: u64,
     /// Unacknowledged stanzas that a session keeps in memory. Further ones wait in the log.
     pub unacknowledged_max: u64,
     /// Bytes of these.
@@ -21,6 +24,7 @@ impl Default for StreamManagementConfig {
         let user = UserLimits::default();
         Self {
             resume_seconds_max: user.resume_seconds.into(),
+            push_resume_seconds_max: user.push_resume_seconds.into(),
             unacknowledged_max: user.unacknowledged_stanzas_max as u64,
             unacknowledged_bytes_max: user.unacknowledged_bytes_max as u64,
         }
@@ -34,6 +38,13 @@ impl Component for StreamManagementConfig {
             &At(|c: &mut Self| &mut c.resume_seconds_max, Integer { min: 10, max: 86_400, unit: "seconds" }),
         ),
         live(
+            "push_resume_seconds_max",
+            &At(
+                |c: &mut Self| &mut c.push_resume_seconds_max,
+                Integer { min: 10, max: 30 * 86_400, unit: "seconds" },
+            ),
+        ),
+        live(
             "unacknowledged_max",
             &At(|c: &mut Self| &mut c.unacknowledged_max, Integer { min: 10, max: 100_000, unit: "stanzas" }),
         ),
@@ -45,4 +56,11 @@ impl Component for StreamManagementConfig {
             ),
         ),
     ];
+
+    /// An operator who has set only `resume_seconds_max` has limited all streams.
+    fn complete(&mut self, table: &Table) {
+        if table.get("resume_seconds_max").is_some() && table.get("push_resume_seconds_max").is_none() {
+            self.push_resume_seconds_max = self.resume_seconds_max;
+        }
+    }
 }

@@ -51,6 +51,17 @@ fn the_example_is_the_default() {
     assert_eq!(config, default_with_hosts_of(&config));
 }
 
+#[test]
+fn written_resumption_time_also_limits_phones() {
+    let of_phones = |settings: &str| {
+        let config = parse(&format!("{HOST}[stream_management]\n{settings}"), &[]).expect("no mistake");
+        config.stream_management.push_resume_seconds_max
+    };
+    assert_eq!(of_phones(""), 259_200);
+    assert_eq!(of_phones("resume_seconds_max = 600"), 600);
+    assert_eq!(of_phones("push_resume_seconds_max = 9_000\nresume_seconds_max = 60"), 9_000);
+}
+
 /// The settings that an example has, in its order.
 fn written(example: &str) -> Vec<String> {
     let mut section = String::new();

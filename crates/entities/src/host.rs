@@ -79,6 +79,8 @@ pub struct UserLimits {
     pub outbox_bytes_max: usize,
     /// Seconds for which a stream can be resumed after its connection was lost (XEP-0198).
     pub resume_seconds: u32,
+    /// The same for a client that can be woken (XEP-0357), if it is more.
+    pub push_resume_seconds: u32,
     /// Stanzas that a client has not acknowledged. With more, its stream cannot be resumed.
     pub unacknowledged_stanzas_max: usize,
     /// Their size in bytes.
@@ -99,6 +101,7 @@ impl Default for UserLimits {
             outbox_max: 1_000,
             outbox_bytes_max: 4 * 1024 * 1024,
             resume_seconds: 600,
+            push_resume_seconds: 3 * 24 * 3_600,
             unacknowledged_stanzas_max: 1_000,
             unacknowledged_bytes_max: 256 * 1024,
         }

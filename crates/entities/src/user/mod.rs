@@ -203,6 +203,9 @@ impl Entity for User {
         self.answer_rooms(effects);
         self.tell_nodes(now, effects);
         self.bounce_refused(now, effects);
+        self.end_overrun(now, effects);
+        self.watch_sleepers(now, effects);
+        self.watch_pushes(now.unix, effects);
         self.settle_along(now, effects);
         self.end_guest(now, effects);
     }

@@ -13,6 +13,8 @@ const SILENCE: u64 = READ_AGAIN | RESUMPTION;
 const ARRIVAL: u64 = 1 << 63;
 /// The first token of [`Timer::PushAwaited`].
 const PUSH_AWAITED: u64 = 256;
+/// The first token of [`Timer::PushAgain`].
+const PUSH_AGAIN: u64 = 1 << 32;
 
 /// The reason for a timer. A timer cannot be cancelled, so its handler checks whether there is still something to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +45,8 @@ pub(crate) enum Timer {
     DoubtedClients,
     /// Ends the time in which the client with this push registration has to acknowledge its messages.
     PushAwaited(u8),
+    /// Publishes the notification that has the timer with this number.
+    PushAgain(u32),
     /// Asks again for a page of the log that could not be read for this attachment.
     ReadAgain(u64),
     /// Ends the time in which the lost stream of this attachment can be resumed.
@@ -75,6 +79,7 @@ impl Timer {
             Self::RoomCatchUp => 10,
             Self::DoubtedClients => 11,
             Self::PushAwaited(number) => PUSH_AWAITED + number as u64,
+            Self::PushAgain(number) => PUSH_AGAIN + number as u64,
             Self::ReadAgain(attachment) => READ_AGAIN | attachment,
             Self::Resumption(attachment) => RESUMPTION | attachment,
             Self::Silence(attachment) => SILENCE | attachment,
@@ -100,6 +105,7 @@ impl Timer {
             SILENCE.. => Self::Silence(token - SILENCE),
             RESUMPTION.. => Self::Resumption(token - RESUMPTION),
             READ_AGAIN.. => Self::ReadAgain(token - READ_AGAIN),
+            PUSH_AGAIN.. => Self::PushAgain(u32::try_from(token - PUSH_AGAIN).ok()?),
             _ => Self::PushAwaited(u8::try_from(token.checked_sub(PUSH_AWAITED)?).ok()?),
         })
     }

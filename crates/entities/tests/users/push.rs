@@ -4,13 +4,13 @@ use crate::Scene;
 use stentor_engine::{Command, Reply};
 use stentor_xmpp::{IqType, Stanza};
 
-const PHONE: &str = "juliet@a.example/phone";
-const DESK: &str = "juliet@a.example/desk";
-const ROMEO: &str = "romeo@b.example/orchard";
+pub(crate) const PHONE: &str = "juliet@a.example/phone";
+pub(crate) const DESK: &str = "juliet@a.example/desk";
+pub(crate) const ROMEO: &str = "romeo@b.example/orchard";
 /// The push service of an app.
-const SERVICE: &str = "push@b.example/app";
+pub(crate) const SERVICE: &str = "push@b.example/app";
 
-const ENABLE: &str = "<iq type='set' id='e'><enable xmlns='urn:xmpp:push:0' jid='push@b.example/app' node='n1'>\
+pub(crate) const ENABLE: &str = "<iq type='set' id='e'><enable xmlns='urn:xmpp:push:0' jid='push@b.example/app' node='n1'>\
     <x xmlns='jabber:x:data' type='submit'><field var='FORM_TYPE'>\
     <value>http://jabber.org/protocol/pubsub#publish-options</value></field>\
     <field var='secret'><value>s3cret</value></field></x></enable></iq>";
@@ -31,7 +31,7 @@ fn says(scene: &mut Scene, id: &str, payload: &str) {
 }
 
 /// The notifications that the push service got. It answers each of them with `answer`.
-fn pushes(scene: &mut Scene, answer: &str) -> Vec<String> {
+pub(crate) fn pushes(scene: &mut Scene, answer: &str) -> Vec<String> {
     let got: Vec<String> =
         scene.take(SERVICE).into_iter().filter(|it| it.contains("urn:xmpp:push:0")).collect();
     for _ in &got {
@@ -40,7 +40,7 @@ fn pushes(scene: &mut Scene, answer: &str) -> Vec<String> {
     got
 }
 
-const DONE: &str = "type='result'>";
+pub(crate) const DONE: &str = "type='result'>";
 
 fn refusal(kind: &str, condition: &str) -> String {
     format!(
@@ -137,8 +137,68 @@ fn registration_survives_failures_and_restarts() {
         assert_eq!(pushes(&mut scene, &refusal("cancel", "item-not-found")).len(), 1, "{number}");
     }
     says_again(&mut scene, "r3");
-    assert!(pushes(&mut scene, DONE).is_empty(), "it refuses for good");
+    assert_eq!(pushes(&mut scene, DONE).len(), 1, "the fault was short");
+}
+
+#[test]
+fn only_hours_of_refusals_turn_push_off() {
+    let mut scene = scene();
+    scene.closes(PHONE);
+    let refused = refusal("cancel", "item-not-found");
+    for hour in 0..7 {
+        assert!(!report(&mut scene).contains("off='true'"), "{hour}");
+        says(&mut scene, &format!("h{hour}"), "<body>hi</body>");
+        assert_eq!(pushes(&mut scene, &refused).len(), 1, "{hour}");
+        scene.passes(3_600);
+        scene.take(SERVICE);
+    }
     assert!(report(&mut scene).contains("off='true'"));
+    says(&mut scene, "off", "<body>hi</body>");
+    assert!(pushes(&mut scene, DONE).is_empty());
+    // 7.1: a new try after a day.
+    scene.passes(24 * 3_600);
+    says(&mut scene, "again", "<body>hi</body>");
+    assert_eq!(pushes(&mut scene, DONE).len(), 1);
+    assert!(!report(&mut scene).contains("off='true'"));
+}
+
+#[test]
+fn notification_is_repeated_until_the_service_accepts() {
+    let mut scene = scene();
+    scene.closes(PHONE);
+    says(&mut scene, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
+    assert_eq!(pushes(&mut scene, &refusal("wait", "recipient-unavailable")).len(), 1);
+    scene.passes(30);
+    assert!(matches!(&*scene.take(SERVICE), [late] if late.contains("New message")), "it does not ring");
+    scene.passes(120);
+    assert_eq!(scene.take(SERVICE).len(), 1, "there was no answer");
+    scene.restarts();
+    scene.connects(SERVICE);
+    report(&mut scene);
+    scene.passes(20);
+    assert_eq!(pushes(&mut scene, DONE).len(), 1, "the next process goes on");
+    scene.passes(24 * 3_600);
+    assert!(pushes(&mut scene, DONE).is_empty());
+}
+
+#[test]
+fn repeats_for_a_silent_service_end() {
+    let mut scene = scene();
+    scene.closes(PHONE);
+    says(&mut scene, "1", "<body>hi</body>");
+    scene.passes(24 * 3_600);
+    assert_eq!(scene.take(SERVICE).len(), 8);
+}
+
+#[test]
+fn new_message_wakes_again_after_some_minutes() {
+    let mut scene = scene();
+    scene.closes(PHONE);
+    for (number, expected) in [1, 0, 1].into_iter().enumerate() {
+        says(&mut scene, &number.to_string(), "<body>hi</body>");
+        assert_eq!(pushes(&mut scene, DONE).len(), expected, "{number}");
+        scene.passes(200);
+    }
 }
 
 fn says_again(scene: &mut Scene, id: &str) {
@@ -181,7 +241,7 @@ fn client_has_one_registration() {
         scene.sends(&client, &ENABLE.replace("n1", &format!("m{number}")));
         scene.closes(&client);
     }
-    assert_eq!(report(&mut scene).matches("<client ").count(), 10, "the oldest give way");
+    assert_eq!(report(&mut scene).matches("<client ").count(), 20, "the oldest give way");
     scene.sends(
         PHONE,
         "<iq type='set' id='d'><disable xmlns='urn:xmpp:push:0' jid='push@b.example/app'/></iq>",

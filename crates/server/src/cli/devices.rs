@@ -112,11 +112,11 @@ fn why_silent(push: &PushEntry) -> Option<String> {
     let ago = |seconds: Option<u64>| duration(seconds.unwrap_or(0));
     match &push.error {
         Some(error) if push.is_off => Some(format!(
-            "its push service refused it permanently ({error}, {} ago); the app has to log in again",
+            "its push service refused it permanently ({error}, {} ago); the server tries once a day, until the app registers again",
             ago(push.answered_seconds)
         )),
         Some(error) => Some(format!(
-            "its push service could not wake it ({error}, {} ago); the server tries again at the next message",
+            "its push service could not wake it ({error}, {} ago); the server tries again for an hour, and at the next message",
             ago(push.answered_seconds)
         )),
         None => None,

@@ -53,7 +53,7 @@ pub struct PushEntry {
     pub answered_seconds: Option<u64>,
     /// The error condition of that answer, if it was an error.
     pub error: Option<String>,
-    /// True if the service has refused too often, and is not used any more.
+    /// True if the service has refused for hours, and is only tried once a day.
     pub is_off: bool,
 }
 

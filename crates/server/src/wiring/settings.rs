@@ -38,6 +38,7 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
         offline_messages_max: count(config.limits.offline_messages_max),
         offline_bytes_max: count(config.limits.offline_bytes_max),
         resume_seconds: config.stream_management.resume_seconds_max.try_into().unwrap_or(u32::MAX),
+        push_resume_seconds: config.stream_management.push_resume_seconds_max.try_into().unwrap_or(u32::MAX),
         unacknowledged_stanzas_max: count(config.stream_management.unacknowledged_max),
         unacknowledged_bytes_max: count(config.stream_management.unacknowledged_bytes_max),
         ..UserLimits::default()

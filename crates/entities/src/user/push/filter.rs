@@ -1,10 +1,12 @@
 //! Decides which stanzas a person wants to see when no client is open. It leaves out typing notices, receipts,
 //! markers, reactions, presence, errors, the history of rooms, and everything from the own account.
 
+use serde::{Deserialize, Serialize};
 use stentor_xmpp::{BareJid, IqType, Kind, MessageType, PresenceType, Stanza, ns};
 
 /// Why a person wants to see a stanza.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Notable {
     /// A call, which does not wait for long.
     Call,

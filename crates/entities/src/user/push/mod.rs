@@ -1,6 +1,8 @@
 //! Push notifications: the clients that can be woken, and when they are.
 
 mod filter;
+mod publish;
+mod reminders;
 mod schedule;
 mod xep_0357_push;
 mod xep_0492_muted;
@@ -19,8 +21,11 @@ pub(crate) struct Push {
     considered: Vec<Considered>,
     /// The number of the last such question.
     questions: u64,
+    /// The number of the last timer for a notification.
+    timers: u32,
 }
 
 impl Empty for Push {
-    const EMPTY: &'static Self = &Self { clients: Vec::new(), considered: Vec::new(), questions: 0 };
+    const EMPTY: &'static Self =
+        &Self { clients: Vec::new(), considered: Vec::new(), questions: 0, timers: 0 };
 }

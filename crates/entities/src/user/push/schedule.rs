@@ -1,33 +1,30 @@
-//! Decides when sleeping clients are woken (XEP-0357). Messages that a person wants to see wake a client once, until
-//! it is back. Each call wakes it, without delay.
+//! Decides when sleeping clients are woken (XEP-0357). Messages that a person wants to see wake a client once in five
+//! minutes, until it is back. Each call wakes it, without delay.
 //!
 //! A client sleeps if its resource has ended, or waits to be resumed. It does not matter who else is online. A client
 //! that seems connected has some seconds to acknowledge the message. Muted chats (XEP-0492) wake nobody.
 
 use super::filter::{Notable, notable};
+use super::publish::Owed;
 use super::xep_0357_push::Registration;
 use super::xep_0492_muted::is_muted;
 use crate::pubsub::model::item;
-use crate::stanza::xep_0004_forms::{self as forms, Field};
 use crate::user::User;
 use crate::user::sessions::Resource;
 use crate::user::timer::Timer;
 use stentor_engine::{Effects, Now, Rows};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, Counter, ErrorType, IqType, Jid, Kind, MessageType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Counter, Jid, Kind, MessageType, Stanza, ns};
 
 /// Milliseconds that a connected client has to acknowledge a message.
 const ACKNOWLEDGED_WITHIN: u64 = 10_000;
-/// Milliseconds after which a client that did not come back is woken again. It may have missed the first time.
-const WOKEN_FOR: u64 = 24 * 3_600 * 1_000;
-/// Permanent refusals in a row after which a service is not used any more.
-const REFUSALS_MAX: u8 = 3;
-/// Chats that are remembered while one client has to acknowledge messages. Further chats do not wake it.
-const AWAITED_MAX: usize = 8;
-/// Messages for which the store is asked at once whether their chats are muted. Further ones wake nobody.
-const CONSIDERED_MAX: usize = 32;
-/// The prefix of the ids of publications.
-const ID: &str = "push-";
+/// Milliseconds after which a new message wakes a client that did not come back. Services drop notifications, and
+/// still report success.
+const WOKEN_FOR: u64 = 5 * 60_000;
+/// Chats that are remembered while one client has to acknowledge messages. With as many, it is woken even if they
+/// are muted, since a further one may not be.
+const AWAITED_MAX: usize = 32;
+/// Messages for which the store is asked at once whether their chats are muted. Further ones wake clients unasked.
+const CONSIDERED_MAX: usize = 1_024;
 /// Questions to the store about muted chats have tokens from here on.
 const QUESTION: u64 = crate::user::messages::EXPIRED;
 
@@ -50,13 +47,14 @@ pub(super) struct Considered {
 }
 
 impl Registration {
-    fn is_woken(&self, at: u64) -> bool {
+    /// True if the client was woken a moment ago.
+    pub(super) fn is_woken(&self, at: u64) -> bool {
         self.woken.is_some_and(|woken| at < woken.saturating_add(WOKEN_FOR))
     }
 
     /// True if a message of this kind has to wake the client.
     fn is_to_be_woken(&self, notable: Notable, at: u64) -> bool {
-        !self.is_off && (notable == Notable::Call || !self.is_woken(at))
+        notable == Notable::Call || (self.is_usable(at) && !self.is_woken(at))
     }
 }
 
@@ -126,6 +124,9 @@ impl User {
             }
             return;
         }
+        if awaited.stanzas.len() >= AWAITED_MAX {
+            return self.wake(now.unix, &[number], &awaited.stanzas, effects);
+        }
         self.wake_unless_muted(now.unix, vec![number], awaited.stanzas, effects);
     }
 
@@ -134,12 +135,9 @@ impl User {
         if clients.is_empty() {
             return;
         }
-        if !self.pep.has_nodes() {
-            // Without bookmarks nothing is muted.
+        // Without bookmarks nothing is muted.
+        if !self.pep.has_nodes() || self.push.considered.len() >= CONSIDERED_MAX {
             return self.wake(at, &clients, &stanzas, effects);
-        }
-        if self.push.considered.len() >= CONSIDERED_MAX {
-            return;
         }
         self.push.questions += 1;
         let question = QUESTION | self.push.questions;
@@ -162,69 +160,17 @@ impl User {
         self.wake(now.unix, &clients, &stanzas, effects);
     }
 
-    /// Publishes a notification to the push services of these clients.
+    /// Wakes these clients for these stanzas.
     fn wake(&mut self, at: u64, clients: &[u8], stanzas: &[Stanza], effects: &mut Effects) {
         let reasons: Vec<Notable> = stanzas.iter().filter_map(|stanza| notable(&self.jid, stanza)).collect();
         let reason = reasons.iter().find(|reason| **reason == Notable::Call).or(reasons.first());
         let Some(reason) = reason.copied() else { return };
-        let mut publications = Vec::new();
         for number in clients {
             // The client may have been woken while the store was asked.
-            let client = self.push.client(*number).filter(|client| client.is_to_be_woken(reason, at));
-            let Some(client) = client else { continue };
-            let Ok(service) = Jid::parse(&client.service) else { continue };
-            client.woken = Some(at);
-            client.awaited = None;
-            let mut publication = Stanza::iq(IqType::Set, &format!("{ID}{number}"));
-            publication.push(&client.publication(reason));
-            publication.set_to(Some(service));
-            publications.push(publication);
-        }
-        if publications.is_empty() {
-            return;
-        }
-        for mut publication in publications {
-            publication.set_from(Some(self.jid.to_jid()));
-            if publication.to().is_some_and(|to| self.hosts.entity_of(to).is_none()) {
-                // No entity answers for the service.
-                let error = StanzaError::from(Condition::RemoteServerNotFound);
-                if let Some(answer) = publication.error_reply(error) {
-                    self.push_answered(at, &answer, effects);
-                }
-                continue;
+            if self.push.client(*number).is_some_and(|client| client.is_to_be_woken(reason, at)) {
+                self.publish_push(at, *number, Owed::new(Some(reason)), effects);
             }
-            self.route(publication, effects);
         }
-        self.record_pushes(effects);
-    }
-
-    /// Handles a service's answer to a publication (7.1).
-    pub(crate) fn push_answered(&mut self, at: u64, stanza: &Stanza, effects: &mut Effects) {
-        let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse().ok());
-        let Some(client) = number.and_then(|number| self.push.client(number)) else { return };
-        if stanza.from().is_none_or(|from| from.as_str() != &*client.service) {
-            return;
-        }
-        if stanza.iq_type() == IqType::Result {
-            let is_news =
-                client.refusals > 0 || client.answer.as_ref().is_some_and(|(_, error)| error.is_some());
-            client.refusals = 0;
-            client.answer = Some((at, None));
-            // A success is only stored after an error.
-            if is_news {
-                self.record_pushes(effects);
-            }
-            return;
-        }
-        let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-        let error = error.unwrap_or_else(|| Condition::UndefinedCondition.into());
-        client.answer = Some((at, Some(error.condition.name().into())));
-        // The client was not woken, so the next message tries again.
-        client.woken = None;
-        client.refusals =
-            if is_for_good(&error) { client.refusals.saturating_add(1) } else { client.refusals };
-        client.is_off = client.refusals >= REFUSALS_MAX;
-        self.record_pushes(effects);
     }
 
     /// The client with this resource is awake.
@@ -232,33 +178,16 @@ impl User {
         if self.push.clients.is_empty() {
             return;
         }
-        let mut was_woken = false;
+        let mut is_changed = false;
         for client in self.push.clients.iter_mut().filter(|client| &*client.resource == name) {
-            was_woken |= client.woken.take().is_some();
+            is_changed |= client.woken.take().is_some();
+            is_changed |= client.owed.take().is_some();
+            client.reminded = None;
         }
-        if was_woken {
+        if is_changed {
             self.record_pushes(effects);
         }
     }
-}
-
-/// True if the refusal of a service is permanent. An unreachable service is not a permanent refusal.
-fn is_for_good(error: &StanzaError) -> bool {
-    use Condition::{
-        InternalServerError, RecipientUnavailable, RemoteServerNotFound, RemoteServerTimeout,
-        ResourceConstraint, ServiceUnavailable, UndefinedCondition,
-    };
-    let is_passing = matches!(
-        error.condition,
-        InternalServerError
-            | RecipientUnavailable
-            | RemoteServerNotFound
-            | RemoteServerTimeout
-            | ResourceConstraint
-            | ServiceUnavailable
-            | UndefinedCondition
-    );
-    error.kind != ErrorType::Wait && !is_passing
 }
 
 impl Registration {
@@ -273,30 +202,6 @@ impl Registration {
         let is_known = awaited.stanzas.iter().any(|other| other.from().map(Jid::bare) == chat);
         if !is_known && awaited.stanzas.len() < AWAITED_MAX {
             awaited.stanzas.push(stanza.clone());
-        }
-    }
-
-    /// 7: the notification has neither the sender nor the content. It only has the reason as text, since the push
-    /// services of apps decide by a text whether to show anything.
-    fn publication(&self, reason: Notable) -> Element {
-        let text = match reason {
-            Notable::Call => "Incoming call",
-            Notable::Message => "New message",
-            Notable::Contact => "New contact request",
-        };
-        let count = if reason == Notable::Contact { "pending-subscription-count" } else { "message-count" };
-        let fields = [(count, "1"), ("last-message-body", text)];
-        let fields = fields.map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
-        let summary = forms::write("form", "urn:xmpp:push:summary", fields);
-        let publish = ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB);
-        let publish = publish.attr("node", &*self.node).open("item", ns::PUBSUB);
-        let publish = publish.open("notification", ns::PUSH).child(summary.root()).close().close().close();
-        let options = self.options.as_ref().and_then(|options| Element::parse(options, "").ok());
-        match options {
-            Some(options) => {
-                publish.open("publish-options", ns::PUBSUB).child(options.root()).close().build()
-            }
-            None => publish.build(),
         }
     }
 }

@@ -1,10 +1,12 @@
 //! XEP-0357 Push Notifications, version 0.4.1: a client names a service that can wake it. The server publishes there
 //! when something arrives that a person wants to see. The account stores one registration for each client.
-//! [`super::schedule`] decides when to wake a client, and [`super::filter`] for which stanzas.
+//! [`super::schedule`] decides when to wake a client, and [`super::filter`] for which stanzas. [`super::publish`]
+//! speaks with the service.
 //!
 //! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
 
 use super::Push;
+use super::publish::Owed;
 use super::schedule::Awaited;
 use crate::pubsub::model::item::text_of;
 use crate::seldom::Seldom;
@@ -17,7 +19,7 @@ use crate::user::timer::Timer;
 use serde::{Deserialize, Serialize};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, ns};
+use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -27,20 +29,20 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Operator, ns::PUSH, |user, _, _| Ok(Reply::With(user.push.report(user)))),
     ],
     records: &[(PUSHES, |user, record| *user.push = Push::recover(record))],
-    on_timer: |user, now, timer, effects| {
-        if let Timer::PushAwaited(number) = timer {
-            user.check_awaited(now, number, effects);
-        }
+    on_timer: |user, now, timer, effects| match timer {
+        Timer::PushAwaited(number) => user.check_awaited(now, number, effects),
+        Timer::PushAgain(timer) => user.push_again(now.unix, timer, effects),
+        _ => {}
     },
     on_removed: |user, _, _| user.push = Seldom::default(),
-    is_idle: |user| user.push.considered.is_empty(),
+    is_idle: |user| user.push.considered.is_empty() && user.push.clients.iter().all(|it| it.owed.is_none()),
     ..Feature::named("XEP-0357", "Push Notifications", "0.4.1")
 };
 
 /// The name of the record of all registrations, in the collection `state`.
 pub(super) const PUSHES: &str = "push";
-/// Registrations of one account. When there are more, the oldest is removed.
-const CLIENTS_MAX: usize = 10;
+/// Registrations of one account. When there are more, the oldest is removed, first of those that are off.
+const CLIENTS_MAX: usize = 20;
 /// Bytes of the options that a service wants with each publication.
 const OPTIONS_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of the name of a service's node.
@@ -63,10 +65,22 @@ pub(super) struct Registration {
     pub woken: Option<u64>,
     /// Permanent refusals of the service in a row.
     pub refusals: u8,
-    /// True if the service has refused too often. Then it is not used until the client registers again.
+    /// When the first of them came.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_since: Option<u64>,
+    /// True if the service has refused for hours. Then it is only tried once a day, and for calls.
     pub is_off: bool,
     /// When the service last answered, and the error condition, if it was an error.
     pub answer: Option<(u64, Option<Box<str>>)>,
+    /// The notification that the service has not accepted yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owed: Option<Owed>,
+    /// True if the client's stream is in rooms.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_rooms: bool,
+    /// When the client was reminded of its rooms. `None` if it has come back since.
+    #[serde(skip)]
+    pub reminded: Option<u64>,
     /// Messages that the client was sent and has not acknowledged.
     #[serde(skip)]
     pub awaited: Option<Awaited>,
@@ -90,7 +104,13 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
             let node = node.unwrap_or_default();
             let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
                 || node.len() > NODE_BYTES_MAX;
-            if is_too_long || service == user.jid.to_jid() {
+            if is_too_long {
+                let text = format!(
+                    "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
+                );
+                return Err(StanzaError::new(Condition::NotAcceptable).with_text(text));
+            }
+            if service == user.jid.to_jid() {
                 return Err(Condition::NotAcceptable.into());
             }
             let (service, node) = (service.as_str().into(), node.into());
@@ -105,6 +125,10 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
                 refusals: 0,
                 is_off: false,
                 answer: None,
+                refused_since: None,
+                owed: None,
+                is_in_rooms: false,
+                reminded: None,
                 awaited: None,
             });
         }
@@ -131,7 +155,7 @@ impl Push {
             old.service != new.service || (old.node != new.node && old.resource != new.resource)
         });
         if self.clients.len() >= CLIENTS_MAX {
-            self.clients.remove(0);
+            self.clients.remove(self.clients.iter().position(|client| client.is_off).unwrap_or(0));
         }
         let is_free = |number: &u8| self.clients.iter().all(|client| client.number != *number);
         let number = (0..=u8::MAX).find(is_free).unwrap_or_default();
@@ -173,6 +197,16 @@ impl Push {
 }
 
 impl User {
+    /// True if the client with this resource has a registration that is not off.
+    pub(crate) fn can_wake(&self, name: &str) -> bool {
+        self.push.clients.iter().any(|client| &*client.resource == name && !client.is_off)
+    }
+
+    /// True if the client with this resource has a registration.
+    pub(crate) fn has_push(&self, name: &str) -> bool {
+        self.push.clients.iter().any(|client| &*client.resource == name)
+    }
+
     /// Removes the registrations of the resources with such names.
     pub(crate) fn stop_pushes(&mut self, is_meant: impl Fn(&str) -> bool, effects: &mut Effects) {
         self.push.clients.retain(|client| !is_meant(&client.resource));

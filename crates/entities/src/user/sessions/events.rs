@@ -115,6 +115,7 @@ impl User {
             effects.session(old, ToSession::End(StreamCondition::Conflict.into()));
         }
         resource.attach(session, attachment);
+        resource.end_sleep();
         resource.peer = peer;
         self.settle_sources(settled);
         self.unshare(index);
@@ -167,11 +168,13 @@ impl User {
         if resource.management.is_some() {
             return;
         }
-        let max = max.map_or(most, |max| max.min(most));
+        let (asked, max) = (max, max.map_or(most, |max| max.min(most)));
         let is_resumable = resume && max > 0;
         resource.management = Some(Box::new(Management::new(stream, is_resumable, max, resource.handled)));
         let resumable = is_resumable.then_some(stream);
         resource.show(effects);
+        let client = resource.jid.clone();
+        let max = self.waiting_seconds(client.resource(), max).min(asked.unwrap_or(u32::MAX));
         effects.session(session, ToSession::ManagementEnabled { resumable, max });
         self.speaks(index, effects);
     }
@@ -252,12 +255,10 @@ impl User {
         let Some(index) = index else { return };
         self.stops_asking(now, index, !resumable);
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let attachment = resource.attachment;
-        match &mut resource.management {
+        match &resource.management {
             Some(management) if resumable && management.is_resumable => {
                 resource.session = None;
-                resource.lost = now.monotonic;
-                Timer::Resumption(attachment).set(u64::from(management.max) * 1_000, effects);
+                self.await_resumption(now, index, now.unix, effects);
                 self.share_stranded(Stranded::ToAccount, effects);
             }
             _ => self.end_resource(now, index, None, effects),
@@ -279,20 +280,13 @@ impl User {
         }
     }
 
-    /// The time to resume a stream is over.
-    pub(crate) fn expired(&mut self, now: Now, attachment: u64, effects: &mut Effects) {
-        let index = self.resources.iter().position(|r| r.attachment == attachment && r.session.is_none());
-        if let Some(index) = index {
-            self.end_resource(now, index, None, effects);
-        }
-    }
-
     /// Ends the stream of a client that leaves too many stanzas unacknowledged. Only stanzas that are in memory alone
     /// count. Stanzas in the log can wait there.
     pub(crate) fn check_queue(&mut self, index: usize, effects: &mut Effects) {
         let limits = &self.hosts.limits;
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let times = if resource.session.is_some() { BURST } else { 1 };
+        // The queue of a sleeping client is compacted first, and has its limit there.
+        let times = if resource.session.is_some() || resource.is_asleep() { BURST } else { 1 };
         let Some(management) = &mut resource.management else { return };
         let most = |limit: usize, burst: usize| limit.saturating_mul(times).min(burst.max(limit));
         let is_over = |stanzas, bytes| {
@@ -331,6 +325,9 @@ impl User {
         self.note_handled(now, index, effects);
         self.becomes_unavailable(now, index, None, effects);
         let resource = self.resources.swap_remove(index);
+        if resource.session.is_some() || error.is_some() {
+            self.forget_reminder(resource.name(), effects);
+        }
         if let (Some(session), Some(error)) = (resource.session, error) {
             effects.session(session, ToSession::End(error));
         }

@@ -5,7 +5,6 @@ use super::resource::{Management, Reading, Resource};
 use crate::stored;
 use crate::user::User;
 use crate::user::account::LEFT;
-use crate::user::timer::Timer;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use stentor_engine::{Collection, Effects, LogId, Managed, Now, OutboundCopy, Record, Snapshot, StreamId};
@@ -68,14 +67,14 @@ impl User {
     }
 
     fn wake_resting(&mut self, now: Now, stream: StreamId, resting: Resting, effects: &mut Effects) {
-        let left = (resting.at + u64::from(resting.max) * 1_000).saturating_sub(now.unix);
+        let seconds = self.waiting_seconds(&resting.resource, resting.max);
+        let left = (resting.at + u64::from(seconds) * 1_000).saturating_sub(now.unix);
         let Ok(jid) = self.jid.with_resource(&resting.resource) else { return };
         if left == 0 || self.account.is_none() {
             return;
         }
         let attachment = self.next_attachment();
         let mut resource = Resource::new(jid, None, attachment, resting.since);
-        resource.lost = now.monotonic;
         resource.reading = Reading::CatchingUp(None);
         resource.handled = resting.handled;
         let directed = resting.directed.iter().filter_map(|to| Jid::parse(to).ok()).collect();
@@ -100,7 +99,7 @@ impl User {
         resource.management = Some(Box::new(management));
         self.resources.push(resource);
         self.find_seats(now, true, effects);
-        Timer::Resumption(attachment).set(left, effects);
+        self.await_resumption(now, self.resources.len() - 1, resting.at, effects);
     }
 }
 

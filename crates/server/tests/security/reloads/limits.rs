@@ -26,6 +26,7 @@ pub(super) const ROWS: &[Row] = &[
     ("limits.items_per_minute_max", "1", second_item_is_refused),
     ("limits.registrations_per_hour_max", "1", |live| !registers(live, "registrations", "newcomer")),
     ("stream_management.resume_seconds_max", "77", |live| resumption_time(live) == "77"),
+    ("stream_management.push_resume_seconds_max", "7_777", |live| resumption_time_with_push(live) == "7777"),
     ("stream_management.unacknowledged_max", "10", messages_wait_for_acknowledgements),
     ("stream_management.unacknowledged_bytes_max", "16_384", messages_wait_for_acknowledgements),
 ];
@@ -131,7 +132,19 @@ fn second_item_is_refused(live: &Live) -> bool {
 }
 
 fn resumption_time(live: &Live) -> String {
-    let mut client = live.juliet("resumes");
+    announced_time(live.juliet("resumes"))
+}
+
+fn resumption_time_with_push(live: &Live) -> String {
+    let mut client = live.juliet("sleeps");
+    let request = |name| format!("<{name} xmlns='urn:xmpp:push:0' jid='push.example.org' node='n'/>");
+    ask(&mut client, "juliet@example.org", "set", &request("enable"));
+    let seconds = announced_time(client);
+    ask(&mut live.juliet("wakes"), "juliet@example.org", "set", &request("disable"));
+    seconds
+}
+
+fn announced_time(mut client: Client) -> String {
     client.send("<enable xmlns='urn:xmpp:sm:3' resume='true'/>");
     let enabled = client.until("<enabled") + &client.until(">");
     client.send("</stream:stream>");
