@@ -22,6 +22,9 @@ pub struct KnownClient {
     pub device: Option<Box<str>>,
     /// The end of the names of its resources.
     pub resource: Box<str>,
+    /// Further resources of it, whose names it has chosen itself (RFC 6120 7.7).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bound: Vec<Box<str>>,
     /// Its first login, in milliseconds since 1970 UTC.
     pub since: u64,
     /// Its last login.

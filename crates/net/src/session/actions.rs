@@ -67,6 +67,7 @@ impl Session {
             }
             Action::Bind { jid } => {
                 self.user = Some(Key::User(jid.to_bare()));
+                self.note_bound(&jid, actor);
                 let resource = jid.resource().into();
                 self.ask(Asking::Bind(resource));
             }

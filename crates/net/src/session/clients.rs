@@ -9,10 +9,18 @@ use stentor_auth::{Fault, Found};
 use stentor_engine::{Command, Key, Reply};
 use stentor_stream::{ClientLogin, FoundClient};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, IqType, Stanza, StreamCondition, ns};
+use stentor_xmpp::{BareJid, FullJid, IqType, Stanza, StreamCondition, ns};
 
 /// How long an account may take to store a client's login. Beyond that, the client logs in without a token.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
+
+/// An installation of a client that has named itself at its login (XEP-0388 2.3).
+#[derive(Debug)]
+pub(super) struct Installation {
+    id: String,
+    /// The end of the names that the server gives to its resources.
+    resource: String,
+}
 
 impl Session {
     /// Looks up the stored data of a client that logs in by a token.
@@ -43,6 +51,8 @@ impl Session {
     /// Asks the account to store the client's login and its token.
     pub(super) fn note_client(&mut self, login: ClientLogin, actor: &mut Context<Self>) {
         let Some(account) = self.account() else { return };
+        self.installation =
+            Some(Box::new(Installation { id: login.id.clone(), resource: login.resource.clone() }));
         let services = Arc::clone(&self.services);
         let noted = async move {
             let credential = match login.token {
@@ -65,6 +75,26 @@ impl Session {
             session.answer_given(actor);
         });
         actor.spawn(answer);
+    }
+
+    /// Tells the account which installation binds this resource, unless its name shows that. Monal names its
+    /// installation at the login, and then binds a resource of its own choice.
+    pub(super) fn note_bound(&mut self, jid: &FullJid, actor: &mut Context<Self>) {
+        let Some(Installation { id, resource }) = self.installation.take().map(|it| *it) else { return };
+        if !resource.is_empty() && jid.resource().ends_with(&resource) {
+            return;
+        }
+        let bound = ElementBuilder::new("bound", ns::STENTOR_CLIENTS).attr("id", id);
+        let mut request = Stanza::iq(IqType::Set, "bound");
+        request.push(&bound.attr("resource", jid.resource()).build());
+        let (services, user) = (Arc::clone(&self.services), Key::User(jid.to_bare()));
+        actor.spawn(wrap_future(async move {
+            if services.administration.ask(user, Command::Request(request)).await.is_none() {
+                tracing::warn!(
+                    "could not store the resource of a device; removing the device will not end this session"
+                );
+            }
+        }));
     }
 
     /// Starts the session of a client that asked for one in its authentication.

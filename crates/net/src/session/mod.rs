@@ -81,6 +81,8 @@ pub(crate) struct Session {
     lingered: usize,
     /// The token of the client's invitation (XEP-0445).
     invitation: Option<Box<str>>,
+    /// The installation that has logged in, until it binds a resource.
+    installation: Option<Box<clients::Installation>>,
     /// The request to the user for a resource, until it is answered.
     asking: Option<Box<Asking>>,
     /// Wakes the pump from another future.
@@ -156,6 +158,7 @@ impl From<Parts> for Session {
             is_settling: false,
             lingered: 0,
             invitation: None,
+            installation: None,
             asking: None,
             waker: None,
             silence: silence::Silence::new(pump::uptime()),

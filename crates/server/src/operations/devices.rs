@@ -75,10 +75,10 @@ pub(crate) async fn act(
             let mut devices = known(administration, &jid).await?;
             for session in sessions {
                 let name = session.jid.resource().to_owned();
-                let of = devices.iter_mut().find(|(_, end)| !end.is_empty() && name.ends_with(end.as_str()));
+                let of = devices.iter_mut().find(|(_, resources)| resources.has(&name));
                 match of {
                     Some((device, _)) => device.sessions.push(name),
-                    None => devices.push((stranger(name, session.age_seconds), String::new())),
+                    None => devices.push((stranger(name, session.age_seconds), Resources::default())),
                 }
             }
             Ok(ControlResponse::Devices(devices.into_iter().map(|(device, _)| device).collect()))
@@ -128,11 +128,26 @@ fn stranger(resource: String, age_seconds: u64) -> DeviceEntry {
     }
 }
 
-/// Devices that identify themselves, each with the ending of its resources' names.
+/// The names of a device's resources.
+#[derive(Default)]
+struct Resources {
+    /// The end of those that the server gives.
+    end: String,
+    /// Those that the device has chosen.
+    chosen: Vec<String>,
+}
+
+impl Resources {
+    fn has(&self, name: &str) -> bool {
+        (!self.end.is_empty() && name.ends_with(&self.end)) || self.chosen.iter().any(|chosen| chosen == name)
+    }
+}
+
+/// Devices that identify themselves, each with its resources.
 async fn known(
     administration: &Administration,
     jid: &BareJid,
-) -> Result<Vec<(DeviceEntry, String)>, ControlError> {
+) -> Result<Vec<(DeviceEntry, Resources)>, ControlError> {
     let query = ElementBuilder::new("clients", ns::STENTOR_CLIENTS).build();
     let list = ask(administration, jid, IqType::Get, &query).await?;
     let read = |item: Node<'_>| {
@@ -146,7 +161,8 @@ async fn known(
             age_seconds: since(item.attribute("since")).unwrap_or(0),
             seen_seconds: since(item.attribute("seen")).unwrap_or(0),
         };
-        (device, text("resource").unwrap_or_default())
+        let chosen = item.children().filter_map(|bound| bound.attribute("resource")).map(str::to_owned);
+        (device, Resources { end: text("resource").unwrap_or_default(), chosen: chosen.collect() })
     };
     Ok(items(list.as_ref(), ns::STENTOR_CLIENTS).map(read).collect())
 }

@@ -7,11 +7,12 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use crate::Row;
 use crate::client::{Client, attribute};
 use crate::scram::{Binding, mac};
-use crate::server::{PASSWORD, Server, address};
+use crate::server::{PASSWORD, Server, address, wait_for};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S065 a token is its client's own, and ends with the password", tokens),
     ("S065 no token is taken in clear, or after a login", out_of_place),
+    ("S065 removing a client ends a session whose resource it chose", own_resource),
 ];
 
 const PHONE: &str = "d4565fa7-4d72-4749-b3d3-740edbf87770";
@@ -85,6 +86,24 @@ fn tokens(server: &Server) {
     is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
     operate(&["user", "remove", "s065@example.org"]);
     is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+}
+
+/// Monal names its installation in SASL2, and then binds in the way of RFC 6120.
+fn own_resource(server: &Server) {
+    server.account("monal@example.org");
+    let (mut client, _) = Client::starttls(server, address("S065 own resource"), "example.org");
+    client.send(&authenticate("PLAIN", format!("\0monal\0{PASSWORD}").as_bytes(), PHONE, ""));
+    client.until("</success>");
+    client.bind("Monal-iOS.1");
+    client.send("<iq type='set' id='p'><enable xmlns='urn:xmpp:push:0' jid='push.example.org'/></iq>");
+    client.settle();
+    let devices = || server.told(&["client", "list", "monal@example.org"]);
+    wait_for("the session belongs to the device", || devices()[0]["sessions"][0] == "Monal-iOS.1");
+    assert!(devices()[1].is_null(), "{}", devices());
+    assert!(server.command(&["client", "remove", "monal@example.org", "d4565fa7"]).status.success());
+    assert!(client.rest().contains("this device was removed"));
+    let pushes = server.command(&["check", "push", "monal@example.org"]);
+    assert!(String::from_utf8_lossy(&pushes.stderr).contains("has registered for push"), "{pushes:?}");
 }
 
 fn out_of_place(server: &Server) {

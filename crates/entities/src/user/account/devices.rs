@@ -104,6 +104,7 @@ fn remove(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects:
         && let Some(index) = user.resources.iter().position(|resource| resource.name() == name)
     {
         user.end_resource(request.now, index, Some(removed()), effects);
+        user.stop_pushes(|resource| resource == name, effects);
     }
     Ok(Reply::Itself)
 }

@@ -29,6 +29,7 @@ const CLIENTS_MAX: usize = 50;
 fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     match request.payload.name() {
         "login" => Ok(Reply::InTurn(|_, _, _| with_all(login))),
+        "bound" => Ok(Reply::InTurn(|_, _, _| with_all(bound))),
         "remove" => Ok(Reply::InTurn(|_, _, _| with_all(remove))),
         "disable" => Ok(Reply::InTurn(|_, _, _| with_all(disabled::disable))),
         "enable" => disabled::enable(user, effects),
@@ -89,6 +90,23 @@ fn login(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: 
     Ok(Reply::With(answer.build()))
 }
 
+/// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.
+fn bound(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: &mut Effects) -> Answer {
+    let given = |name| request.payload.attribute(name).ok_or(Condition::BadRequest);
+    let (id, name) = (given("id")?, given("resource")?);
+    let is_in_use = |name: &str| user.has_push(name) || user.resources.iter().any(|it| it.name() == name);
+    for record in &records {
+        let Some(mut client) = KnownClient::from_json(&record.value) else { continue };
+        let is_its = &*record.key == id;
+        if is_its != client.bound.iter().any(|bound| &**bound == name) {
+            client.bound.retain(|bound| &**bound != name && is_in_use(bound));
+            client.bound.extend(is_its.then(|| name.into()));
+            effects.put(CLIENTS, record.key.clone(), client.to_json());
+        }
+    }
+    Ok(Reply::Done)
+}
+
 fn remove(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: &mut Effects) -> Answer {
     let id = request.payload.attribute("id").ok_or(Condition::BadRequest)?;
     remove_client(user, request.now, id, &records, effects)?;
@@ -97,7 +115,8 @@ fn remove(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects:
 
 /// True if a resource belongs to this installation.
 pub(super) fn is_of(resource: &str, client: &KnownClient) -> bool {
-    !client.resource.is_empty() && resource.ends_with(&*client.resource)
+    let is_named_by_server = !client.resource.is_empty() && resource.ends_with(&*client.resource);
+    is_named_by_server || client.bound.iter().any(|bound| &**bound == resource)
 }
 
 /// Removes a client with its tokens, its sessions and its push registration.
@@ -136,7 +155,11 @@ fn list(records: &[Record]) -> Answer {
         }
         item = item.attr("resource", &*client.resource).attr("since", client.since.to_string());
         item = item.attr("seen", client.seen.to_string());
-        list = ends.iter().fold(item, |item, ends| item.attr("token-ends", ends.to_string())).close();
+        item = ends.iter().fold(item, |item, ends| item.attr("token-ends", ends.to_string()));
+        for name in &client.bound {
+            item = item.open("bound", ns::STENTOR_CLIENTS).attr("resource", &**name).close();
+        }
+        list = item.close();
     }
     Ok(Reply::With(list.build()))
 }
