@@ -119,7 +119,7 @@ fn errors() {
         set(&mut scene, item);
         let head = "<iq to='alice@a.example/x' type='error' id='s'>";
         let got = scene.take(X);
-        let expected = match condition {
+        let expected = match *condition {
             "not-acceptable" => error_saying(head, kind, condition, " "),
             _ => error(head, kind, condition),
         };

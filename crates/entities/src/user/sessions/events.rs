@@ -168,13 +168,13 @@ impl User {
         if resource.management.is_some() {
             return;
         }
-        let (asked, max) = (max, max.map_or(most, |max| max.min(most)));
+        let max = max.map_or(most, |max| max.min(most));
         let is_resumable = resume && max > 0;
         resource.management = Some(Box::new(Management::new(stream, is_resumable, max, resource.handled)));
         let resumable = is_resumable.then_some(stream);
         resource.show(effects);
         let client = resource.jid.clone();
-        let max = self.waiting_seconds(client.resource(), max).min(asked.unwrap_or(u32::MAX));
+        let max = self.waiting_seconds(client.resource(), max);
         effects.session(session, ToSession::ManagementEnabled { resumable, max });
         self.speaks(index, effects);
     }

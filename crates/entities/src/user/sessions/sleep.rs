@@ -73,14 +73,11 @@ fn percent(stanzas: usize, bytes: usize, limits: &UserLimits) -> usize {
 }
 
 impl User {
-    /// Seconds for which a stream with this ordinary time waits, if its client has this resource. A client that has
-    /// asked for less than the ordinary time gets what it asked for.
+    /// Seconds for which the stream of this resource waits. `max` is its time without push. With push, the client's
+    /// wish for less does not count: it would have to be woken that often to stay in its rooms.
     pub(super) fn waiting_seconds(&self, name: &str, max: u32) -> u32 {
         let limits = &self.hosts.limits;
-        match max >= limits.resume_seconds && self.can_wake(name) {
-            true => max.max(limits.push_resume_seconds),
-            false => max,
-        }
+        if self.can_wake(name) { max.max(limits.resume_seconds).max(limits.push_resume_seconds) } else { max }
     }
 
     /// The stream at `index` has been without a connection since `lost`, in milliseconds since 1970 UTC.
@@ -94,7 +91,7 @@ impl User {
             resource.switches.set(ASLEEP, Some(&format!("{lost} {}", management.queue.sent().0)));
         }
         let after = match self.sleep_left(now, index) {
-            Some((left, last_call)) => next_look(left, last_call, max),
+            Some((left, last_call)) => self.next_look(left, last_call),
             None => lost.saturating_add(max).saturating_sub(now.unix),
         };
         Timer::Resumption(attachment).set(after, effects);
@@ -110,6 +107,13 @@ impl User {
         Some((left, (whole / LAST_CALL.0).min(LAST_CALL.1)))
     }
 
+    /// Milliseconds until the next look at a sleeping client: at the last call, at the end, and after each time for
+    /// which a stream without push waits.
+    fn next_look(&self, left: u64, last_call: u64) -> u64 {
+        let ordinary = u64::from(self.hosts.limits.resume_seconds.max(1)) * 1_000;
+        if left > last_call { (left - last_call).min(ordinary) } else { left }
+    }
+
     /// The timer of a stream without a connection has run out. The stream ends, unless its client sleeps.
     pub(crate) fn expired(&mut self, now: Now, attachment: u64, effects: &mut Effects) {
         let index = self.resources.iter().position(|r| r.attachment == attachment && r.session.is_none());
@@ -118,9 +122,8 @@ impl User {
             return self.end_resource(now, index, None, effects);
         };
         let Some(resource) = self.resources.get(index) else { return };
-        let max = resource.management.as_ref().map_or(0, |management| u64::from(management.max) * 1_000);
         let client = resource.jid.clone();
-        Timer::Resumption(attachment).set(next_look(left, last_call, max), effects);
+        Timer::Resumption(attachment).set(self.next_look(left, last_call), effects);
         if left <= last_call {
             return self.remind(now.unix, client.resource(), effects);
         }
@@ -176,9 +179,4 @@ impl User {
             }
         }
     }
-}
-
-/// Milliseconds until the next look at a sleeping client: at the last call, at the end, and after each ordinary time.
-fn next_look(left: u64, last_call: u64, max: u64) -> u64 {
-    if left > last_call { (left - last_call).min(max) } else { left }
 }
