@@ -28,7 +28,7 @@ fn join(scene: &mut Scene) -> u32 {
     got.len() as u32
 }
 
-fn asleep(limits: UserLimits) -> (Scene, u32) {
+fn sleeping_phone(limits: UserLimits) -> (Scene, u32) {
     let mut scene = Scene::with(limits);
     scene.come_online(&[PHONE, ROMEO, SERVICE]);
     let count = join(&mut scene);
@@ -57,7 +57,7 @@ fn resumes(scene: &mut Scene, count: u32) -> Vec<String> {
 
 #[test]
 fn room_wakes_a_phone_after_two_days() {
-    let (mut scene, count) = asleep(UserLimits::default());
+    let (mut scene, count) = sleeping_phone(UserLimits::default());
     scene.passes(48 * HOUR);
     assert!(woken(&mut scene).is_empty());
     says(&mut scene, "dinner");
@@ -67,7 +67,7 @@ fn room_wakes_a_phone_after_two_days() {
 
 #[test]
 fn phone_is_woken_once_before_its_time_ends() {
-    let (mut scene, count) = asleep(UserLimits { push_resume_seconds: 600, ..UserLimits::default() });
+    let (mut scene, count) = sleeping_phone(UserLimits { push_resume_seconds: 600, ..UserLimits::default() });
     scene.passes(479);
     assert!(woken(&mut scene).is_empty());
     scene.passes(1);
@@ -84,7 +84,7 @@ fn phone_is_woken_once_before_its_time_ends() {
 
 #[test]
 fn sleep_outlasts_a_restart_but_still_ends() {
-    let (mut scene, count) = asleep(UserLimits::default());
+    let (mut scene, count) = sleeping_phone(UserLimits::default());
     scene.passes(48 * HOUR);
     scene.restarts_as_planned();
     scene.come_online(&[ROMEO, SERVICE]);
@@ -112,7 +112,7 @@ fn sleep_outlasts_a_planned_move() {
 
 #[test]
 fn phone_is_woken_when_a_crash_ends_its_stream() {
-    let (mut scene, _) = asleep(UserLimits::default());
+    let (mut scene, _) = sleeping_phone(UserLimits::default());
     scene.restarts();
     scene.come_online(&[SERVICE]);
     scene.wakes_room(ROOM);
@@ -138,7 +138,7 @@ fn phone_is_woken_when_its_member_dies() {
 #[test]
 fn phone_that_leaves_or_is_kicked_is_not_woken() {
     for is_kicked in [false, true] {
-        let (mut scene, count) = asleep(UserLimits::default());
+        let (mut scene, count) = sleeping_phone(UserLimits::default());
         if is_kicked {
             assert_eq!(scene.command("juliet@a.example", Command::Kick(None, "go".into())), Reply::Done);
         } else {
@@ -153,7 +153,7 @@ fn phone_that_leaves_or_is_kicked_is_not_woken() {
 #[test]
 fn presence_of_a_busy_room_takes_no_room() {
     let limits = UserLimits { unacknowledged_stanzas_max: 50, ..UserLimits::default() };
-    let (mut scene, count) = asleep(limits);
+    let (mut scene, count) = sleeping_phone(limits);
     let shows = |scene: &mut Scene, number: u32| {
         scene.sends(ROMEO, &format!("<presence to='{ROOM}/romeo'><status>{number}</status></presence>"));
     };
@@ -177,7 +177,7 @@ fn presence_of_a_busy_room_takes_no_room() {
 #[test]
 fn full_queue_wakes_the_phone_and_then_ends() {
     let limits = UserLimits { unacknowledged_stanzas_max: 50, ..UserLimits::default() };
-    let (mut scene, count) = asleep(limits);
+    let (mut scene, count) = sleeping_phone(limits);
     let news = format!("<message to='{PHONE}' type='headline'><body>news</body></message>");
     (0..35).for_each(|_| scene.sends(ROMEO, &news));
     assert_eq!(woken(&mut scene), [false]);
@@ -188,7 +188,7 @@ fn full_queue_wakes_the_phone_and_then_ends() {
 
 #[test]
 fn others_do_not_wait_days_for_a_phone() {
-    let (mut scene, count) = asleep(UserLimits::default());
+    let (mut scene, count) = sleeping_phone(UserLimits::default());
     scene.come_online(&[DESK]);
     scene
         .sends(ROMEO, &format!("<iq type='get' id='v' to='{PHONE}'><query xmlns='jabber:iq:version'/></iq>"));
@@ -204,7 +204,7 @@ fn others_do_not_wait_days_for_a_phone() {
 #[test]
 fn stream_that_would_miss_messages_ends() {
     let limits = UserLimits { unacknowledged_stanzas_max: 10, ..UserLimits::default() };
-    let (mut scene, count) = asleep(limits);
+    let (mut scene, count) = sleeping_phone(limits);
     scene.come_online(&[DESK]);
     for number in 0..1_020 {
         let body = format!("<body>{number}</body>");

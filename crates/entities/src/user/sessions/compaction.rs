@@ -17,14 +17,14 @@ pub(super) fn without_outdated(mut stanzas: Vec<Pending>) -> Vec<Pending> {
     stanzas.retain(|pending| {
         let is_passing = matches!(pending.source, Source::Passing);
         let stanza = is_passing.then(|| Stanza::from_bytes(&pending.bytes)).flatten();
-        stanza.is_none_or(|stanza| !is_outdated(&stanza, &mut replaced))
+        stanza.is_none_or(|stanza| !check_outdated(&stanza, &mut replaced))
     });
     stanzas.reverse();
     stanzas
 }
 
 /// Sees the stanzas from the newest to the oldest. `replaced` has the senders whose earlier presence is not needed.
-fn is_outdated(stanza: &Stanza, replaced: &mut BTreeSet<Jid>) -> bool {
+fn check_outdated(stanza: &Stanza, replaced: &mut BTreeSet<Jid>) -> bool {
     let Some(from) = stanza.from() else { return false };
     match stanza.kind() {
         Kind::Presence => {

@@ -115,7 +115,7 @@ impl User {
             effects.session(old, ToSession::End(StreamCondition::Conflict.into()));
         }
         resource.attach(session, attachment);
-        resource.end_sleep();
+        resource.wake_up();
         resource.peer = peer;
         self.settle_sources(settled);
         self.unshare(index);
@@ -286,7 +286,7 @@ impl User {
         let limits = &self.hosts.limits;
         let Some(resource) = self.resources.get_mut(index) else { return };
         // The queue of a sleeping client is compacted first, and has its limit there.
-        let times = if resource.session.is_some() || resource.is_asleep() { BURST } else { 1 };
+        let times = if resource.session.is_some() || resource.is_sleeping() { BURST } else { 1 };
         let Some(management) = &mut resource.management else { return };
         let most = |limit: usize, burst: usize| limit.saturating_mul(times).min(burst.max(limit));
         let is_over = |stanzas, bytes| {

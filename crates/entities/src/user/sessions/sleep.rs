@@ -33,18 +33,18 @@ struct Asleep {
 }
 
 impl Resource {
-    fn asleep(&self) -> Option<Asleep> {
+    fn sleep_start(&self) -> Option<Asleep> {
         let (since, sent) = self.switches.get(ASLEEP).filter(|_| self.session.is_none())?.split_once(' ')?;
         Some(Asleep { since: since.parse().ok()?, sent: Counter(sent.parse().ok()?) })
     }
 
     /// True if the stream waits for a client that sleeps.
-    pub(super) fn is_asleep(&self) -> bool {
+    pub(super) fn is_sleeping(&self) -> bool {
         self.session.is_none() && self.switches.get(ASLEEP).is_some()
     }
 
     /// The client has resumed its stream, and is sent all of its queue.
-    pub(super) fn end_sleep(&mut self) {
+    pub(super) fn wake_up(&mut self) {
         self.switches.set(ASLEEP, None);
         if let Some(management) = &mut self.management {
             management.compacted = 0;
@@ -53,7 +53,7 @@ impl Resource {
 
     /// Changes the stanzas that a sleeping client was never sent.
     fn change_unsent(&mut self, change: impl FnOnce(&mut Vec<Pending>)) {
-        let (Some(asleep), Some(management)) = (self.asleep(), &mut self.management) else { return };
+        let (Some(asleep), Some(management)) = (self.sleep_start(), &mut self.management) else { return };
         let acknowledged = management.queue.acknowledged();
         let old = std::mem::replace(&mut management.queue, Unacknowledged::starting_at(acknowledged));
         let mut sent: Vec<Pending> = old.into_iter().collect();
@@ -87,7 +87,7 @@ impl User {
         let Some(management) = &resource.management else { return };
         let (attachment, max) = (resource.attachment, u64::from(management.max) * 1_000);
         resource.lost = now.monotonic;
-        if can_wake && !resource.is_asleep() {
+        if can_wake && !resource.is_sleeping() {
             resource.switches.set(ASLEEP, Some(&format!("{lost} {}", management.queue.sent().0)));
         }
         let after = match self.sleep_left(now, index) {
@@ -103,7 +103,7 @@ impl User {
         let resource = self.resources.get(index)?;
         let management = resource.management.as_ref().filter(|management| management.is_resumable)?;
         let whole = u64::from(self.waiting_seconds(resource.name(), management.max)) * 1_000;
-        let left = whole.saturating_sub(now.unix.saturating_sub(resource.asleep()?.since));
+        let left = whole.saturating_sub(now.unix.saturating_sub(resource.sleep_start()?.since));
         Some((left, (whole / LAST_CALL.0).min(LAST_CALL.1)))
     }
 
@@ -154,7 +154,9 @@ impl User {
     pub(crate) fn watch_sleepers(&mut self, now: Now, effects: &mut Effects) {
         for index in (0..self.resources.len()).rev() {
             let limits = &self.hosts.limits;
-            let Some(resource) = self.resources.get_mut(index).filter(|it| it.is_asleep()) else { continue };
+            let Some(resource) = self.resources.get_mut(index).filter(|it| it.is_sleeping()) else {
+                continue;
+            };
             let Some(management) = &resource.management else { continue };
             let fullness = |queue: &Unacknowledged<Pending>| percent(queue.len(), queue.bytes(), limits);
             if fullness(&management.queue) < usize::from(management.compacted) + COMPACTED_EVERY {

@@ -48,6 +48,8 @@ const BASE: &[(&str, &str)] = &[
     ("limits.login_seconds_max", "600"),
     // Without the limit on bursts, nobody reaches this one.
     ("limits.bytes_per_second", "1_000"),
+    // If it is not written, it changes with `resume_seconds_max`.
+    ("stream_management.push_resume_seconds_max", "259_200"),
     ("federation.authorities", "['clients.crt']"),
     ("federation.either", "['capulet.example']"),
     ("federation.servers", "{ 'capulet.example' = 'CLOSED', 'montague.example' = 'CLOSED' }"),
