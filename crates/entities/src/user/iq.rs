@@ -302,8 +302,7 @@ impl User {
             Ok(Reply::Itself) => None,
             // A request that has its turn was counted already.
             Ok(Reply::Ask(..) | Reply::InTurn(_)) if !has_turn && self.is_full_for(stanza) => {
-                let text =
-                    format!("{WAITING_MAX} requests with {WAITING_BYTES_MAX} bytes can be under way at once");
+                let text = format!("At most {WAITING_MAX} requests, or {WAITING_BYTES_MAX} bytes, can wait.");
                 stanza.error_reply(StanzaError::new(Condition::ResourceConstraint).with_text(text))
             }
             Ok(Reply::InTurn(handler)) => {

@@ -30,6 +30,7 @@ mod others;
 mod overflow;
 mod paged;
 mod personal_access;
+mod personal_interests;
 mod personal_nodes;
 mod personal_remote;
 mod personal_subscribers;

@@ -140,12 +140,24 @@ impl Server {
         Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
     }
 
-    /// Kills the process by `kill -9`, and starts another one with nothing but the data of an export.
+    /// Kills the process by `kill -9`, and starts another one with nothing but the data of an export, in a store of
+    /// its own.
     pub(crate) fn kill_and_restore(mut self, export: &Path) -> Self {
         self.kill();
+        self.settings.retain(|name, _| !name.starts_with("STENTOR__STORE__"));
         fs::remove_dir_all(self.folder.path().join("data")).expect("it is ours");
         let restored = self.command(&["restore", export.to_str().expect("UTF-8")]);
         assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+        Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
+    }
+
+    /// Kills the process by `kill -9`, and starts another one with the store in this archive.
+    pub(crate) fn kill_and_unpack(mut self, archive: &Path) -> Self {
+        self.kill();
+        let data = self.folder.path().join("data");
+        fs::remove_dir_all(data.join("store")).expect("it is ours");
+        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data).status();
+        assert!(unpacked.expect("it runs").success());
         Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
     }
 
