@@ -21,6 +21,7 @@ mod guests;
 mod limits;
 mod link;
 mod outcome;
+mod readers;
 mod rival;
 mod sending;
 mod watchers;
@@ -30,6 +31,7 @@ use crate::{Hosts, Watched};
 use limits::LOOK_EVERY;
 use link::{Item, Link, Open, State};
 use outcome::Taken;
+use readers::Readers;
 use rival::Rival;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,7 +39,7 @@ use stentor_engine::{
     Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, PeerLink, PeerOrder, Planted, Query,
     Reply, Retirement, Rows, SessionKey, ToSession,
 };
-use stentor_xmpp::{BareJid, Condition, Jid, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// The only timer. It checks what is due.
 const LOOK: u64 = 0;
@@ -58,6 +60,7 @@ pub struct RemoteDomain {
     taken: Taken,
     /// Users whose clients are in rooms of this domain.
     guests: BTreeSet<BareJid>,
+    readers: Readers,
     /// A second connection of the component, while it is not known whether the first one still works.
     rival: Option<Rival>,
     /// When the next timer runs out, on the monotonic clock.
@@ -78,6 +81,7 @@ impl Entity for RemoteDomain {
             last: PeerLink(0),
             taken: Taken::default(),
             guests: BTreeSet::new(),
+            readers: Readers::default(),
             rival: None,
             looks: None,
         };
@@ -102,7 +106,7 @@ impl Entity for RemoteDomain {
             Event::Relay(stanza) if stanza.has_child("arrived", ns::STENTOR_REMOTE) => {
                 self.note_arrived(&stanza, effects);
             }
-            Event::Relay(stanza) if self.inherits(&stanza) => {}
+            Event::Relay(stanza) if self.inherits(&stanza) || self.advances(now, &stanza, effects) => {}
             Event::Relay(stanza) => self.relayed(now, stanza, effects),
             Event::Peer(news) => self.news(now, news, effects),
             Event::Timer(_) => self.looks = None,
@@ -197,7 +201,8 @@ impl RemoteDomain {
             return self.confirm_refused(name, why, effects);
         }
         if link.is_full() {
-            return self.leave(name, effects);
+            let is_open = matches!(link.state, State::Open(_));
+            return self.leave(name, is_open, effects);
         }
         if self.taken.has_gap(&name, previous) {
             return self.confirm(name, Outcome::Gap, effects);
@@ -237,7 +242,7 @@ impl RemoteDomain {
                 (link.keep_presence(item), why)
             }
             _ if has_contacts && link.is_told(&item.stanza) => return,
-            _ if link.is_full() => (Some(item), Condition::ResourceConstraint.into()),
+            _ if link.is_full() => (Some(item), outcome::full()),
             _ => return link.push(item),
         };
         if let Some(item) = refused {

@@ -166,6 +166,7 @@ impl User {
                 "roster" => self.roster.version = field(&record.value, "version").unwrap_or(0),
                 "created" => self.mail.begin_at(field(&record.value, "at").unwrap_or(0)),
                 DISABLED => self.disabled = Some(Box::new(Disabled::recover(&record.value))),
+                name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
                 name => {
                     let mut records = FEATURES.iter().flat_map(|feature| feature.records);
                     if let Some((_, recover)) = records.find(|(of, _)| *of == name) {

@@ -47,6 +47,8 @@ pub(crate) struct Scene {
     to_components: Vec<ToSession>,
     /// True if messages between entities are lost.
     pub(crate) loses_forwards: bool,
+    /// An entity that gets no relayed stanzas, and those that it has not got.
+    pub(crate) cut_off: Option<(Key, Vec<Stanza>)>,
     /// If set, events for nodes of services wait here.
     pub(crate) delayed: Option<Vec<(Key, Event)>>,
     /// The entity whose next commit the store refuses.
@@ -93,6 +95,7 @@ impl Scene {
             unreadable: Vec::new(),
             to_components: Vec::new(),
             loses_forwards: false,
+            cut_off: None,
             delayed: None,
             refuses: None,
             epochs: BTreeMap::new(),
@@ -363,6 +366,9 @@ impl Scene {
     fn deliver(&mut self, key: &Key, sent: Sent) {
         match sent {
             Sent::Event(_, Event::Forward(_)) if self.loses_forwards => {}
+            Sent::Event(to, Event::Relay(stanza)) if self.cut_off.as_ref().is_some_and(|it| it.0 == to) => {
+                self.cut_off.iter_mut().for_each(|(_, lost)| lost.push(stanza.clone()));
+            }
             Sent::Event(to, event) => match &mut self.delayed {
                 Some(delayed) if matches!(to, Key::Node(_)) => delayed.push((to, event)),
                 _ => self.events.push_back((to, event)),
