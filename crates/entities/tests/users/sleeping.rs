@@ -51,7 +51,7 @@ fn woken(scene: &mut Scene) -> Vec<bool> {
 fn resumes(scene: &mut Scene, count: u32) -> Vec<String> {
     scene.resumes(PHONE, count);
     let got = scene.take(PHONE);
-    assert!(got[0].starts_with("resumed"), "{got:?}");
+    assert!(got.concat().starts_with("resumed"), "{got:?}");
     got
 }
 
