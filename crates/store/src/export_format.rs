@@ -5,7 +5,7 @@
 //! The last line is `{"end":{"rows":…,"sha256":…}}`, with the hash of all lines before it. A value is text if it is
 //! valid UTF-8, and base64 otherwise. Other kinds of lines are refused, so they need another version in the first line.
 //!
-//! Empty lines, lines that begin with `#`, and blanks around a line are ignored, also by the hash.
+//! Empty lines, lines that begin with `#` or `//`, and blanks around a line are ignored, also by the hash.
 //!
 //! Version 1 has no secret, and only the values of the store's format 2.
 

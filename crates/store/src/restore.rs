@@ -203,7 +203,7 @@ impl<R: BufRead> Lines<R> {
                 return Err(self.fault("it is too long".to_owned()));
             }
             let text = read.trim_ascii();
-            if !text.is_empty() && !text.starts_with(b"#") {
+            if !text.is_empty() && !text.starts_with(b"#") && !text.starts_with(b"//") {
                 break (text, is_whole);
             }
         };

@@ -27,7 +27,10 @@ fn resaved_backup_is_restored() {
     for (how, bytes) in [
         ("the line ends of Windows", format!("\u{feff}{windows}").into_bytes()),
         ("UTF-16", utf_16),
-        ("a comment and empty lines", format!("# Monday\n\n{}\n\n", text.replace('\n', "\n\n")).into()),
+        (
+            "a comment and empty lines",
+            format!("# Monday\n// at night\n\n{}\n\n", text.replace('\n', "\n\n")).into(),
+        ),
         ("blanks", text.replace('\n', " \t\n  ").into()),
         ("no last line end", text.trim_end().into()),
     ] {

@@ -126,3 +126,21 @@ fn listing_accounts_loads_no_users() {
     }
     assert_eq!(entities(&server), 0.0);
 }
+
+/// A component is a part of this server, so the check does not look for another one.
+#[test]
+fn push_by_a_component_passes_the_check() {
+    // Any private file can be the secret of a component that never connects.
+    let server = Server::start(&[
+        ("STENTOR__COMPONENTS__SECRETS", "{ 'push.example.org' = 'example.org.key' }"),
+        ("STENTOR__COMPONENTS__LISTEN", "['127.0.0.1:0']"),
+    ]);
+    server.account("pushed@example.org");
+    let mut phone = Client::online(&server, address("pushed"), "pushed@example.org/phone");
+    phone.send(
+        "<iq type='set' id='push'><enable xmlns='urn:xmpp:push:0' jid='push.example.org' node='n'/></iq>",
+    );
+    phone.until("id='push'");
+    let checked = server.command(&["check", "push", "pushed@example.org"]);
+    assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
+}
