@@ -40,6 +40,8 @@ impl Client {
         let (id, inner) = if !devices.has_node {
             let field = |name, value| format!("<field var='pubsub#{name}'><value>{value}</value></field>");
             let fields = field("notification_type", "normal") + &field("publish_model", "open");
+            // Otherwise a new subscriber rightly gets an item again.
+            let fields = fields + &field("send_last_published_item", "never");
             let form = format!("<x xmlns='{}' type='submit'>{fields}</x>", ns::DATA_FORMS);
             ("create".to_owned(), format!("<create node='n'/><configure>{form}</configure>"))
         } else if may_subscribe && !devices.is_subscriber(self.index) {
@@ -83,7 +85,10 @@ impl Client {
                 id.map_or(Ok(()), |id| devices.notified(Delivery { id, client, stream, is_delayed }))
             }
             // A message that is only in memory can reach a client as a copy, and later from the log.
-            (None, Some(_)) if is_copy && !stage.plan.keeps => Ok(()),
+            (None, Some(_)) if is_copy && !stage.plan.keeps => {
+                stage.history.handed_over(bytes);
+                Ok(())
+            }
             (None, Some(id)) if is_sent && !is_to_self => {
                 devices.copied(Delivery { id, client, stream, is_delayed })
             }

@@ -11,6 +11,8 @@ pub(crate) struct Abroad<'a> {
     pub copies: u32,
     /// How often an error for it was sent back.
     pub answers: u32,
+    /// True if that cluster stores messages. If not, it returns one that a client has received and not acknowledged.
+    pub is_kept: bool,
     /// How often each client there got it, by its stream.
     pub received: Option<&'a BTreeMap<(usize, u64), u32>>,
 }
@@ -36,14 +38,19 @@ impl History {
     ) -> u64 {
         let (mut count, mut wrong) = (0, Vec::new());
         for (id, message) in self.messages.iter().filter(|(_, message)| message.is_abroad()) {
-            let Abroad { copies, answers, received } = find(*id);
+            let Abroad { copies, answers, is_kept, received } = find(*id);
             count += u64::from(message.is_acknowledged);
             let has_error = !message.errors.is_empty() || message.is_handed_over;
             let is_safe = message.to.as_ref().is_some_and(&is_safe);
             if message.is_acknowledged && received.is_none() && !has_error && is_safe {
                 wrong.push(format!("{id} to {:?} was acknowledged and nobody got it", message.to));
             }
-            if received.is_some() && !message.errors.is_empty() && copies < 2 && !message.is_doubtful {
+            if received.is_some()
+                && !message.errors.is_empty()
+                && copies < 2
+                && is_kept
+                && !message.is_doubtful
+            {
                 wrong.push(format!("{id} arrived, and its sender got an error"));
             }
             let arrived = received.into_iter().flat_map(BTreeMap::values).max().copied().unwrap_or_default();

@@ -186,6 +186,7 @@ fn conclude_messages(home: &mut World, there: &World, wire: &Wire, side: usize) 
     let find = |id: Id| history::Abroad {
         copies: wire.messages.get(&(side, id)).map_or(0, |(count, _)| *count),
         answers: wire.answers.get(&(side, id)).copied().unwrap_or_default(),
+        is_kept: there.stage.plan.keeps,
         received: received.and_then(|received| received.get(&id)),
     };
     let is_safe = |to: &Jid| {

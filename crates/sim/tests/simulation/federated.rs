@@ -24,6 +24,15 @@ fn check(seeds: std::ops::Range<u64>, is_calm: bool) -> Coverage {
     coverage
 }
 
+/// In these runs, small limits meet crashes.
+#[test]
+fn two_single_servers_agree_after_faults() {
+    for seed in [58, 107, 133] {
+        let options = Options { is_federated: true, ..Options::default() };
+        run(seed, options).unwrap_or_else(|failure| panic!("{failure}"));
+    }
+}
+
 #[test]
 fn two_clusters_agree_after_faults() {
     let mut coverage = check(0..12, false);

@@ -1,5 +1,6 @@
 //! Runs of the simulator. `crowd.rs` counts allocations, so it is a program of its own.
 
+mod devices;
 mod federated;
 mod members;
 mod planted;
