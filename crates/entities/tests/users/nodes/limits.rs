@@ -65,7 +65,7 @@ fn subscriber_abroad_learns_of_a_gap() {
     scene.arrives(&format!(
         "<iq type='set' id='1' from='bob@there.example/x' to='{SERVICE}'>{subscribe}</iq>"
     ));
-    (0..250).for_each(|number| drop(publishes(&mut scene, HAMLET, &number.to_string(), "a")));
+    (0..550).for_each(|number| drop(publishes(&mut scene, HAMLET, &number.to_string(), "a")));
     scene.reaches("there.example");
     while !scene.sent_away().is_empty() {}
     for (id, is_told) in [("x", true), ("y", false)] {

@@ -1,3 +1,5 @@
+//! XEP-0410, version 1.1.0: the messages of a client that is being kept in a room.
+//!
 //! A room sends a client its own messages back. That proves that they have arrived, even if the connection to the
 //! room's server is lost before the acknowledgement. Without the proof a message would be sent again, and arrive twice
 //! or come back as an error.

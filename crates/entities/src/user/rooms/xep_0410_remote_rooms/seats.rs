@@ -1,4 +1,4 @@
-//! What an account knows about its clients in rooms of other servers.
+//! XEP-0410, version 1.1.0: what an account knows about its clients in rooms of other servers.
 
 use super::ENTERING;
 use crate::seldom::Empty;
