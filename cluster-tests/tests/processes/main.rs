@@ -1,6 +1,7 @@
 //! Real servers and real clients as processes. `README.md` says what each module does.
 
 mod browser;
+mod chaos;
 mod cluster_script;
 mod commands;
 mod encryption;

@@ -1,0 +1,81 @@
+//! `scripts/chaos`: a short run with a fixed seed keeps the promise, and no run leaves anything behind.
+
+#![allow(clippy::expect_used, reason = "a failed expectation is a failed test")]
+
+use std::fs::{self, Permissions};
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+use stentor_cluster_tests::process::{self, Process};
+use tempfile::TempDir;
+
+type Result<T = ()> = std::result::Result<T, String>;
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chaos");
+const KINDS: &str = "--traffic chats,sleep,logins,web";
+/// It only stops tests that would hang.
+const DEADLINE: Duration = Duration::from_secs(120);
+
+/// The script, and the folder in which it keeps its temporary files.
+fn chaos(arguments: &str) -> Result<(Command, TempDir)> {
+    // PostgreSQL may run as another user, who must be able to enter the folder.
+    let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir();
+    let (folder, mut command) = (folder.map_err(|e| e.to_string())?, process::bound_to_us(SCRIPT));
+    command
+        .env("STENTOR_PROGRAM", process::built("stentor")?)
+        .env("STENTOR_LOAD", process::built("stentor-load")?);
+    command.env("TMPDIR", folder.path()).args(arguments.split(' '));
+    Ok((command, folder))
+}
+
+/// The files in the folder, and the processes that work in it.
+fn left_in(folder: &Path) -> Vec<String> {
+    let entries =
+        |folder: &Path| fs::read_dir(folder).expect("the folder exists").flatten().map(|entry| entry.path());
+    let works_there =
+        |process: &Path| fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd.starts_with(folder));
+    let processes = entries(Path::new("/proc")).filter(|process| works_there(process));
+    entries(folder).chain(processes).map(|path| path.display().to_string()).collect()
+}
+
+#[test]
+fn short_run_keeps_the_promise() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    let report = tempfile::tempdir().map_err(|e| e.to_string())?;
+    let (mut command, folder) =
+        chaos(&format!("--seed 1 --minutes 0.75 --clients 16 --rate 60 {KINDS} --json --report"))?;
+    let output = command.arg(report.path()).output().map_err(|e| e.to_string())?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    let verdict: Value = serde_json::from_slice(&output.stdout).map_err(|e| format!("{e}: {said}"))?;
+    assert!(output.status.success(), "{:#}\n{}\n{said}", verdict["checks"], verdict["repeat"]);
+    assert_eq!(verdict["passed"], true);
+    assert!(verdict["faults"][0]["fault"].as_str().is_some_and(|fault| fault.starts_with("kill of member")));
+    let page = fs::read_to_string(report.path().join("report.html")).map_err(|e| e.to_string())?;
+    assert!(page.contains(&format!("Passed: {} deliveries", verdict["deliveries"])), "{page}");
+    assert_eq!(left_in(folder.path()), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn interrupted_or_killed_run_leaves_nothing() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    for (signal, code) in [("-INT", Some(2)), ("-KILL", None)] {
+        let (mut command, folder) =
+            chaos("--members 1 --clients 8 --traffic chats --rate 1 --fault database-freeze")?;
+        let mut run = Process::spawn(command.stderr(Stdio::piped())).map_err(|e| e.to_string())?;
+        let mut lines = BufReader::new(run.child().stderr.take().expect("it is piped"))
+            .lines()
+            .map_while(|line| line.ok());
+        assert!(lines.any(|line| line.ends_with("database-freeze")), "the run ended before its fault");
+        assert_ne!(left_in(folder.path()), [""; 0]);
+        process::run(Command::new("sh").arg("-c").arg(format!("kill {signal} {}", run.id())))?;
+        assert_eq!(run.wait(DEADLINE).map(|status| status.code()), Some(code));
+        process::until(DEADLINE, || left_in(folder.path()).is_empty().then_some(()));
+        assert_eq!(left_in(folder.path()), [""; 0], "after {signal}");
+    }
+    Ok(())
+}
