@@ -50,9 +50,11 @@ pub(super) fn check_order(history: &History, findings: &mut Findings) {
     for room in 0..history.cast.rooms.len() {
         let mut latest = HashMap::new();
         for (number, message) in in_order(history, room) {
-            let mut stays = HashSet::new();
+            // A repeat says nothing about the order, also if it arrives in a later stay.
+            let mut devices = HashSet::new();
             for Arrival { stay, order, stream, .. } in &message.arrivals {
-                let Some(stay) = stay.filter(|stay| stays.insert(*stay)) else { continue };
+                let is_first = devices.insert(history.device_of(*stream));
+                let Some(stay) = stay.filter(|_| is_first) else { continue };
                 let (before, other) = latest.insert(stay, (*order, number)).unwrap_or_default();
                 let jid = history.cast.device_jid(history.device_of(*stream));
                 let what = || format!("{jid} got it before message {other}, which the room has first");

@@ -232,6 +232,14 @@ fn wrong_order_is_found() {
 }
 
 #[test]
+fn repeat_in_a_later_stay_has_no_order() {
+    check(&[Check::Doubled], |history| {
+        history.messages[SAID].arrivals.iter_mut().for_each(|arrival| arrival.stay = None);
+        arrive(history, SAID, BOB_LAPTOP);
+    });
+}
+
+#[test]
 fn wrong_recipients_are_found() {
     check(&[Check::Misdelivered, Check::Archive], |history| arrive(history, CHAT, ABROAD_LAPTOP));
     for (message, stream) in [(SAID, BOB_PHONE), (ITEM, BOB_LAPTOP)] {
