@@ -16,7 +16,8 @@ use tempfile::TempDir;
 type Result<T = ()> = std::result::Result<T, String>;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chaos");
-const KINDS: &str = "--traffic chats,sleep,logins,web";
+/// All but `federation`: a failure can still throw somebody out of a room of the other server, or leave a ghost.
+const KINDS: &str = "--traffic chats,rooms,private,reentry,nodes,sleep,logins,component,web";
 /// It only stops tests that would hang.
 const DEADLINE: Duration = Duration::from_secs(120);
 
