@@ -27,7 +27,8 @@ pub struct AddressLimits {
 impl Default for AddressLimits {
     fn default() -> Self {
         Self {
-            unauthenticated_max: 10,
+            // A class or an office behind one router, with several devices for each person.
+            unauthenticated_max: 100,
             fruitless_per_minute_max: 300,
             streams_max: 100_000,
             registrations_per_hour_max: 3,
@@ -66,6 +67,8 @@ pub(crate) struct Entered(Arc<Addresses>);
 pub(crate) struct Unauthenticated {
     addresses: Arc<Addresses>,
     address: IpAddr,
+    /// The account whose password is being tried.
+    trying: Option<Box<BareJid>>,
     has_succeeded: bool,
 }
 
@@ -135,7 +138,10 @@ impl Addresses {
         counts.unauthenticated.insert(address, here + 1);
         drop(counts);
         let addresses = Arc::clone(self);
-        Some((Entered(Arc::clone(self)), Unauthenticated { addresses, address, has_succeeded: false }))
+        Some((
+            Entered(Arc::clone(self)),
+            Unauthenticated { addresses, address, trying: None, has_succeeded: false },
+        ))
     }
 }
 
@@ -145,7 +151,7 @@ impl Unauthenticated {
     /// A stranger can never lock an account. Only a pair of account and address can be barred, or an address for
     /// accounts that have not authenticated from it before. If many addresses try one account, attempts from unknown
     /// addresses are delayed, and those from known ones are not.
-    pub(crate) fn attempt(&self, account: &BareJid, now: Instant) -> Attempt {
+    fn attempt(&self, account: &BareJid, now: Instant) -> Attempt {
         let counts = self.addresses.counts();
         let pair = (account.clone(), self.address);
         let is_known = counts.known.count(&pair, now) > 0;
@@ -155,6 +161,23 @@ impl Unauthenticated {
         }
         let is_attacked = counts.accounts.count(account, now) >= ACCOUNT_FAILURES_MAX;
         Attempt::After(if is_attacked && !is_known { ACCOUNT_DELAY } else { Duration::ZERO })
+    }
+
+    /// Begins an attempt with the password of `account`, if [`Self::attempt`] allows it.
+    pub(crate) fn begin_attempt(&mut self, account: &BareJid, now: Instant) -> Attempt {
+        let attempt = self.attempt(account, now);
+        self.trying = (attempt != Attempt::Barred).then(|| Box::new(account.clone()));
+        attempt
+    }
+
+    /// True if the attempt under way could not begin any more.
+    pub(crate) fn is_barred(&self, now: Instant) -> bool {
+        self.trying.as_ref().is_some_and(|account| self.attempt(account, now) == Attempt::Barred)
+    }
+
+    /// No password is being tried any more.
+    pub(crate) fn end_attempt(&mut self) {
+        self.trying = None;
     }
 
     /// Counts a failed authentication with wrong credentials. Other failures, such as an attempt while barred, reveal

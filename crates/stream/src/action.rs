@@ -1,7 +1,7 @@
 //! The requests of a stream to its caller.
 
 use stentor_auth::{Mechanism, PlainCheck, SaslFailure};
-use stentor_xmpp::{BareJid, FullJid, Stanza, StreamError};
+use stentor_xmpp::{BareJid, FullJid, Stanza, StreamCondition, StreamError};
 
 use crate::xep_0484::ClientLogin;
 
@@ -29,7 +29,7 @@ pub enum Action {
         host: String,
     },
     /// Look up the account's credentials, and answer with [`credentials`](crate::ClientStream::credentials). If too
-    /// many attempts have failed, answer with [`refuse_authentication`](crate::ClientStream::refuse_authentication)
+    /// many attempts have failed, answer with [`postpone_authentication`](crate::ClientStream::postpone_authentication)
     /// instead.
     NeedCredentials {
         /// The account that the client names. It is not proved yet.
@@ -47,7 +47,7 @@ pub enum Action {
     },
     /// XEP-0484: the client says that it has a token. Look up its stored data, and answer with
     /// [`client_found`](crate::ClientStream::client_found) or with
-    /// [`refuse_authentication`](crate::ClientStream::refuse_authentication).
+    /// [`postpone_authentication`](crate::ClientStream::postpone_authentication).
     NeedClient {
         /// The account that the client names. It is not proved yet.
         account: BareJid,
@@ -146,4 +146,24 @@ pub enum Deadline {
     /// No deadline: the client may be silent. Use pings or requests for acknowledgement to check whether it is still
     /// connected.
     None,
+}
+
+/// Why a client cannot log in at this time, whether its password is right or not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Postponed {
+    /// The server cannot check the login.
+    Fault,
+    /// Too many logins from the client's address have failed.
+    TooManyFailures,
+}
+
+impl From<Postponed> for StreamError {
+    fn from(why: Postponed) -> Self {
+        match why {
+            Postponed::Fault => Self::new(StreamCondition::InternalServerError)
+                .with_text("Nobody can log in at the moment. Try again later."),
+            Postponed::TooManyFailures => Self::new(StreamCondition::PolicyViolation)
+                .with_text("Too many logins from this address have failed. Try again in a minute."),
+        }
+    }
 }

@@ -13,7 +13,7 @@ use stentor_xmpp::{
     BareJid, Condition, IqType, Stanza, StanzaError, StanzaFault, StreamCondition, StreamError, ns,
 };
 
-use crate::action::Action;
+use crate::action::{Action, Postponed};
 use crate::binding::Binding;
 use crate::settings::Host;
 use crate::stage::{Layer, Next, Shared, Stage};
@@ -166,7 +166,7 @@ impl Authenticating {
                 return Ok(None);
             }
         };
-        let Ok(found) = found else { return self.put_off(shared) };
+        let Ok(found) = found else { return self.put_off(Postponed::Fault, shared) };
         let login = self.inline.as_ref().and_then(|inline| inline.client.as_ref());
         let verdict = found.zip(login).map(|(found, login)| found.check(&proof, &login.id, shared));
         match verdict {
@@ -224,21 +224,11 @@ impl Authenticating {
         shared: &mut Shared,
         out: &mut Vec<u8>,
     ) -> Next {
-        if found.is_err() && matches!(self.turn, Turn::Caller(_)) {
-            return self.put_off(shared);
-        }
         self.answer(|exchange| exchange.credentials(found), shared, out)
     }
 
     pub(crate) fn verified(&mut self, verdict: PlainVerdict, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
         self.answer(|exchange| exchange.verified(verdict), shared, out)
-    }
-
-    pub(crate) fn refuse(&mut self, failure: SaslFailure, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
-        if matches!(self.turn, Turn::Token(_)) {
-            return self.fail(failure, shared, out);
-        }
-        self.answer(|_| Step::Failure(failure), shared, out)
     }
 
     /// Handles the caller's answer. An unexpected answer is ignored.
@@ -347,13 +337,13 @@ impl Authenticating {
         Ok(None)
     }
 
-    /// The store cannot be read. Apps take any SASL failure (RFC 6120 6.5.11) for a wrong password, so the stream ends.
-    fn put_off(&mut self, shared: &mut Shared) -> Next {
+    /// Ends the stream in place of `<temporary-auth-failure/>` (6.5.11). Apps take any SASL failure for a wrong
+    /// password, and Monal then disables the account.
+    pub(crate) fn put_off(&mut self, why: Postponed, shared: &mut Shared) -> Next {
         self.turn = Turn::Idle;
         let (account, failure) = (self.account.take(), SaslFailure::TemporaryAuthFailure);
         shared.action = Some(Action::AuthenticationFailed { account, failure });
-        let text = "Nobody can log in at the moment. Try again later.";
-        Err(StreamError::new(StreamCondition::InternalServerError).with_text(text))
+        Err(why.into())
     }
 
     fn is_another(&self, identity: &BareJid) -> bool {
@@ -362,6 +352,9 @@ impl Authenticating {
 
     /// For a failed authentication (6.4.5).
     fn fail(&mut self, failure: SaslFailure, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
+        if failure == SaslFailure::TemporaryAuthFailure {
+            return self.put_off(Postponed::Fault, shared);
+        }
         self.turn = Turn::Idle;
         shared.write(out, |out| match self.inline.take() {
             Some(_) => xep_0388::write_failure(failure, out),

@@ -9,7 +9,7 @@ use stentor_xmpp::{
     BareJid, Condition, FullJid, Stanza, StanzaError, StreamCondition, StreamError, StreamManagementError, ns,
 };
 
-use crate::action::{Action, Deadline, Progress};
+use crate::action::{Action, Deadline, Postponed, Progress};
 use crate::features;
 use crate::framing::Framing;
 use crate::settings::{Connection, Settings, TlsInfo};
@@ -194,11 +194,11 @@ impl ClientStream {
         }
     }
 
-    /// Refuses the authentication. This also answers [`Action::NeedCredentials`], [`Action::NeedClient`] and
-    /// [`Action::Verify`].
-    pub fn refuse_authentication(&mut self, failure: SaslFailure, out: &mut Vec<u8>) {
+    /// Ends the stream of a client that may log in later, but not now. This also answers
+    /// [`Action::NeedCredentials`], [`Action::NeedClient`] and [`Action::Verify`].
+    pub fn postpone_authentication(&mut self, why: Postponed, out: &mut Vec<u8>) {
         if let Stage::Authenticating(stage) = &mut self.stage {
-            let next = stage.refuse(failure, &mut self.shared, out);
+            let next = stage.put_off(why, &mut self.shared);
             self.go(next, out);
         }
     }

@@ -48,7 +48,7 @@ mod xep_0198;
 mod xep_0388;
 mod xep_0484;
 
-pub use action::{Action, Deadline, Progress};
+pub use action::{Action, Deadline, Postponed, Progress};
 pub use client::{ClientStream, Entropy};
 pub use rate::RateLimit;
 pub use settings::{Connection, Host, Settings, TlsInfo};

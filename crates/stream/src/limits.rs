@@ -76,8 +76,12 @@ pub const ELEMENT_TIME_MAX: Duration = Duration::from_secs(120);
 /// Bytes that a client may send per second on average.
 pub const RATE_BYTES_PER_SECOND: u32 = 10_000;
 
-/// Bytes that it may send in a burst after a pause: as much as in five seconds.
-pub const RATE_BURST_BYTES: u32 = 5 * RATE_BYTES_PER_SECOND;
+/// Bytes that it may send in a burst after a pause: two of the largest stanzas. Apps publish an avatar twice, as an
+/// item and in the vCard.
+pub const RATE_BURST_BYTES: u32 = 2 * BOUND.stanza_bytes_max;
+
+/// The largest burst before a client has logged in.
+pub const STRANGER_BURST_BYTES: u32 = 5 * RATE_BYTES_PER_SECOND;
 
 /// The number of stanzas that a peer may send on a stream that we opened before it has answered all our requests
 /// (XEP-0288). This leaves room for some presence.

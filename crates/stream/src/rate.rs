@@ -96,6 +96,14 @@ mod tests {
     }
 
     #[test]
+    fn avatar_passes_without_delay() {
+        let mut rate = RateLimit::for_client(ms(0));
+        for _ in ["item", "vCard"] {
+            assert_eq!(rate.take(160_000 / 3 * 4, ms(0)), ms(0));
+        }
+    }
+
+    #[test]
     fn extremes_do_not_overflow() {
         let mut rate = RateLimit::new(0, 0, ms(0));
         assert!(rate.take(usize::MAX, ms(0)) > ms(1_000));

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use stentor_auth::SaslFailure;
 use stentor_engine::{Asking, Key, StreamId};
 use stentor_runtime::{EndReason, Figure};
-use stentor_stream::{Action, Progress, limits as stream_limits};
+use stentor_stream::{Action, Postponed, Progress, limits as stream_limits};
 use stentor_xmpp::{Condition, Counter, Stanza};
 
 impl Session {
@@ -23,6 +23,7 @@ impl Session {
             if self.is_moving {
                 break;
             }
+            self.end_if_barred();
             let Some(stream) = &mut self.stream else { break };
             match stream.receive(rest, &mut self.output) {
                 Progress::Action(action) => self.act(action, rest, actor),
@@ -87,6 +88,7 @@ impl Session {
                 if let Some(unauthenticated) = self.unauthenticated.take() {
                     unauthenticated.succeeded(&account, Instant::now());
                 }
+                self.rate = self.limits.user_rate(uptime());
                 let user = Key::User(account);
                 self.is_moving = !stentor_runtime::is_here(&user);
                 if let Some(session) = self.key.filter(|_| !self.is_moving) {
@@ -96,10 +98,11 @@ impl Session {
             }
             Action::AuthenticationFailed { account, failure } => {
                 stentor_runtime::tally(Figure::NotAuthenticated, 1);
-                if let Some(unauthenticated) =
-                    self.unauthenticated.as_ref().filter(|_| failure == SaslFailure::NotAuthorized)
-                {
-                    unauthenticated.failed(account.as_ref(), Instant::now());
+                if let Some(unauthenticated) = &mut self.unauthenticated {
+                    unauthenticated.end_attempt();
+                    if failure == SaslFailure::NotAuthorized {
+                        unauthenticated.failed(account.as_ref(), Instant::now());
+                    }
                 }
                 let account = account.map(|account| account.to_string()).unwrap_or_default();
                 tracing::info!(%account, %failure, address = %self.address, "authentication failed");
@@ -137,22 +140,26 @@ impl Session {
         }
     }
 
-    /// How long an attempt to log in to this account must wait. `None` if it is refused.
-    pub(super) fn attempt(&mut self, account: &stentor_xmpp::BareJid) -> Option<Duration> {
-        let attempt = self.unauthenticated.as_ref().map(|one| one.attempt(account, Instant::now()));
-        match attempt {
-            Some(Attempt::After(wait)) => Some(wait),
-            Some(Attempt::Barred) | None => {
-                if let Some(stream) = &mut self.stream {
-                    stream.refuse_authentication(SaslFailure::TemporaryAuthFailure, &mut self.output);
-                }
-                None
-            }
+    /// Ends the stream if the password under way may not be tried any more. Other connections of the address may have
+    /// failed since its exchange began. Without this check, each open connection would be one more guess.
+    fn end_if_barred(&mut self) {
+        if self.unauthenticated.as_ref().is_some_and(|one| one.is_barred(Instant::now())) {
+            self.postpone(Postponed::TooManyFailures);
+        }
+    }
+
+    fn postpone(&mut self, why: Postponed) {
+        if let Some(unauthenticated) = &mut self.unauthenticated {
+            unauthenticated.end_attempt();
+        }
+        if let Some(stream) = &mut self.stream {
+            stream.postpone_authentication(why, &mut self.output);
         }
     }
 
     fn look_up(&mut self, account: stentor_xmpp::BareJid, actor: &mut Context<Self>) {
-        let Some(wait) = self.attempt(&account) else { return };
+        let attempt = self.unauthenticated.as_mut().map(|one| one.begin_attempt(&account, Instant::now()));
+        let Some(Attempt::After(wait)) = attempt else { return self.postpone(Postponed::TooManyFailures) };
         let found = self.services.credentials.credential(&account);
         let found = async move {
             if wait > Duration::ZERO {
@@ -176,13 +183,10 @@ impl Session {
             tokio::task::spawn_blocking(move || check.run()).await
         };
         let answer = wrap_future::<_, Self>(work).map(|verdict, session, actor| {
-            if let Some(stream) = &mut session.stream {
-                match verdict {
-                    Ok(verdict) => stream.verified(verdict, &mut session.output),
-                    Err(_) => {
-                        stream.refuse_authentication(SaslFailure::TemporaryAuthFailure, &mut session.output);
-                    }
-                }
+            session.end_if_barred();
+            match (verdict, &mut session.stream) {
+                (Ok(verdict), Some(stream)) => stream.verified(verdict, &mut session.output),
+                _ => session.postpone(Postponed::Fault),
             }
             session.answer_given(actor);
         });

@@ -15,13 +15,15 @@ use stentor_xmpp::{BareJid, IqType, Stanza, StreamCondition, ns};
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Session {
-    /// Looks up the stored data of a client that logs in by a token.
+    /// Looks up the stored data of a client that logs in by a token. Nobody can guess a token. So it works even while
+    /// another device at the address tries an old password.
     pub(super) fn find_client(&mut self, account: BareJid, id: &str, actor: &mut Context<Self>) {
-        let Some(wait) = self.attempt(&account) else { return };
+        if let Some(unauthenticated) = &mut self.unauthenticated {
+            unauthenticated.end_attempt();
+        }
         let credentials = &self.services.credentials;
         let (client, credential) = (credentials.client(&account, id), credentials.credential(&account));
         let found = async move {
-            tokio::time::sleep(wait).await;
             let (mut client, credential) = (client.await?, credential.await?);
             if let (Some(client), Found::Disabled(_)) = (&mut client, &credential) {
                 // The records are read one after the other, so the account may have been disabled in between.

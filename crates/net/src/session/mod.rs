@@ -180,7 +180,7 @@ impl Parts {
         load: Arc<AtomicUsize>,
     ) -> Self {
         let limits = services.limits.load_full();
-        let rate = limits.rate.map(|(rate, burst)| Box::new(RateLimit::new(rate, burst, pump::uptime())));
+        let rate = limits.stranger_rate(pump::uptime());
         Self {
             services,
             limits,

@@ -9,6 +9,7 @@ use actix::fut::ActorFuture;
 use actix::{ActorContext, Context};
 use std::cell::RefCell;
 use std::pin::Pin;
+use std::sync::LazyLock;
 use std::task::{self, Poll};
 use std::time::{Duration, Instant};
 use stentor_engine::FromSession;
@@ -23,10 +24,10 @@ thread_local! {
     static BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
 }
 
-/// The time on a clock that only goes forward.
+/// The time on a clock that only goes forward. It is the same on all arbiters, because sessions move.
 pub(super) fn uptime() -> Duration {
-    thread_local! { static START: Instant = Instant::now(); }
-    START.with(Instant::elapsed)
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed()
 }
 
 impl ActorFuture<Session> for Pump {

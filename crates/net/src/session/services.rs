@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use stentor_auth::Credentials;
 use stentor_runtime::Administration;
-use stentor_stream::{Settings, limits as stream_limits};
+use stentor_stream::{RateLimit, Settings, limits as stream_limits};
 use tokio::sync::Semaphore;
 
 /// The parts of the server that all sessions share.
@@ -54,6 +54,19 @@ impl Default for SessionLimits {
             idle: Duration::from_secs(300),
             answer: Duration::from_secs(30),
         }
+    }
+}
+
+impl SessionLimits {
+    /// The rate limit of a client that has logged in.
+    pub(super) fn user_rate(&self, now: Duration) -> Option<Box<RateLimit>> {
+        self.rate.map(|(rate, burst)| Box::new(RateLimit::new(rate, burst, now)))
+    }
+
+    /// The rate limit before the login.
+    pub(super) fn stranger_rate(&self, now: Duration) -> Option<Box<RateLimit>> {
+        let (rate, burst) = self.rate?;
+        Some(Box::new(RateLimit::new(rate, burst.min(stream_limits::STRANGER_BURST_BYTES), now)))
     }
 }
 

@@ -271,7 +271,7 @@ fn brute_force(server: &Server) {
     }
     // From this address, even the right password is now refused. From other addresses it is accepted.
     let failure = attempt(stranger, "s060", PASSWORD).unwrap_err();
-    assert!(failure.contains("<temporary-auth-failure"), "{failure}");
+    assert_postponed(&failure);
     attempt(user, "s060", PASSWORD).unwrap();
     // One address tries many accounts.
     let crowd = address("S060 crowd");
@@ -280,6 +280,24 @@ fn brute_force(server: &Server) {
     }
     server.account("s060-other@example.org");
     let failure = attempt(crowd, "s060-other", PASSWORD).unwrap_err();
-    assert!(failure.contains("<temporary-auth-failure"), "{failure}");
+    assert_postponed(&failure);
     attempt(user, "s060-other", PASSWORD).unwrap();
+    // Exchanges that began before the limit was reached are no further guesses.
+    let begin = |_| {
+        let (mut client, _) = Client::starttls(server, address("S060 many"), "example.org");
+        let challenge = scram::begin(&mut client, "SCRAM-SHA-256", "s060", &Binding::None).unwrap();
+        (client, challenge)
+    };
+    let begun: Vec<_> = (0..11).map(begin).collect();
+    for (n, (mut client, challenge)) in begun.into_iter().enumerate() {
+        let password = if n < 10 { "wrong" } else { PASSWORD };
+        let message = scram::finish(&challenge, "s060", password, &Binding::None);
+        let failure = scram::respond(&mut client, &message).unwrap_err();
+        assert_eq!(failure.contains("<policy-violation"), n == 10, "{n}: {failure}");
+    }
+}
+
+/// The refusal is no SASL failure, at which apps ask for another password or disable the account.
+fn assert_postponed(answer: &str) {
+    assert!(answer.contains("<policy-violation") && !answer.contains("<failure"), "{answer}");
 }

@@ -118,11 +118,14 @@ pub(crate) fn run(
     respond(client, &message)
 }
 
-/// The text of the server's next SASL message. The error is a whole `<failure/>`.
+/// The text of the server's next SASL message. The error is a whole `<failure/>`, or a stream error.
 pub(crate) fn answer(client: &mut Client) -> Result<String, String> {
     let tag = client.until(">");
     if tag.contains("<failure") {
         return Err(tag + &client.until("</failure>"));
+    }
+    if tag.contains("<stream:error") {
+        return Err(tag + &client.until("</stream:error>"));
     }
     assert!(tag.contains("<challenge") || tag.contains("<success"), "{tag}");
     let text = client.until("</");

@@ -297,7 +297,7 @@ fn connections_of_one_address(server: &Server) {
     // Clients that have logged in do not count.
     let mut inside: Vec<Client> =
         (0..3).map(|n| Client::online(server, one, &format!("s041@example.org/{n}"))).collect();
-    let mut open: Vec<Client> = (0..10).map(|_| Client::clear(server, one)).collect();
+    let mut open: Vec<Client> = (0..100).map(|_| Client::clear(server, one)).collect();
     for client in &mut open {
         client.open();
         client.until("</stream:features>");
@@ -308,6 +308,11 @@ fn connections_of_one_address(server: &Server) {
     let mut elsewhere = Client::online(server, other, "s041@example.org/elsewhere");
     elsewhere.settle();
     inside.iter_mut().for_each(|client| drop(client.settle()));
+    // Thirty people behind one router log in at once.
+    let mut class: Vec<Client> = (0..30).map(|_| Client::starttls(server, other, "example.org").0).collect();
+    for client in &mut class {
+        client.log_in("SCRAM-SHA-256", "s041", PASSWORD, &Binding::None).unwrap();
+    }
     drop(open);
     let comes = |from| {
         let mut again = Client::clear(server, from);
@@ -317,10 +322,9 @@ fn connections_of_one_address(server: &Server) {
     // An address that keeps opening and closing connections is refused after a number of them, until it stops.
     let flood = address("S041 flood");
     let mut client = Client::online(server, flood, "s041@example.org/flood");
-    // A connection counts when the server has closed it. Ten may be open at a time, so a few more are accepted. Some
-    // are refused by that limit and try again.
+    // A connection counts when the server has closed it. A hundred may be open at a time, so more are accepted.
     let served = (0..600).filter(|_| comes(flood)).count();
-    assert!((250..=310).contains(&served), "{served}");
+    assert!((250..=400).contains(&served), "{served}");
     client.settle();
     assert!(comes(other));
 }

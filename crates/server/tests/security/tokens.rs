@@ -87,6 +87,18 @@ fn tokens(server: &Server) {
     is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
 }
 
+/// S060: a device with an old password does not lock out the account's other devices at its address.
+#[test]
+fn token_works_while_passwords_are_barred() {
+    let server = Server::start(&[]);
+    server.account("s065@example.org");
+    let token = by_password(&server, PASSWORD);
+    for _ in 0..10 {
+        assert!(by_token(&server, "guessed", PHONE, "HT-SHA-256-NONE").contains("<not-authorized"));
+    }
+    assert!(by_token(&server, &token, PHONE, "HT-SHA-256-NONE").contains("<success"));
+}
+
 fn out_of_place(server: &Server) {
     server.account("s065@example.org");
     let from = address("S065 out of place");

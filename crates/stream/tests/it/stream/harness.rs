@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use rcgen::{CertificateParams, KeyPair, OtherNameValue, SanType};
 use stentor_auth::{
     ChannelBindings, ClientIdentities, Credential, Family, Fault, Found, Iterations, KnownClient, PlainCheck,
-    Salts, SaslFailure, ServerSecret, TokenRecord, limits::TOKEN_MILLISECONDS,
+    Salts, ServerSecret, TokenRecord, limits::TOKEN_MILLISECONDS,
 };
 use stentor_stream::{
     Action, ClientStream, Connection, Enabled, FoundClient, Host, Progress, Settings, TlsInfo,
@@ -252,7 +252,7 @@ impl Session {
                 let answer = self.request.take().expect("a registration was asked for").result_reply(None);
                 stream.registration_answered(&answer, &mut out);
             }
-            "refuse" => stream.refuse_authentication(SaslFailure::NotAuthorized, &mut out),
+            "refuse" => stream.postpone_authentication(stentor_stream::Postponed::TooManyFailures, &mut out),
             "bound" => {
                 let jid = if argument.is_empty() {
                     self.bind.clone().expect("a bind was asked for")
