@@ -4,6 +4,9 @@ use std::fmt::Write as _;
 use stentor_xml::{Element, escape_attribute};
 use stentor_xmpp::ns;
 
+/// XEP-0124 14.1
+const RID_MAX: u64 = (1 << 53) - 1;
+
 /// A client's request.
 #[derive(Debug, Default)]
 pub(super) struct Body {
@@ -51,7 +54,7 @@ impl Condition {
 impl Body {
     /// Reads a request. `None` if it is malformed.
     pub(super) fn read(text: &[u8]) -> Option<Self> {
-        let body = Element::parse(std::str::from_utf8(text).ok()?.trim(), "").ok()?;
+        let body = Element::parse(without_declaration(std::str::from_utf8(text).ok()?)?, "").ok()?;
         if !body.is("body", ns::HTTP_BIND) {
             return None;
         }
@@ -60,11 +63,17 @@ impl Body {
         let number = |name: &str| root.attribute(name).and_then(|value| value.parse::<u64>().ok());
         let payload = |child: stentor_xml::Node<'_>| {
             let mut payload = String::new();
-            child.write_to("", &mut payload);
+            match child.namespace() {
+                // XEP-0206 2: many clients leave out the namespace of stanzas.
+                missing @ (ns::HTTP_BIND | "") => {
+                    child.to_element().with_namespace(missing, ns::CLIENT).write_to("", &mut payload);
+                }
+                _ => child.write_to("", &mut payload),
+            }
             payload
         };
         Some(Self {
-            rid: number("rid")?,
+            rid: number("rid").filter(|rid| *rid <= RID_MAX)?,
             sid: text("sid"),
             to: text("to"),
             lang: root.attribute_in(ns::XML, "lang").map(str::to_owned),
@@ -77,11 +86,12 @@ impl Body {
         })
     }
 
-    /// The `<open/>` for the stream that this request asks for (RFC 7395 3.4).
-    pub(super) fn open(&self) -> String {
+    /// The `<open/>` for the stream that this request asks for (RFC 7395 3.4). A restart need not repeat the attributes
+    /// of the session's first request (XEP-0206 5).
+    pub(super) fn open(&self, first: &Self) -> String {
         let mut open = format!("<open xmlns='{}' version='1.0'", ns::FRAMING);
-        for (name, value) in [("to", &self.to), ("xml:lang", &self.lang)] {
-            if let Some(value) = value {
+        for (name, value) in [("to", [&self.to, &first.to]), ("xml:lang", [&self.lang, &first.lang])] {
+            if let Some(value) = value.into_iter().flatten().next() {
                 let _ = write!(open, " {name}='");
                 escape_attribute(value, &mut open);
                 open.push('\'');
@@ -89,6 +99,15 @@ impl Body {
         }
         open.push_str("/>");
         open
+    }
+}
+
+/// The element of a document. XML libraries write a declaration before it, and some a byte-order mark.
+fn without_declaration(document: &str) -> Option<&str> {
+    let document = document.trim_start_matches('\u{feff}').trim();
+    match document.strip_prefix("<?xml").filter(|rest| rest.starts_with(char::is_whitespace)) {
+        Some(rest) => Some(rest.split_once("?>")?.1.trim_start()),
+        None => Some(document),
     }
 }
 
@@ -107,4 +126,40 @@ pub(super) fn ended(condition: Option<Condition>, payloads: &str) -> String {
     let condition =
         condition.map(|condition| format!(" condition='{}'", condition.name())).unwrap_or_default();
     write(&format!(" type='terminate'{condition}"), payloads)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(before: &str, attributes: &str, content: &str) -> Option<Body> {
+        Body::read(
+            format!("{before}<body xmlns='{}' {attributes}>{content}</body>", ns::HTTP_BIND).as_bytes(),
+        )
+    }
+
+    #[test]
+    fn stanza_without_namespace_is_a_clients() {
+        let expected = "<message xmlns='jabber:client'><body>a</body><x xmlns='urn:x'/></message>";
+        for namespace in ["", " xmlns=''", " xmlns='jabber:client'"] {
+            let stanza = format!("<message{namespace}><body>a</body><x xmlns='urn:x'/></message>");
+            assert_eq!(read("", "rid='1'", &stanza).expect("a request").payloads, [expected], "{stanza}");
+        }
+    }
+
+    #[test]
+    fn declaration_is_skipped_and_rid_is_limited() {
+        for before in ["<?xml version='1.0' encoding='UTF-8'?>\n", "\u{feff}<?xml version='1.0'?>"] {
+            assert!(read(before, "rid='1'", "").is_some(), "{before}");
+        }
+        assert!(read("<?xml-stylesheet a?>", "rid='1'", "").is_none());
+        assert!(read("", &format!("rid='{}'", u64::MAX), "").is_none());
+    }
+
+    #[test]
+    fn restart_without_domain_keeps_the_first() {
+        let first = read("", "rid='1' to='example.org' xml:lang='en'", "").expect("a request");
+        let restart = read("", "rid='2' xml:lang='de'", "").expect("a request");
+        assert!(restart.open(&first).ends_with(" to='example.org' xml:lang='de'/>"));
+    }
 }

@@ -21,7 +21,7 @@ pub(super) async fn run(
     let start = Instant::now();
     let (mut from_session, mut to_session) = tokio::io::split(pipe);
     let (mut read, mut buffer, mut said) = (Vec::new(), vec![0; READ_BYTES], Vec::new());
-    let mut is_first = true;
+    let mut first = None;
     while !window.is_over(start.elapsed()) {
         let deadline = (start + window.deadline()).into();
         // If the client does not fetch its output, the session's output is not read either. So the session notices a
@@ -36,7 +36,8 @@ pub(super) async fn run(
                 let step = window.request(body, answer, start.elapsed());
                 give(step.answers);
                 for body in step.bodies {
-                    carry_out(&body, std::mem::take(&mut is_first), &mut said);
+                    carry_out(&body, first.as_ref(), &mut said);
+                    first.get_or_insert(Body { payloads: Vec::new(), ..body });
                 }
             }
             bytes = to_session.write(&said), if !said.is_empty() => match bytes {
@@ -66,11 +67,11 @@ fn give(answers: Vec<(oneshot::Sender<String>, String)>) {
     }
 }
 
-/// Writes a request's payloads to the session.
-fn carry_out(body: &Body, is_first: bool, said: &mut Vec<u8>) {
-    if is_first || body.is_restart {
+/// Writes a request's payloads to the session. `first` is the session's first request, unless this is it.
+fn carry_out(body: &Body, first: Option<&Body>, said: &mut Vec<u8>) {
+    if first.is_none() || body.is_restart {
         // XEP-0206 5: "if the client includes an XML stanza in the body, the connection manager SHOULD ignore it".
-        rfc_6455::write_masked(body.open().as_bytes(), said);
+        rfc_6455::write_masked(body.open(first.unwrap_or(body)).as_bytes(), said);
     } else {
         body.payloads.iter().for_each(|payload| rfc_6455::write_masked(payload.as_bytes(), said));
     }
