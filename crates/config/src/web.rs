@@ -1,7 +1,9 @@
 //! `[web]`: the public port of HTTP, for browsers, files and pages.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
+
+use stentor_net::Proxy;
 
 use super::listen::any_address;
 use super::rule::{File, ListenAddress, Optional, Several};
@@ -14,7 +16,7 @@ pub struct WebConfig {
     /// The addresses to listen on. The port uses TLS with the hosts' certificates, or no TLS if there are `proxies`.
     pub listen: Vec<SocketAddr>,
     /// The proxies that handle TLS in place of the server. If there are any, nobody else can connect.
-    pub proxies: Vec<IpAddr>,
+    pub proxies: Vec<Proxy>,
     /// The address at which clients reach the port, without a final slash. `None`: the host's domain and the first
     /// port.
     pub public_url: Option<String>,
@@ -48,7 +50,7 @@ impl Component for WebConfig {
             "proxies",
             &At(
                 |config: &mut Self| &mut config.proxies,
-                Several { item: IpAddress, min: 0, max: PROXIES_MAX },
+                Several { item: ProxyAddress, min: 0, max: PROXIES_MAX },
             ),
         ),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
@@ -70,24 +72,24 @@ impl WebConfig {
     }
 }
 
-/// The address of a machine.
-struct IpAddress;
+/// The address of a machine, or a network.
+struct ProxyAddress;
 
-impl Rule<IpAddr> for IpAddress {
+impl Rule<Proxy> for ProxyAddress {
     fn allowed(&self) -> String {
-        "IP addresses, such as \"127.0.0.1\" or \"2001:db8::7\"".to_owned()
+        "IP addresses or networks, such as \"127.0.0.1\", \"2001:db8::7\" or \"172.18.0.0/16\"".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<IpAddr> {
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Proxy> {
         let text = reader.text(node, || self.allowed())?;
-        let address = text.parse::<IpAddr>().ok();
-        if address.is_none() {
+        let proxy = Proxy::parse(text);
+        if proxy.is_none() {
             reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
         }
-        address.map(|address| address.to_canonical())
+        proxy
     }
 
-    fn show(&self, value: &IpAddr) -> String {
+    fn show(&self, value: &Proxy) -> String {
         value.to_string()
     }
 }

@@ -23,6 +23,10 @@ pub const LINGER: Duration = Duration::from_secs(1);
 /// Connections of the public port that wait for its thread. The thread accepts them at once, unless it is very busy.
 pub const PUBLIC_ARRIVING_MAX: usize = 1_024;
 
+/// How long a connection of the public port may stay without a byte in either direction. BOSH answers within 50
+/// seconds.
+pub const STALL_TIME: Duration = Duration::from_secs(60);
+
 /// Bytes of a BOSH request: the largest stanza, and the elements around it.
 pub const BOSH_BYTES_MAX: usize = 320 * 1024;
 

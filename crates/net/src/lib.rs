@@ -22,4 +22,4 @@ pub use bosh::Bosh;
 pub use listener::{Listener, Port, Security, listen};
 pub use session::{Services, SessionLimits};
 pub use tls::{Certificates, HostCertificate, OldestTls, TlsError};
-pub use web::{Passed, Visitor, Web};
+pub use web::{Passed, Proxy, Visitor, Web};

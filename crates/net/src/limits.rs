@@ -65,10 +65,15 @@ pub const BOSH_SESSIONS_MAX: usize = 10_000;
 pub const PIPE_BYTES: usize = 16 * 1024;
 /// Headers of a WebSocket request.
 pub const HTTP_HEADERS_MAX: usize = 64;
-/// HTTP connections without a stream, of all addresses together.
+/// HTTP connections for files and pages, of all addresses together. As many more may wait for their first request.
 pub const HTTP_CONNECTIONS_MAX: usize = 2_048;
 /// The same for one address. A browser opens six, and an office can share one address.
-pub const HTTP_ADDRESS_MAX: usize = 128;
+pub const HTTP_ADDRESS_MAX: usize = 256;
+/// Connections for BOSH that each open stream adds to [`HTTP_CONNECTIONS_MAX`]. A client has one request that waits,
+/// and one with its stanzas (XEP-0124 11).
+pub const BOSH_CONNECTIONS_PER_STREAM: usize = 2;
+/// Connections for BOSH of one address.
+pub const BOSH_ADDRESS_MAX: usize = 512;
 /// The silence after which a WebSocket client gets a ping. Proxies close connections that are silent for a minute.
 pub const PING_AFTER: Duration = Duration::from_secs(30);
 /// How long accepting pauses when the process has no file descriptor left.

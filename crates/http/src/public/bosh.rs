@@ -8,8 +8,8 @@ use std::pin::Pin;
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 
-use super::Site;
 use super::routes::{OPTIONS, open, preflight};
+use super::{Site, Visit};
 use crate::limits::BOSH_BYTES_MAX;
 
 /// The future answer to a request.
@@ -37,8 +37,13 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
 async fn post(request: HttpRequest, body: web::Bytes, site: web::Data<Site>) -> HttpResponse {
     let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
     let answer = (site.bosh.0)(address, body.to_vec()).await;
+    let mut response = open(StatusCode::OK);
+    if request.app_data() == Some(&Visit::Pages) {
+        // The connection would keep a place of files and pages as long as the session. The next one counts as BOSH.
+        response.force_close();
+    }
     // XEP-0124 5
-    open(StatusCode::OK).content_type("text/xml; charset=utf-8").body(answer)
+    response.content_type("text/xml; charset=utf-8").body(answer)
 }
 
 async fn page() -> HttpResponse {

@@ -31,7 +31,8 @@ fn answer(request: &HttpRequest, site: &Site, write: fn(&Domain) -> (&'static st
     match site.domain(request.connection_info().host()) {
         Some(domain) => {
             let (media_type, text) = write(domain);
-            open(StatusCode::OK).content_type(media_type).body(text)
+            // The client opens a WebSocket next, which needs the first request of a connection.
+            open(StatusCode::OK).force_close().content_type(media_type).body(text)
         }
         None => open(StatusCode::NOT_FOUND).finish(),
     }

@@ -8,6 +8,7 @@ mod host_meta;
 mod invite;
 mod routes;
 mod site;
+mod stall;
 mod upload;
 mod uploads;
 mod ws;
@@ -33,7 +34,7 @@ use tokio::sync::mpsc;
 
 use uploads::Uploads;
 
-use crate::limits::{IDLE, LINGER, PUBLIC_ARRIVING_MAX, REQUEST_TIME};
+use crate::limits::{IDLE, LINGER, PUBLIC_ARRIVING_MAX, REQUEST_TIME, STALL_TIME};
 
 /// The bytes of a connection, after TLS.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
@@ -43,11 +44,22 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 /// A connection on its way to another thread. The function is called on that thread.
 pub type Arriving = Box<dyn FnOnce() -> io::Result<Box<dyn Connection>> + Send>;
 
+/// The use of a connection. It decides whether the connection stays open after an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Visit {
+    /// It comes from a proxy. It ends after its answer, because the next request may open a stream.
+    Proxied,
+    /// It began with a request of BOSH.
+    Bosh,
+    /// It began with a request for a file or a page.
+    Pages,
+}
+
 /// A connection that was handed over.
 struct Visitor {
     arriving: Arriving,
     address: IpAddr,
-    is_proxied: bool,
+    visit: Visit,
 }
 
 /// The public HTTP server. It has a thread of its own, and ends when this is dropped.
@@ -75,10 +87,9 @@ impl PublicServer {
         Ok(Self { visitors })
     }
 
-    /// Accepts a connection of the client with this address. If too many wait, it is closed. A connection from a
-    /// proxy ends after its answer, because the next request may open a stream.
-    pub fn take(&self, address: IpAddr, is_proxied: bool, arriving: Arriving) {
-        if self.visitors.try_send(Visitor { arriving, address, is_proxied }).is_err() {
+    /// Accepts a connection of the client with this address. If too many wait, it is closed.
+    pub fn take(&self, address: IpAddr, visit: Visit, arriving: Arriving) {
+        if self.visitors.try_send(Visitor { arriving, address, visit }).is_err() {
             tracing::warn!(%address, "too many requests at the public HTTP port; closed a connection");
         }
     }
@@ -90,12 +101,13 @@ async fn serve(site: Arc<Site>, mut waiting: mpsc::Receiver<Visitor>) {
         actix_web::rt::spawn(uploads::clean(uploads));
     }
     let site = web::Data::from(site);
-    let lasting = service(site.clone(), uploads.clone(), KeepAlive::Timeout(IDLE)).await;
-    let single = service(site, uploads, KeepAlive::Disabled).await;
-    let (Ok(lasting), Ok(single)) = (lasting, single) else {
+    let of = |visit| service(site.clone(), uploads.clone(), visit);
+    let (Ok(proxied), Ok(bosh), Ok(pages)) =
+        (of(Visit::Proxied).await, of(Visit::Bosh).await, of(Visit::Pages).await)
+    else {
         return tracing::error!("could not start the public HTTP port");
     };
-    while let Some(Visitor { arriving, address, is_proxied }) = waiting.recv().await {
+    while let Some(Visitor { arriving, address, visit }) = waiting.recv().await {
         let connection = match arriving() {
             Ok(connection) => connection,
             Err(error) => {
@@ -103,11 +115,19 @@ async fn serve(site: Arc<Site>, mut waiting: mpsc::Receiver<Visitor>) {
                 continue;
             }
         };
-        let service = if is_proxied { &single } else { &lasting };
+        let service = match visit {
+            Visit::Proxied => &proxied,
+            Visit::Bosh => &bosh,
+            Visit::Pages => &pages,
+        };
+        let (connection, progress) = stall::watch(connection);
         let served = service.call((connection, Some(SocketAddr::new(address, 0))));
         actix_web::rt::spawn(async move {
-            if let Err(error) = served.await {
-                tracing::debug!(%address, ?error, "a connection of HTTP failed");
+            tokio::select! {
+                served = served => if let Err(error) = served {
+                    tracing::debug!(%address, ?error, "a connection of HTTP failed");
+                },
+                () = progress.stalled(STALL_TIME) => tracing::debug!(%address, "closed a silent connection of HTTP"),
             }
         });
     }
@@ -117,7 +137,7 @@ async fn serve(site: Arc<Site>, mut waiting: mpsc::Receiver<Visitor>) {
 async fn service(
     site: web::Data<Site>,
     uploads: Option<web::Data<Uploads>>,
-    keep_alive: KeepAlive,
+    visit: Visit,
 ) -> Result<
     impl Service<
         (Box<dyn Connection>, Option<SocketAddr>),
@@ -127,7 +147,8 @@ async fn service(
     >,
     (),
 > {
-    let mut app = App::new().app_data(site).configure(routes::all);
+    let keep_alive = if visit == Visit::Proxied { KeepAlive::Disabled } else { KeepAlive::Timeout(IDLE) };
+    let mut app = App::new().app_data(site).app_data(visit).configure(routes::all);
     if let Some(uploads) = uploads {
         app = app.app_data(uploads);
     }

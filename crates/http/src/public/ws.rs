@@ -1,7 +1,8 @@
 //! `/ws` for browsers. Clients open streams at this address. A browser gets a page that explains this.
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::http::header::{LOCATION, SEC_WEBSOCKET_KEY};
+use actix_web::{HttpRequest, HttpResponse, web};
 
 use super::routes::open;
 
@@ -9,7 +10,11 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
     app.service(web::resource("/ws").route(web::get().to(page)));
 }
 
-async fn page() -> HttpResponse {
+async fn page(request: HttpRequest) -> HttpResponse {
+    if request.head().upgrade() && request.headers().contains_key(SEC_WEBSOCKET_KEY) {
+        // Only the first request of a connection can open a WebSocket. So the client must ask on a new one.
+        return open(StatusCode::TEMPORARY_REDIRECT).insert_header((LOCATION, "ws")).force_close().finish();
+    }
     let text = "XMPP clients connect here, by WebSocket (RFC 7395). This page is all that a browser sees; /chat is a chat for \
                 browsers.\n";
     open(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)

@@ -5,12 +5,17 @@
 //! limited and resumed like any other client connection.
 
 mod passed;
+mod proxy;
 mod request;
 mod visits;
 
 pub use passed::{Passed, Visitor};
+pub use proxy::Proxy;
 
-use crate::limits::{HTTP_HEAD_BYTES_MAX, READ_BYTES};
+use crate::limits::{
+    BOSH_ADDRESS_MAX, BOSH_CONNECTIONS_PER_STREAM, BOSH_SESSIONS_MAX, HTTP_ADDRESS_MAX, HTTP_CONNECTIONS_MAX,
+    HTTP_HEAD_BYTES_MAX, READ_BYTES,
+};
 use crate::listener::Listener;
 use crate::session::{Services, Session};
 use crate::transport::Transport;
@@ -32,19 +37,30 @@ pub struct Web {
     services: Arc<Services>,
     /// The addresses of proxies. Only they may connect without TLS, and name a client's address. If there are none,
     /// TLS ends here.
-    proxies: Vec<IpAddr>,
+    proxies: Vec<Proxy>,
     pass_on: Box<dyn Fn(Passed) + Send + Sync>,
-    visits: Arc<Visits>,
+    /// Connections whose first request has not arrived. Then each purpose is counted apart, so that none takes the
+    /// places of another.
+    opening: Arc<Visits>,
+    bosh: Arc<Visits>,
+    pages: Arc<Visits>,
 }
 
 impl Web {
     /// `pass_on` receives the connections whose request does not open a stream. It must not block.
     pub fn new(
         services: Arc<Services>,
-        proxies: Vec<IpAddr>,
+        proxies: Vec<Proxy>,
         pass_on: impl Fn(Passed) + Send + Sync + 'static,
     ) -> Self {
-        Self { services, proxies, pass_on: Box::new(pass_on), visits: Arc::default() }
+        Self {
+            services,
+            proxies,
+            pass_on: Box::new(pass_on),
+            opening: Visits::new("not known yet", BOSH_ADDRESS_MAX),
+            bosh: Visits::new("BOSH", BOSH_ADDRESS_MAX),
+            pages: Visits::new("files and pages", HTTP_ADDRESS_MAX),
+        }
     }
 
     /// Accepts connections until the future is dropped.
@@ -52,14 +68,13 @@ impl Web {
         loop {
             let (socket, peer) = listener.accept().await;
             let peer = peer.ip().to_canonical();
-            let is_proxy = self.proxies.contains(&peer);
+            let is_proxy = Proxy::is_among(&self.proxies, peer);
             if !self.proxies.is_empty() && !is_proxy {
                 tracing::debug!(address = %peer, "a connection that is not from a proxy is refused");
                 continue;
             }
             // All clients of a proxy share its address.
-            let Some(visit) = self.visits.enter((!is_proxy).then_some(peer)) else {
-                tracing::debug!(address = %peer, "too many connections; refused one");
+            let Some(visit) = self.opening.enter((!is_proxy).then_some(peer), HTTP_CONNECTIONS_MAX) else {
                 continue;
             };
             let Ok(socket) = socket.into_std() else { continue };
@@ -75,13 +90,21 @@ impl Web {
     }
 
     /// Reads a connection's first request, and passes the connection on.
-    async fn receive(&self, socket: TcpStream, peer: IpAddr, visit: Visit, load: Arc<AtomicUsize>) {
+    async fn receive(&self, socket: TcpStream, peer: IpAddr, opening: Visit, load: Arc<AtomicUsize>) {
         let time = self.services.limits.load().handshake;
         let Ok(Ok((transport, read))) = timeout(time, self.read_head(socket)).await else { return };
         let address = request::client_address(&read, peer, &self.proxies);
-        match request::read(&read, !self.proxies.is_empty()) {
-            Request::Other => {
-                let passed = Passed::new(transport, read, address, !self.proxies.is_empty(), visit);
+        let is_proxied = !self.proxies.is_empty();
+        drop(opening);
+        match request::read(&read, is_proxied) {
+            request @ (Request::Bosh | Request::Other) => {
+                let is_bosh = request == Request::Bosh;
+                // A proxy that does not name its clients has no share.
+                let client = Some(address).filter(|address| !Proxy::is_among(&self.proxies, *address));
+                let Some(visit) = self.enter(is_bosh, client) else {
+                    return refuse(transport, request::TOO_MANY).await;
+                };
+                let passed = Passed::new(transport, read, address, is_proxied, is_bosh, visit);
                 match passed {
                     Ok(passed) => (self.pass_on)(passed),
                     Err(error) => tracing::warn!(%error, "could not move a connection to another thread"),
@@ -96,6 +119,16 @@ impl Web {
                 Session::start_websocket(transport, (answer, rest), address, entered, services, load);
             }
             Request::Refused(answer) => refuse(transport, answer).await,
+        }
+    }
+
+    /// Counts a connection that the HTTP server will answer. `None` if a limit is reached.
+    fn enter(&self, is_bosh: bool, client: Option<IpAddr>) -> Option<Visit> {
+        if is_bosh {
+            let streams = self.services.addresses.streams().min(BOSH_SESSIONS_MAX);
+            self.bosh.enter(client, HTTP_CONNECTIONS_MAX + BOSH_CONNECTIONS_PER_STREAM * streams)
+        } else {
+            self.pages.enter(client, HTTP_CONNECTIONS_MAX)
         }
     }
 

@@ -14,6 +14,7 @@ pub struct Passed {
     read: Vec<u8>,
     address: IpAddr,
     is_proxied: bool,
+    is_bosh: bool,
     visit: Visit,
 }
 
@@ -32,9 +33,10 @@ impl Passed {
         read: Vec<u8>,
         address: IpAddr,
         is_proxied: bool,
+        is_bosh: bool,
         visit: Visit,
     ) -> io::Result<Self> {
-        Ok(Self { moving: transport.leave()?, read, address, is_proxied, visit })
+        Ok(Self { moving: transport.leave()?, read, address, is_proxied, is_bosh, visit })
     }
 
     /// The client's address, even behind a proxy.
@@ -46,6 +48,11 @@ impl Passed {
     /// request a WebSocket after other requests. Only the first request of a connection can open one.
     pub fn is_proxied(&self) -> bool {
         self.is_proxied
+    }
+
+    /// True if the first request is for BOSH. Only then is the connection counted among those for BOSH.
+    pub fn is_bosh(&self) -> bool {
+        self.is_bosh
     }
 
     /// Registers the connection with this thread's reactor.

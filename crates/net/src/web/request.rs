@@ -1,27 +1,32 @@
 //! The first request of a connection: whether it opens a WebSocket (RFC 6455 4.2) for XMPP (RFC 7395 3.1).
 
+use super::Proxy;
 use crate::limits::HTTP_HEADERS_MAX;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use httparse::{Header, Status};
 use sha1::{Digest, Sha1};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// The path for streams.
 const PATH: &str = "/ws";
+/// The path for BOSH.
+const BOSH_PATH: &str = "/bosh";
 
 /// The result of a first request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Request {
     /// The HTTP server must answer it, even if it is no HTTP.
     Other,
+    /// The same, for a request of BOSH.
+    Bosh,
     /// It opens a WebSocket with this answer. `length` is the size of the head in bytes.
     Stream { answer: Vec<u8>, length: usize },
     /// It gets this answer, and the connection is closed.
     Refused(&'static str),
 }
 
-/// The answer to an address that has reached its limit of streams.
+/// The answer to an address that has reached a limit of streams or connections.
 pub(super) const TOO_MANY: &str =
     "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 60\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 /// RFC 6455 4.2.2
@@ -31,8 +36,8 @@ const MALFORMED: &str = "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnec
 /// RFC 7395 3.1
 const PROTOCOL: &str = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 43\r\nConnection: close\r\n\r\n\
     Sec-WebSocket-Protocol does not name xmpp.\n";
-const IN_CLEAR: &str = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nContent-Length: 50\r\nConnection: close\r\n\r\n\
-    The proxy was reached in clear; wss:// is needed.\n";
+const IN_CLEAR: &str = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nContent-Length: 62\r\nConnection: close\r\n\r\n\
+    The proxy was reached in clear; wss:// or https:// is needed.\n";
 
 /// True if the head of a request has ended.
 pub(super) fn is_whole(read: &[u8]) -> bool {
@@ -46,6 +51,11 @@ pub(super) fn read(bytes: &[u8], is_proxied: bool) -> Request {
     let Ok(Status::Complete(length)) = request.parse(bytes) else { return Request::Other };
     let path = request.path.unwrap_or_default().split('?').next();
     let headers = &*request.headers;
+    let is_clear = is_proxied && is_forwarded_in_clear(headers);
+    if path == Some(BOSH_PATH) {
+        let has_stanzas = request.method == Some("POST");
+        return if is_clear && has_stanzas { Request::Refused(IN_CLEAR) } else { Request::Bosh };
+    }
     let is_upgrade =
         has_token(headers, "upgrade", "websocket") && has_token(headers, "connection", "upgrade");
     if request.method != Some("GET") || path != Some(PATH) || !is_upgrade {
@@ -54,15 +64,13 @@ pub(super) fn read(bytes: &[u8], is_proxied: bool) -> Request {
     if value(headers, "sec-websocket-version") != Some("13") {
         return Request::Refused(VERSION);
     }
-    let key = value(headers, "sec-websocket-key")
-        .filter(|key| STANDARD.decode(key).is_ok_and(|key| key.len() == 16));
+    // RFC 6455 4.1 asks for 16 bytes. Some libraries send another number, and the key protects only the client.
+    let key = value(headers, "sec-websocket-key").filter(|key| !key.is_empty());
     let Some(key) = key else { return Request::Refused(MALFORMED) };
     if !has_token(headers, "sec-websocket-protocol", "xmpp") {
         return Request::Refused(PROTOCOL);
     }
-    if is_proxied
-        && value(headers, "x-forwarded-proto").is_some_and(|scheme| !matches!(scheme, "https" | "wss"))
-    {
+    if is_clear {
         return Request::Refused(IN_CLEAR);
     }
     // RFC 6455 4.2.2
@@ -76,21 +84,30 @@ pub(super) fn read(bytes: &[u8], is_proxied: bool) -> Request {
     Request::Stream { answer: answer.into_bytes(), length }
 }
 
+/// True if the proxy says that the client does not use TLS. In a chain of proxies, the first one has seen the client.
+fn is_forwarded_in_clear(headers: &[Header<'_>]) -> bool {
+    let scheme = value(headers, "x-forwarded-proto").and_then(|schemes| schemes.split(',').next());
+    scheme.is_some_and(|scheme| {
+        !["https", "wss"].iter().any(|secure| scheme.trim().eq_ignore_ascii_case(secure))
+    })
+}
+
 /// The client's address. Normally that is `peer`. If `peer` is a trusted proxy, it is the last address in
 /// `X-Forwarded-For` that is no trusted proxy. The header is ignored if it comes from any other address.
-pub(super) fn client_address(bytes: &[u8], peer: IpAddr, proxies: &[IpAddr]) -> IpAddr {
+pub(super) fn client_address(bytes: &[u8], peer: IpAddr, proxies: &[Proxy]) -> IpAddr {
     let mut headers = [httparse::EMPTY_HEADER; HTTP_HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
-    if !proxies.contains(&peer) || request.parse(bytes).is_err() {
+    if !Proxy::is_among(proxies, peer) || request.parse(bytes).is_err() {
         return peer;
     }
     let named = request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("x-forwarded-for"));
     let named =
         named.filter_map(|header| std::str::from_utf8(header.value).ok()).flat_map(|value| value.split(','));
     let named: Vec<&str> = named.collect();
-    for address in named.into_iter().rev() {
-        match address.trim().parse::<IpAddr>() {
-            Ok(address) if proxies.contains(&address.to_canonical()) => {}
+    for address in named.into_iter().rev().map(str::trim) {
+        // Some load balancers add the client's port.
+        match address.parse().or_else(|_| address.parse().map(|address: SocketAddr| address.ip())) {
+            Ok(address) if Proxy::is_among(proxies, address) => {}
             Ok(address) => return address.to_canonical(),
             Err(_) => break,
         }
@@ -137,7 +154,7 @@ mod tests {
         check("Upgrade: WebSocket\r\n", "", false, Request::Other);
         check("GET /ws HTTP/1.1\r\n", "<stream:stream>", false, Request::Other);
         check("13", "8", false, Request::Refused(VERSION));
-        check("dGhlI", "I", false, Request::Refused(MALFORMED));
+        check("dGhlIHNhbXBsZSBub25jZQ==", "", false, Request::Refused(MALFORMED));
         check("a, xmpp", "a", false, Request::Refused(PROTOCOL));
         check("\r\n\r\n", "\r\nX-Forwarded-Proto: http\r\n\r\n", true, Request::Refused(IN_CLEAR));
         for answer in [PROTOCOL, IN_CLEAR] {
@@ -146,11 +163,28 @@ mod tests {
         }
     }
 
+    #[test]
+    fn key_of_another_length_is_accepted() {
+        let request = UPGRADE.replace("dGhlIHNhbXBsZSBub25jZQ==", "c2hvcnQ=");
+        assert!(matches!(read(request.as_bytes(), false), Request::Stream { .. }));
+    }
+
+    #[test]
+    fn bosh_in_clear_is_refused() {
+        let check = |scheme: &str, expected: Request| {
+            let request = format!("POST /bosh HTTP/1.1\r\nX-Forwarded-Proto: {scheme}\r\n\r\n");
+            assert_eq!(read(request.as_bytes(), true), expected, "{scheme}");
+        };
+        check("http", Request::Refused(IN_CLEAR));
+        check("https", Request::Bosh);
+        check("HTTPS, http", Request::Bosh);
+    }
+
     /// S162 of docs/security.md.
     #[test]
     fn only_known_proxies_can_name_clients() {
         let address = |text: &str| text.parse::<IpAddr>().expect("an address");
-        let proxies = [address("127.0.0.1"), address("10.0.0.1")];
+        let proxies = ["127.0.0.1", "10.0.0.0/8"].map(|text| Proxy::parse(text).expect("a proxy"));
         let check = |peer: &str, named: &str, expected: &str| {
             let request = UPGRADE.replacen("\r\n\r\n", &format!("\r\nX-Forwarded-For: {named}\r\n\r\n"), 1);
             assert_eq!(
@@ -162,6 +196,7 @@ mod tests {
         check("192.0.2.1", "192.0.2.9", "192.0.2.1");
         check("127.0.0.1", "192.0.2.9", "192.0.2.9");
         check("127.0.0.1", "192.0.2.7, 192.0.2.9, 10.0.0.1", "192.0.2.9");
+        check("10.9.8.7", "192.0.2.9:4711", "192.0.2.9");
         check("127.0.0.1", "192.0.2.7, unknown", "127.0.0.1");
         check("127.0.0.1", "10.0.0.1", "127.0.0.1");
     }

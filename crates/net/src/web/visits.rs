@@ -1,19 +1,26 @@
 //! Counts HTTP connections, in total and for each address. Connections that became streams are not included.
 
 use crate::addresses::network;
-use crate::limits::{HTTP_ADDRESS_MAX, HTTP_CONNECTIONS_MAX};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+use stentor_runtime::Rarely;
 
-/// The counts of HTTP connections.
-#[derive(Debug, Default)]
-pub(super) struct Visits(Mutex<Counts>);
+/// The counts of the HTTP connections for one purpose.
+#[derive(Debug)]
+pub(super) struct Visits {
+    /// The purpose, for the log.
+    purpose: &'static str,
+    address_max: usize,
+    counts: Mutex<Counts>,
+}
 
 #[derive(Debug, Default)]
 struct Counts {
     all: usize,
     by_address: HashMap<IpAddr, usize>,
+    refused: Rarely,
 }
 
 /// An HTTP connection. It counts until this is dropped.
@@ -24,12 +31,23 @@ pub(super) struct Visit {
 }
 
 impl Visits {
-    /// Adds a connection. `address` is `None` behind a proxy. Returns `None` if a limit is reached.
-    pub(super) fn enter(self: &Arc<Self>, address: Option<IpAddr>) -> Option<Visit> {
+    /// No connections yet. An address may have `address_max`.
+    pub(super) fn new(purpose: &'static str, address_max: usize) -> Arc<Self> {
+        Arc::new(Self { purpose, address_max, counts: Mutex::default() })
+    }
+
+    /// Adds a connection. `address` is `None` for a proxy. Returns `None`, with a warning in the log, if the address
+    /// has reached its limit, or all together have `all_max`.
+    pub(super) fn enter(self: &Arc<Self>, address: Option<IpAddr>, all_max: usize) -> Option<Visit> {
         let address = address.map(network);
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         let here = address.and_then(|address| counts.by_address.get(&address).copied()).unwrap_or(0);
-        if counts.all >= HTTP_CONNECTIONS_MAX || here >= HTTP_ADDRESS_MAX {
+        if counts.all >= all_max || here >= self.address_max {
+            if let Some(unsaid) = counts.refused.happened(Instant::now()) {
+                let (purpose, all, address) =
+                    (self.purpose, counts.all, address.map(tracing::field::display));
+                tracing::warn!(purpose, address, here, all, unsaid, "too many HTTP connections; refused one");
+            }
             return None;
         }
         counts.all += 1;
@@ -43,7 +61,7 @@ impl Visits {
 
 impl Drop for Visit {
     fn drop(&mut self) {
-        let mut counts = self.visits.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.visits.counts.lock().unwrap_or_else(PoisonError::into_inner);
         counts.all = counts.all.saturating_sub(1);
         let Some(address) = self.address else { return };
         if let Some(here) = counts.by_address.get_mut(&address) {
@@ -61,16 +79,16 @@ mod tests {
 
     #[test]
     fn connections_of_an_address_are_limited() {
-        let visits = Arc::new(Visits::default());
+        let visits = Visits::new("tests", 3);
         let address = |last| Some(IpAddr::from([192, 0, 2, last]));
-        let mut held: Vec<_> =
-            (0..HTTP_ADDRESS_MAX).map(|_| visits.enter(address(1)).expect("room")).collect();
-        assert!(visits.enter(address(1)).is_none());
-        assert!(visits.enter(address(2)).is_some());
-        assert!(visits.enter(None).is_some(), "a proxy has no share");
+        let mut held: Vec<_> = (0..3).map(|_| visits.enter(address(1), 9).expect("room")).collect();
+        assert!(visits.enter(address(1), 9).is_none());
+        assert!(visits.enter(address(2), 9).is_some());
+        assert!(visits.enter(address(2), 3).is_none(), "the limit of all");
+        assert!(visits.enter(None, 9).is_some(), "a proxy has no share");
         held.pop();
-        assert!(visits.enter(address(1)).is_some());
+        assert!(visits.enter(address(1), 9).is_some());
         held.clear();
-        assert!(visits.0.lock().expect("no panic").by_address.is_empty());
+        assert!(visits.counts.lock().expect("no panic").by_address.is_empty());
     }
 }

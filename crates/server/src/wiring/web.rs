@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use stentor_config::{Config, WebConfig};
-use stentor_http::{BoshRequests, Connection, Domain, PublicServer, Site};
+use stentor_http::{BoshRequests, Connection, Domain, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web};
 use stentor_runtime::Runtime;
 use stentor_upload::SlotKey;
@@ -53,8 +53,9 @@ pub(crate) fn accept_web(
     let pages = PublicServer::start(site(config, key, bosh(runtime, services), services)?)
         .map_err(ServeError::Http)?;
     let pass_on = move |passed: Passed| {
-        let (address, is_proxied) = (passed.address(), passed.is_proxied());
-        pages.take(address, is_proxied, Box::new(move || arrive(passed)));
+        let direct = if passed.is_bosh() { Visit::Bosh } else { Visit::Pages };
+        let visit = if passed.is_proxied() { Visit::Proxied } else { direct };
+        pages.take(passed.address(), visit, Box::new(move || arrive(passed)));
     };
     let web = Arc::new(Web::new(Arc::clone(services), config.web.proxies.clone(), pass_on));
     let mut accepting = Vec::new();

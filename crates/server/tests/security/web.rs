@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use crate::client::Client;
 use crate::s3::S3;
-use crate::server::{DEADLINE, Server, address};
+use crate::server::{DEADLINE, Server, address, wait_for};
 
 /// A server behind a proxy on this machine. Its public port does not use TLS.
 fn start() -> Server {
@@ -219,4 +219,29 @@ fn bosh_sessions() {
     assert!(beyond.contains("terminate"), "{beyond}");
     let after = bosh(&server, &format!("<body {ns} sid='{sid}' rid='101'/>"));
     assert!(after.contains("item-not-found"), "{after}");
+}
+
+/// Idle BOSH clients have their own places. They do not take those of files and pages.
+#[test]
+fn connections_are_counted_by_purpose() {
+    let server = Server::start(&[
+        ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
+        ("STENTOR__WEB__PROXIES", "[\"127.0.0.0/8\"]"),
+    ]);
+    let office = "X-Forwarded-For: 192.0.2.1\r\n";
+    let silent = |_| {
+        let mut socket = TcpStream::connect(server.web.expect("a public port")).expect("it listens");
+        let headers = format!("{office}Content-Length: 9\r\nExpect: 100-continue\r\n");
+        socket.write_all(&request("POST", "/bosh", &headers, "")).expect("sent");
+        let mut answer = [0; 12];
+        socket.read_exact(&mut answer).expect("an answer");
+        assert_eq!(&answer, b"HTTP/1.1 100");
+        socket
+    };
+    let _held: Vec<TcpStream> = (0..stentor_net::limits::BOSH_ADDRESS_MAX).map(silent).collect();
+    let get = |path, from| status(&exchange(&server, &request("GET", path, from, ""))).to_owned();
+    assert_eq!(get("/bosh", office), "429");
+    assert_eq!(get("/bosh", "X-Forwarded-For: 192.0.2.2\r\n"), "200");
+    assert_eq!(get("/.well-known/host-meta", office), "200");
+    wait_for("a warning", || server.log().iter().any(|line| line.contains("too many HTTP connections")));
 }

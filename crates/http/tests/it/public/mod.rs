@@ -1,5 +1,6 @@
 //! The public HTTP port, as browsers use it.
 
+mod connections;
 mod s3;
 mod uploads;
 
@@ -9,7 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use stentor_http::{
-    BoshRequests, Domain, Invitations, Invited, PublicServer, Share, Site, UploadPlace, UploadSettings,
+    BoshRequests, Domain, Invitations, Invited, PublicServer, Share, Site, UploadPlace, UploadSettings, Visit,
 };
 use stentor_upload::SlotKey;
 
@@ -56,12 +57,16 @@ impl Web {
 
     /// A connection to the server.
     fn connect(&self) -> TcpStream {
+        self.visit(Visit::Proxied)
+    }
+
+    fn visit(&self, visit: Visit) -> TcpStream {
         let client = TcpStream::connect(self.listener.local_addr().expect("an address")).expect("connected");
         let (socket, peer) = self.listener.accept().expect("accepted");
         socket.set_nonblocking(true).expect("set");
         self.server.take(
             peer.ip(),
-            true,
+            visit,
             Box::new(move || Ok(Box::new(tokio::net::TcpStream::from_std(socket)?))),
         );
         client

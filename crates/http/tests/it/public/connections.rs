@@ -1,0 +1,23 @@
+//! Connections that could be used for more than one request.
+
+use std::io::{Read, Write};
+
+use stentor_http::Visit;
+
+use super::Web;
+
+#[test]
+fn streams_begin_on_a_new_connection() {
+    let web = Web::start();
+    let check = |request: &str, expected: &str| {
+        let mut client = web.visit(Visit::Pages);
+        client.write_all(request.replace('\n', "\r\n").as_bytes()).expect("sent");
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).expect("an answer");
+        assert!(answer.contains(expected) && answer.contains("connection: close"), "{request}: {answer}");
+    };
+    check("GET /.well-known/host-meta HTTP/1.1\nHost: a\n\n", "200 OK");
+    check("POST /bosh HTTP/1.1\nHost: a\nContent-Length: 1\n\na", "200 OK");
+    let upgrade = "Connection: Upgrade\nUpgrade: websocket\nSec-WebSocket-Key: a";
+    check(&format!("GET /ws HTTP/1.1\nHost: a\n{upgrade}\n\n"), "location: ws\r\n");
+}

@@ -1,0 +1,49 @@
+//! The addresses of trusted reverse proxies.
+
+use ipnet::IpNet;
+use std::fmt;
+use std::net::IpAddr;
+
+/// The address of a proxy, or a network in which it has a changing one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Proxy(IpNet);
+
+impl Proxy {
+    /// Reads `192.0.2.7` or `192.0.2.0/24`, or the same for IPv6.
+    pub fn parse(text: &str) -> Option<Self> {
+        let single = text.parse::<IpAddr>().map(|address| address.to_canonical().into());
+        single.ok().or_else(|| text.parse().ok()).map(Self)
+    }
+
+    /// True if the address is one of these proxies'.
+    pub(super) fn is_among(proxies: &[Self], address: IpAddr) -> bool {
+        proxies.iter().any(|proxy| proxy.0.contains(&address.to_canonical()))
+    }
+}
+
+impl fmt::Display for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let is_single = self.0.prefix_len() == self.0.max_prefix_len();
+        if is_single { self.0.addr().fmt(f) } else { self.0.fmt(f) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proxy_is_an_address_or_a_network() {
+        let check = |text: &str, inside: &str, outside: &str| {
+            let proxy = Proxy::parse(text).expect("a proxy");
+            let has = |address: &str| Proxy::is_among(&[proxy], address.parse().expect("an address"));
+            assert_eq!((proxy.to_string().as_str(), has(inside), has(outside)), (text, true, false));
+        };
+        check("127.0.0.1", "::ffff:127.0.0.1", "127.0.0.2");
+        check("172.16.0.0/12", "172.31.0.9", "172.32.0.1");
+        check("2001:db8::/32", "2001:db8:7::1", "2001:db9::1");
+        for wrong in ["", "proxy", "10.0.0.0/33", "10.0.0.0/"] {
+            assert_eq!(Proxy::parse(wrong), None, "{wrong}");
+        }
+    }
+}
