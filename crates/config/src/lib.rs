@@ -4,6 +4,7 @@
 //! All mistakes are reported at once, with their places and what is allowed. Each setting is one line in its
 //! component's table (`SETTINGS`): key, rule, and whether a reload applies it.
 
+mod access_key;
 mod auth;
 mod by_domain;
 mod calls;

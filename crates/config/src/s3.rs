@@ -1,12 +1,11 @@
 //! `[s3]`: the bucket for uploaded files. A server without it uses a folder.
 
-use std::env;
 use std::path::PathBuf;
 
-use stentor_http::{AccessKey, Bucket, BucketError, check_bucket};
-use zeroize::Zeroizing;
+use stentor_http::{Bucket, BucketError, check_bucket};
 
 use super::Config;
+use super::access_key::{key_in_environment, key_in_file};
 use super::certificate::{Check, Content};
 use super::mistake::{Mistake, Place, Severity};
 use super::rule::{File, Optional, host_and_port};
@@ -42,9 +41,6 @@ impl Component for S3Config {
     ];
 }
 
-/// The variables that other programs for S3 use as well.
-const VARIABLES: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
-
 /// The content of the file, for messages.
 const CREDENTIALS: &str =
     "a file with the lines \"aws_access_key_id = ...\" and \"aws_secret_access_key = ...\"";
@@ -66,34 +62,6 @@ impl S3Config {
         };
         Ok(Some(Bucket { endpoint, name, region: self.region.clone(), key }))
     }
-}
-
-/// The access key in a file as other programs for S3 use it. The first profile counts.
-fn key_in_file(text: &[u8]) -> Result<AccessKey, &'static str> {
-    let text = std::str::from_utf8(text).map_err(|_| "is not UTF-8: save the file in that encoding")?;
-    let lines =
-        text.lines().map(str::trim).skip_while(|line| line.is_empty() || line.starts_with(['#', '[']));
-    let settings = lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once('='));
-    let settings: Vec<_> = settings.map(|(name, value)| (name.trim(), value.trim())).collect();
-    let value = |wanted| settings.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
-    let id = value("aws_access_key_id").ok_or("has no aws_access_key_id")?;
-    let secret = value("aws_secret_access_key").ok_or("has no aws_secret_access_key")?;
-    access_key(id, secret).ok_or("has an access key with blanks or letters beyond ASCII")
-}
-
-fn key_in_environment() -> Result<AccessKey, String> {
-    let [id, secret] = VARIABLES.map(|name| env::var(name).map(Zeroizing::new));
-    let (Ok(id), Ok(secret)) = (id, secret) else {
-        let [id, secret] = VARIABLES;
-        return Err(format!("there is no credentials_file, and {id} or {secret} is not set"));
-    };
-    access_key(&id, &secret).ok_or_else(|| format!("{} are no access key", VARIABLES.join(" and ")))
-}
-
-fn access_key(id: &str, secret: &str) -> Option<AccessKey> {
-    let is_word = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
-    let key = || AccessKey { id: id.to_owned(), secret: Zeroizing::new(secret.to_owned()) };
-    (is_word(id) && is_word(secret)).then(key)
 }
 
 /// Checks settings that depend on each other. Each mistake is reported at its place.
@@ -140,8 +108,9 @@ pub(super) fn ask(config: &S3Config) -> Option<Mistake> {
     let (severity, allowed) = match error {
         BucketError::Unavailable { .. } => (Severity::Warning, ""),
         BucketError::Refused { .. } => {
-            (Severity::Error, "an existing bucket that the access key may list, read and write")
+            (Severity::Error, "an existing bucket that the access key may list, read, write and delete in")
         }
+        BucketError::Elsewhere { .. } => (Severity::Error, "the region of the bucket, and its endpoint"),
     };
     let (setting, allowed) = ("s3.bucket".to_owned(), allowed.to_owned());
     Some(Mistake { severity, place: Place::Whole, setting, what: error.to_string(), allowed })
@@ -232,24 +201,5 @@ mod tests {
         ] {
             check(wrong, None);
         }
-    }
-
-    #[test]
-    fn first_profile_has_the_access_key() {
-        let check = |text: &str, expected: Result<(&str, &str), &str>| {
-            let key = key_in_file(text.as_bytes());
-            let key = key.as_ref().map(|key| (&*key.id, key.secret.as_str())).map_err(|why| *why);
-            assert_eq!(key, expected, "{text}");
-        };
-        let other = "[other]\naws_access_key_id = b\naws_secret_access_key = t\n";
-        let key = "aws_access_key_id = a\r\naws_secret_access_key=s=/+\r\n";
-        check(key, Ok(("a", "s=/+")));
-        check(&format!("\n# mine\n[default]\nregion = x\n{key}{other}"), Ok(("a", "s=/+")));
-        check(&format!("[default]\naws_access_key_id = a\n{other}"), Err("has no aws_secret_access_key"));
-        check("the-secret\n", Err("has no aws_access_key_id"));
-        check(
-            "aws_access_key_id = a b\naws_secret_access_key = s\n",
-            Err("has an access key with blanks or letters beyond ASCII"),
-        );
     }
 }

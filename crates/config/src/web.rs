@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use stentor_net::Proxy;
 
 use super::listen::any_address;
-use super::rule::{File, ListenAddress, Optional, Several};
+use super::rule::{File, Integer, ListenAddress, Optional, Several};
 use super::setting::{At, Component, Reader, Rule, Setting, restart};
 use super::tree::Node;
 
@@ -24,6 +24,10 @@ pub struct WebConfig {
     pub chat: PathBuf,
     /// The folder of uploaded files, which members of a cluster share. In the file, relative to `data`.
     pub uploads: PathBuf,
+    /// The size of all uploaded files together. Zero: no limit.
+    pub uploads_bytes_max: u64,
+    /// The space that uploads leave free on the disk of their folder. `None`: as much as suits the size of the disk.
+    pub disk_reserve_bytes: Option<u64>,
 }
 
 impl Default for WebConfig {
@@ -34,11 +38,14 @@ impl Default for WebConfig {
             public_url: None,
             chat: PathBuf::from("chat"),
             uploads: PathBuf::from("uploads"),
+            uploads_bytes_max: 0,
+            disk_reserve_bytes: None,
         }
     }
 }
 
 const PROXIES_MAX: usize = 64;
+const BYTES: Integer = Integer { min: 0, max: 1 << 60, unit: "bytes" };
 
 impl Component for WebConfig {
     const SETTINGS: &'static [Setting<Self>] = &[
@@ -56,6 +63,11 @@ impl Component for WebConfig {
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
         restart("chat", &At(|config: &mut Self| &mut config.chat, File)),
         restart("uploads", &At(|config: &mut Self| &mut config.uploads, File)),
+        restart("uploads_bytes_max", &At(|config: &mut Self| &mut config.uploads_bytes_max, BYTES)),
+        restart(
+            "disk_reserve_bytes",
+            &At(|config: &mut Self| &mut config.disk_reserve_bytes, Optional(BYTES)),
+        ),
     ];
 }
 

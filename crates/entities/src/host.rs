@@ -150,6 +150,8 @@ pub struct Hosts {
     pub started: u64,
     /// The upload services (XEP-0363), by their domains.
     pub uploads: BTreeMap<Box<str>, Uploads>,
+    /// The space for uploaded files, of all services together.
+    pub upload_space: Arc<stentor_upload::Space>,
     /// The components that may connect, by their domains.
     pub components: BTreeMap<Box<str>, Component>,
     /// The namespaces that are delegated to components (XEP-0355).
@@ -195,6 +197,7 @@ impl Hosts {
             version: version.into(),
             started,
             uploads: BTreeMap::new(),
+            upload_space: Arc::default(),
             components: BTreeMap::new(),
             delegations: Vec::new(),
             calls: CallServers::default(),
@@ -210,13 +213,14 @@ impl Hosts {
     }
 
     /// These settings, with the data of `before` that belongs to the process: its start time, its secrets, the known
-    /// capabilities of clients, and the addresses of subscribers.
+    /// capabilities of clients, the addresses of subscribers, and the space for uploads.
     pub fn instead_of(self, before: &Self) -> Self {
         Self {
             started: before.started,
             seed: before.seed,
             known_hashes: Arc::clone(&before.known_hashes),
             subscribers: Arc::clone(&before.subscribers),
+            upload_space: Arc::clone(&before.upload_space),
             ..self
         }
     }

@@ -19,7 +19,8 @@ mod source;
 pub use metrics::{Kind, Metric};
 pub use public::{
     AccessKey, Answering, Arriving, BoshRequests, Bucket, BucketError, Connection, Domain, Invitations,
-    Invited, Looking, PublicServer, Share, Site, UploadPlace, UploadSettings, Visit, check_bucket,
+    Invited, Looking, PublicServer, ReadKey, RemovedAccounts, Share, Site, UploadPlace, UploadSettings,
+    Visit, check_bucket,
 };
 pub use server::HttpServer;
 pub use source::{Source, Told};

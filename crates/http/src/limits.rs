@@ -33,15 +33,43 @@ pub const BOSH_BYTES_MAX: usize = 320 * 1024;
 /// How often expired files are removed.
 pub const CLEANING_PAUSE: Duration = Duration::from_secs(3_600);
 
+/// The same after a failure, and with a limit for all files. Each cleaning counts them, also those of other members.
+pub const CLEANING_PAUSE_SHORT: Duration = Duration::from_secs(300);
+
+/// How often the free space of the disk is measured, and the access key of a bucket is read again.
+pub const REFRESH_PAUSE: Duration = Duration::from_secs(10);
+
+/// The free space that uploads leave on their disk by default. The store needs it for its journal and to compact its
+/// tables.
+pub const RESERVE_BYTES: u64 = 1 << 30;
+
+/// A small disk keeps one part in this many free, instead of [`RESERVE_BYTES`].
+pub const RESERVE_PARTS: u64 = 4;
+
+/// Removed accounts whose files wait to be deleted. The next cleaning finds the files of further ones.
+pub const REMOVED_ACCOUNTS_MAX: usize = 10_000;
+
 /// The time after which files are deleted if their account's domain is not served. The domain may be missing in the
 /// configuration by mistake.
 pub const UNSERVED_TIME: Duration = Duration::from_secs(30 * 24 * 3_600);
 
-/// The time without a byte after which an incomplete upload is removed.
-pub const INCOMPLETE_TIME: Duration = Duration::from_secs(24 * 3_600);
+/// The time without a byte after which an incomplete upload is removed. Only a process that died leaves one behind.
+pub const INCOMPLETE_TIME: Duration = Duration::from_secs(3_600);
 
 /// The longest time that an S3 server may need to answer, to take the next bytes, or to send some.
 pub const BUCKET_TIME: Duration = Duration::from_secs(10);
+
+/// The pauses before a failed request to an S3 server is sent again. Amazon calls some answers 500 and 503 normal.
+pub const BUCKET_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+
+/// Bytes of an upload that stay in memory, so that they can be sent to the S3 server again.
+pub const BUCKET_COPY_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The same for all uploads together.
+pub const BUCKET_COPIES_BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// Bytes of such a copy that are sent at a time.
+pub const REPLAY_PART_BYTES: usize = 64 * 1024;
 
 /// Bytes of an S3 server's answer, apart from files. A page of a list has at most 1,000 names of 1,024 bytes.
 pub const BUCKET_ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;

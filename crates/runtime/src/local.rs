@@ -6,6 +6,7 @@ use crate::entity_actor::EntityActor;
 use crate::limits::VACANT_MAX;
 use crate::metrics::Figure;
 use crate::rarely::Rarely;
+use crate::removals::Removals;
 use crate::router::{Parcel, Parcels};
 use crate::start::Shared;
 use crate::timers::{Timer, Timers};
@@ -60,6 +61,7 @@ pub(crate) struct Local {
     /// Write sets and questions for which the store had no room, in order.
     waiting_sets: VecDeque<WriteSet>,
     waiting_questions: VecDeque<Question>,
+    removals: Removals,
     /// Events that were refused because there was no room.
     pub refusals: Rarely,
     /// Its references count the idle entities without an account.
@@ -93,6 +95,7 @@ pub(crate) fn install(arbiter: u16, shared: Arc<Shared>) {
         outgoing_members: HashMap::new(),
         waiting_sets: VecDeque::new(),
         waiting_questions: VecDeque::new(),
+        removals: Removals::default(),
         refusals: Rarely::default(),
         vacant: Rc::new(()),
     };
@@ -254,6 +257,7 @@ impl Local {
 
     /// Passes a write set to the store, behind those that wait for room.
     pub(crate) fn commit(&mut self, set: WriteSet) {
+        self.removals.note(&set);
         if !self.waiting_sets.is_empty() {
             return self.waiting_sets.push_back(set);
         }
@@ -277,6 +281,7 @@ impl Local {
     pub(crate) fn committed(&mut self, results: Vec<stentor_store::Committed>) {
         for committed in results {
             self.tally(Figure::of_verdict(&committed.result), 1);
+            self.removals.committed(&committed, &self.shared.removed);
             let stentor_store::Committed { owner, epoch, ticket, result, .. } = committed;
             self.decide().committed(&owner, epoch, ticket, result);
         }

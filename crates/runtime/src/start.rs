@@ -43,6 +43,7 @@ pub struct Shared {
     pub(crate) asks: Asks,
     pub(crate) answering: Answering,
     pub(crate) relayed: Relayed,
+    pub(crate) removed: crate::removals::Receiver,
     pub(crate) waking: Waking,
     /// The first table. `peers` sends messages to other members, and is `None` without a cluster.
     table: Arc<Table>,
@@ -316,6 +317,7 @@ impl Runtime {
             asks: Asks::default(),
             answering: Answering::new(),
             relayed: Relayed::new(),
+            removed: OnceLock::new(),
             waking: Waking::default(),
             table,
             peers,

@@ -5,6 +5,10 @@
 //! file. The address for the upload names the slot's parts as well. The address for the download has the name alone,
 //! and says nothing of the parts.
 
+mod space;
+
+pub use space::Space;
+
 use std::fmt;
 use std::time::Duration;
 

@@ -16,11 +16,13 @@ mod ws;
 pub use bosh::{Answering, BoshRequests};
 pub use invite::{Invitations, Invited, Looking};
 pub use site::{Domain, Site};
-pub use uploads::{AccessKey, Bucket, BucketError, Share, UploadPlace, UploadSettings, check_bucket};
+pub use uploads::{
+    AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings,
+    check_bucket,
+};
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
@@ -34,7 +36,7 @@ use tokio::sync::mpsc;
 
 use uploads::Uploads;
 
-use crate::limits::{IDLE, LINGER, PUBLIC_ARRIVING_MAX, REQUEST_TIME, STALL_TIME};
+use crate::limits::{IDLE, LINGER, PUBLIC_ARRIVING_MAX, REMOVED_ACCOUNTS_MAX, REQUEST_TIME, STALL_TIME};
 
 /// The bytes of a connection, after TLS.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
@@ -66,6 +68,7 @@ struct Visitor {
 #[derive(Clone)]
 pub struct PublicServer {
     visitors: mpsc::Sender<Visitor>,
+    removed: mpsc::Sender<String>,
 }
 
 impl PublicServer {
@@ -75,16 +78,24 @@ impl PublicServer {
     /// The thread could not be started.
     pub fn start(site: Site) -> io::Result<Self> {
         let (visitors, waiting) = mpsc::channel(PUBLIC_ARRIVING_MAX);
+        let (removed, accounts) = mpsc::channel(REMOVED_ACCOUNTS_MAX);
         let (tell, told) = sync_channel(1);
         thread::Builder::new().name("web".to_owned()).spawn(move || {
             System::new().block_on(async {
+                let uploads = site.uploads.clone().map(|settings| Uploads::start(settings, accounts));
                 // The caller waits for this.
                 let _ = tell.send(());
-                serve(Arc::new(site), waiting).await;
+                serve(site, uploads, waiting).await;
             });
         })?;
         told.recv().map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
-        Ok(Self { visitors })
+        Ok(Self { visitors, removed })
+    }
+
+    /// Deletes the files of an account that was removed. This does not wait for it.
+    pub fn account_removed(&self, account: &str) {
+        // Without room in the queue, the next cleaning deletes them.
+        let _ = self.removed.try_send(account.to_owned());
     }
 
     /// Accepts a connection of the client with this address. If too many wait, it is closed.
@@ -95,12 +106,8 @@ impl PublicServer {
     }
 }
 
-async fn serve(site: Arc<Site>, mut waiting: mpsc::Receiver<Visitor>) {
-    let uploads = site.uploads.clone().map(|settings| web::Data::new(Uploads::new(settings)));
-    if let Some(uploads) = uploads.clone() {
-        actix_web::rt::spawn(uploads::clean(uploads));
-    }
-    let site = web::Data::from(site);
+async fn serve(site: Site, uploads: Option<web::Data<Uploads>>, mut waiting: mpsc::Receiver<Visitor>) {
+    let site = web::Data::new(site);
     let of = |visit| service(site.clone(), uploads.clone(), visit);
     let (Ok(proxied), Ok(bosh), Ok(pages)) =
         (of(Visit::Proxied).await, of(Visit::Bosh).await, of(Visit::Pages).await)

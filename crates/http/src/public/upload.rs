@@ -6,7 +6,7 @@ use actix_web::http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName,
     HeaderValue,
 };
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpMessage as _, HttpRequest, HttpResponse, web};
 
 use super::routes::{OPTIONS, open, preflight};
 use super::uploads::{Refusal, Uploads};
@@ -14,13 +14,22 @@ use super::uploads::{Refusal, Uploads};
 /// The types that browsers may display, by the ending of the file name. None of them can contain scripts. All other
 /// files are downloaded.
 const SHOWN: &[(&str, &str)] = &[
+    ("3gp", "video/3gpp"),
     ("aac", "audio/aac"),
+    ("amr", "audio/amr"),
     ("avif", "image/avif"),
+    ("bmp", "image/bmp"),
+    ("caf", "audio/x-caf"),
     ("flac", "audio/flac"),
     ("gif", "image/gif"),
+    ("heic", "image/heic"),
+    ("heif", "image/heif"),
     ("jpeg", "image/jpeg"),
     ("jpg", "image/jpeg"),
     ("m4a", "audio/mp4"),
+    ("m4v", "video/mp4"),
+    ("mkv", "video/x-matroska"),
+    ("mov", "video/quicktime"),
     ("mp3", "audio/mpeg"),
     ("mp4", "video/mp4"),
     ("oga", "audio/ogg"),
@@ -32,6 +41,10 @@ const SHOWN: &[(&str, &str)] = &[
     ("webm", "video/webm"),
     ("webp", "image/webp"),
 ];
+
+/// Types that browsers download, but apps must know to offer a program for the file.
+const SAVED: &[(&str, &str)] =
+    &[("pdf", "application/pdf"), ("vcf", "text/vcard"), ("zip", "application/zip")];
 
 /// XEP-0363 9.1: no file can run scripts, even if one of the types above should allow them.
 const POLICY: &str = "default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'; \
@@ -70,13 +83,17 @@ async fn put(
     // XEP-0363 7: "MUST reject the file upload if the Content-Length does not match the size of the slot request".
     let length =
         request.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-    if length != Some(slot.bytes) {
+    // A file that is sent in chunks has no such header. Its bytes are counted, as those of all files.
+    let is_chunked = length.is_none() && request.chunked().unwrap_or(false);
+    if length != Some(slot.bytes) && !is_chunked {
         return refuse(
             StatusCode::BAD_REQUEST,
             "Content-Length is not the size that the slot was asked for.",
         );
     }
-    match uploads.store(slot, name, body).await {
+    // As a task of its own, the upload cleans up after itself even if its connection ends.
+    let stored = actix_web::rt::spawn(async move { uploads.store(slot, name, body).await });
+    match stored.await.unwrap_or(Err(Refusal::BrokenOff)) {
         Ok(()) => open(StatusCode::CREATED).finish(),
         Err(refusal) => refused(&refusal, "could not store an upload"),
     }
@@ -97,9 +114,12 @@ async fn get(
         Err(refusal) => return refused(&refusal, "could not read an uploaded file"),
     };
     let ending = file.rsplit_once('.').map(|(_, ending)| ending.to_ascii_lowercase()).unwrap_or_default();
-    let shown = SHOWN.iter().find(|(known, _)| *known == ending);
-    let (media_type, disposition) =
-        shown.map_or(("application/octet-stream", "attachment"), |(_, media_type)| (media_type, "inline"));
+    let among =
+        |types: &[(&str, &'static str)]| types.iter().find(|(known, _)| *known == ending).map(|it| it.1);
+    let (media_type, disposition) = match among(SHOWN) {
+        Some(media_type) => (media_type, "inline"),
+        None => (among(SAVED).unwrap_or("application/octet-stream"), "attachment"),
+    };
     let headers = answer.headers_mut();
     for (name, value) in open(StatusCode::OK).finish().headers() {
         headers.insert(name.clone(), value.clone());
@@ -120,7 +140,7 @@ async fn get(
 /// The answer to a request that failed. Faults of the server are logged.
 fn refused(refusal: &Refusal, event: &'static str) -> HttpResponse {
     let (status, why) = refusal.answer();
-    if status.is_server_error() {
+    if matches!(refusal, Refusal::Disk(_) | Refusal::Bucket(_)) {
         tracing::error!(error = %refusal, "{event}");
     }
     refuse(status, why)

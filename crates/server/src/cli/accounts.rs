@@ -147,6 +147,11 @@ fn show_status(status: &ServerStatus) -> Vec<String> {
         format!("hosts:     {}", status.hosts.join(", ")),
     ];
     lines.extend(status.sessions.map(|sessions| format!("sessions:  {sessions}")));
+    lines.extend(status.uploads.map(|uploads| {
+        let megabytes = |bytes: u64| format!("{:.1} MB", bytes as f64 / 1e6);
+        let free = uploads.free_bytes.map_or("no limit".to_owned(), |bytes| megabytes(bytes) + " free");
+        format!("uploads:   {} used, {free}", megabytes(uploads.used_bytes))
+    }));
     lines
 }
 

@@ -31,7 +31,7 @@ pub use line::{PROTOCOL_VERSION, decode_reply, decode_request, encode_reply, enc
 pub use password::Password;
 pub use protocol::{
     BackupReport, ControlRequest, ControlResponse, ReloadReport, ServerStatus, SessionEntry, SessionPage,
-    UserDetails, UserEntry, UserPage,
+    UploadStatus, UserDetails, UserEntry, UserPage,
 };
 pub use rooms::{RoomAction, RoomDetails, RoomEntry, RoomMember, RoomPage};
 pub use server::{BindError, ControlFuture, ControlHandler, ControlServer};

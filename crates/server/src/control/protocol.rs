@@ -291,6 +291,17 @@ pub struct ServerStatus {
     pub is_draining: bool,
     /// The number of bound sessions. `None` if the build or the state of the server has no sessions.
     pub sessions: Option<u64>,
+    /// The space for uploaded files. `None` if no host allows uploads.
+    pub uploads: Option<UploadStatus>,
+}
+
+/// The space for uploaded files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UploadStatus {
+    /// The size of all files.
+    pub used_bytes: u64,
+    /// The space for further files. `None` if nothing limits it.
+    pub free_bytes: Option<u64>,
 }
 
 /// A page of accounts.

@@ -184,6 +184,7 @@ fn too_large_answer_becomes_an_error() {
         hosts: Vec::new(),
         is_draining: false,
         sessions: None,
+        uploads: None,
     };
     let line = encode_reply(&Ok(ControlResponse::Status(status)));
     let error = decode_reply(&line).expect_err("too large");

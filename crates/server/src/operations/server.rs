@@ -193,6 +193,7 @@ impl Server {
             hosts: config.hosts.iter().map(|host| host.domain.clone()).collect(),
             is_draining: *self.phase.borrow() != Phase::Running,
             sessions: Some(sessions),
+            uploads: wiring::upload_status(&self.connections.services.administration),
         }
     }
 }

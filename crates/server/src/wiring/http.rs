@@ -111,6 +111,7 @@ impl Running {
             gauge("stentor_store_queries_waiting", "Reads that wait for the store", queries),
         ];
         metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
+        metrics.extend(super::uploads::metrics(administration));
         metrics.push(super::federation::metric(self.federation.as_deref()));
         metrics.push(super::certificates::metric(&self.services.certificates));
         if let Some(cluster) = &self.cluster

@@ -26,4 +26,5 @@ pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports}
 pub(crate) use settings::{
     address_limits, certificates, derive, hosts, oldest_tls, session_limits, stream_settings,
 };
+pub(crate) use uploads::upload_status;
 pub(crate) use web::{accept_web, bind_web_ports};

@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_config::{Config, HostConfig, UploadConfig, uploads_at};
-use stentor_http::{Share, UploadPlace, UploadSettings};
+use stentor_http::{Kind, Metric, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings};
+use stentor_runtime::Administration;
 use stentor_upload::SlotKey;
+use stentor_xmpp::BareJid;
 
 use super::components;
 use super::error::{Unusable, unusable};
+use crate::control::UploadStatus;
 
 /// The upload services, which give slots to clients: `upload.` and the domain of each host whose accounts may upload
 /// files.
@@ -26,14 +30,61 @@ pub(crate) fn services(config: &Config, key: &SlotKey) -> BTreeMap<Box<str>, ste
 
 /// The uploaded files of all hosts. `None` if no host allows uploads. If a single host has turned them off, its
 /// existing files stay until they expire.
-pub(crate) fn settings(config: &Config, key: SlotKey) -> Result<Option<UploadSettings>, Unusable> {
+pub(crate) fn settings(
+    config: &Config,
+    key: SlotKey,
+    administration: &Administration,
+) -> Result<Option<UploadSettings>, Unusable> {
     if config.hosts.iter().all(|host| host.upload.file_bytes_max == 0) {
         return Ok(None);
     }
     let bucket = config.s3.open().map_err(|why| unusable(Path::new("s3.credentials_file"), why))?;
     let place = bucket.map_or_else(|| UploadPlace::Folder(config.web.uploads.clone()), UploadPlace::Bucket);
     place.prepare().map_err(|error| unusable(&config.web.uploads, error))?;
-    Ok(Some(UploadSettings { place, key, domains: shares(config) }))
+    let s3 = config.s3.clone();
+    let read_key = ReadKey(Arc::new(move || Some(s3.open().ok()??.key)));
+    Ok(Some(UploadSettings {
+        place,
+        key,
+        domains: shares(config),
+        bytes_max: Some(config.web.uploads_bytes_max).filter(|bytes| *bytes > 0),
+        reserve_bytes: config.web.disk_reserve_bytes,
+        space: Arc::clone(&administration.hosts().upload_space),
+        removed: removed_accounts(administration.clone()),
+        read_key: config.s3.credentials_file.is_some().then_some(read_key),
+    }))
+}
+
+fn removed_accounts(administration: Administration) -> RemovedAccounts {
+    RemovedAccounts(Arc::new(move |account| {
+        let (administration, account) = (administration.clone(), BareJid::parse(account).ok());
+        Box::pin(async move { administration.removed_until(account?).await.map(Duration::from_millis) })
+    }))
+}
+
+/// The space for uploads. `None` if no host allows them.
+pub(crate) fn upload_status(administration: &Administration) -> Option<UploadStatus> {
+    let hosts = administration.hosts();
+    let space = Some(&hosts.upload_space).filter(|_| !hosts.uploads.is_empty())?;
+    Some(UploadStatus { used_bytes: space.used(), free_bytes: space.free() })
+}
+
+/// The same as metrics.
+pub(super) fn metrics(administration: &Administration) -> Vec<Metric> {
+    let Some(UploadStatus { used_bytes, free_bytes }) = upload_status(administration) else {
+        return Vec::new();
+    };
+    let refused = administration.hosts().upload_space.refused() as f64;
+    let refused =
+        Metric::gauge("stentor_uploads_refused_total", "Files for which there was no room", refused);
+    let mut metrics = vec![
+        Metric::gauge("stentor_uploads_used_bytes", "The size of all uploaded files", used_bytes as f64),
+        Metric { kind: Kind::Counter, ..refused },
+    ];
+    let free =
+        |bytes| Metric::gauge("stentor_uploads_free_bytes", "The space for further files", bytes as f64);
+    metrics.extend(free_bytes.map(free));
+    metrics
 }
 
 /// The limits for the files of an account, by domain. A component also uploads files in its own name. It has the limits

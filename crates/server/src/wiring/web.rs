@@ -52,6 +52,8 @@ pub(crate) fn accept_web(
     }
     let pages = PublicServer::start(site(config, key, bosh(runtime, services), services)?)
         .map_err(ServeError::Http)?;
+    let files = pages.clone();
+    runtime.shared().on_removal(Box::new(move |account| files.account_removed(account.as_str())));
     let pass_on = move |passed: Passed| {
         let direct = if passed.is_bosh() { Visit::Bosh } else { Visit::Pages };
         let visit = if passed.is_proxied() { Visit::Proxied } else { direct };
@@ -103,6 +105,6 @@ fn site(
         bosh,
         invitations: operations::invitation_pages(services, config),
         chat: config.web.chat.clone(),
-        uploads: uploads::settings(config, key)?,
+        uploads: uploads::settings(config, key, &services.administration)?,
     })
 }

@@ -5,7 +5,8 @@ use std::net::TcpStream;
 
 use crate::client::Client;
 use crate::s3::S3;
-use crate::server::{DEADLINE, Server, address, wait_for};
+use crate::server::{DEADLINE, PASSWORD, Server, address, wait_for};
+use crate::told::figures;
 
 /// A server behind a proxy on this machine. Its public port does not use TLS.
 fn start() -> Server {
@@ -244,4 +245,79 @@ fn connections_are_counted_by_purpose() {
     assert_eq!(get("/bosh", "X-Forwarded-For: 192.0.2.2\r\n"), "200");
     assert_eq!(get("/.well-known/host-meta", office), "200");
     wait_for("a warning", || server.log().iter().any(|line| line.contains("too many HTTP connections")));
+}
+
+/// Uploads a small file, and returns the path for its download.
+fn upload(server: &Server, client: &mut Client) -> String {
+    let (upload, download) = slot(client, "a.jpg", 5);
+    assert_eq!(status(&exchange(server, &put(&upload, "hello"))), "201");
+    download
+}
+
+fn is_served(server: &Server, download: &str) -> bool {
+    status(&exchange(server, &request("GET", download, "", ""))) == "200"
+}
+
+/// S158: uploads cannot take the space that the store needs.
+#[test]
+fn slot_is_refused_without_room() {
+    let check = |setting: &'static str, value: &str, files: u64| {
+        let server = Server::start(&[
+            ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
+            ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),
+            (setting, value),
+        ]);
+        server.account("s158@example.org");
+        let mut client = Client::online(&server, address("S158"), "s158@example.org/a");
+        (0..files).for_each(|_| drop(upload(&server, &mut client)));
+        assert!(server.command(&["reload"]).status.success());
+        client.send(
+            "<iq type='get' id='slot' to='upload.example.org'><request xmlns='urn:xmpp:http:upload:0' \
+             filename='a.jpg' size='5'/></iq>",
+        );
+        let answer = client.until("</iq>");
+        assert!(
+            answer.contains("type='wait'><resource-constraint") && answer.contains("no room"),
+            "{answer}"
+        );
+        client.talk_to_itself("s158@example.org/a");
+        let space = &server.told(&["status"])["uploads"];
+        assert_eq!(space, &serde_json::json!({ "used_bytes": 5 * files, "free_bytes": 0 }));
+        let figures = figures(server.http.expect("an address"));
+        let figure = |name: &str| figures[&format!("stentor_uploads_{name}")] as u64;
+        assert_eq!(["used_bytes", "free_bytes", "refused_total"].map(figure), [5 * files, 0, 1]);
+    };
+    check("STENTOR__WEB__UPLOADS_BYTES_MAX", "10", 2);
+    check("STENTOR__WEB__DISK_RESERVE_BYTES", "1000000000000000000", 0);
+}
+
+/// The files of an account are deleted when a command or its own client removes it, and also if the process dies.
+#[test]
+fn files_go_with_their_account() {
+    let server = start();
+    let online = |server: &Server, name: &str| {
+        let added = server.command(&["user", "add", &format!("{name}@example.org"), "--password", PASSWORD]);
+        assert!(added.status.success(), "{added:?}");
+        Client::online(server, address("files"), &format!("{name}@example.org/a"))
+    };
+    let (mut tybalt, mut paris, mut romeo) =
+        (online(&server, "tybalt"), online(&server, "paris"), online(&server, "romeo"));
+    let [by_command, by_client, kept] =
+        [&mut tybalt, &mut paris, &mut romeo].map(|client| upload(&server, client));
+    // Links keep a file's time, with which it is put back below.
+    let name = by_command.split('/').nth(2).expect("a name");
+    let folder = server.folder().join("data/uploads");
+    let paths = [format!("owners/tybalt@example.org/{name}"), format!("files/{}/{name}", &name[..2])];
+    std::fs::hard_link(folder.join(&paths[0]), folder.join("copy")).unwrap();
+    assert!(server.command(&["user", "remove", "tybalt@example.org"]).status.success());
+    paris.send("<iq type='set' id='remove'><query xmlns='jabber:iq:register'><remove/></query></iq>");
+    wait_for("the files are deleted", || server.told(&["status"])["uploads"]["used_bytes"] == 5);
+    assert!(!is_served(&server, &by_command) && !is_served(&server, &by_client));
+    // The state after a process that died between the removal and the deletion.
+    paths.iter().for_each(|path| std::fs::hard_link(folder.join("copy"), folder.join(path)).unwrap());
+    let successor = upload(&server, &mut online(&server, "tybalt"));
+    drop((tybalt, paris, romeo));
+    let server = server.kill_and_restart();
+    wait_for("the files are counted", || server.told(&["status"])["uploads"]["used_bytes"] == 10);
+    assert!(!is_served(&server, &by_command) && is_served(&server, &kept) && is_served(&server, &successor));
 }

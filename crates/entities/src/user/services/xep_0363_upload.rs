@@ -2,11 +2,14 @@
 //! accounts. The HTTP server has the files. Purposes (5) make no difference: every file is stored like one in a
 //! message.
 
-use crate::Hosts;
 use crate::user::User;
+use crate::user::account::CREDENTIALS;
+use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
+use crate::{Hosts, stored};
 use std::sync::Arc;
+use stentor_engine::{Effects, Now, Query, Rows};
 use stentor_upload::{Slot, SlotKey, escaped};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, StanzaError, ns};
@@ -18,11 +21,16 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Uploads, ns::DISCO_ITEMS, |_, request, _| items(request)),
         (Asked::Uploads, ns::UPLOAD, |user, request, _| slot(user, request)),
     ],
+    on_removed: note_removal,
     ..Feature::named("XEP-0363", "HTTP File Upload", "1.2.0")
 };
 
-/// Bytes of a file's name. A longer one loses its beginning, since its end has the type of the file.
-const NAME_BYTES_MAX: usize = 128;
+/// Bytes of a file's name: as many as the file systems of its recipients allow. A longer one loses its beginning,
+/// since its end has the type of the file.
+const NAME_BYTES_MAX: usize = 255;
+
+/// The name of the record with the time at which an account of this address was last removed.
+const REMOVAL: &str = "uploads_removed";
 
 /// The upload service of a host.
 #[derive(Clone, Debug)]
@@ -41,6 +49,39 @@ impl Hosts {
     /// True if an upload service has this domain.
     pub(crate) fn has_uploads(&self, domain: &str) -> bool {
         self.uploads.contains_key(domain)
+    }
+}
+
+/// The record of a removed account. It is written together with the removal, so the account's files are found even if
+/// the process dies. A missing account alone proves nothing: the store may be empty because it awaits a restore.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Removal {
+    v: u8,
+    /// Milliseconds since 1970 UTC.
+    at: u64,
+}
+
+fn note_removal(user: &mut User, now: Now, effects: &mut Effects) {
+    // Guests cannot upload files.
+    if !stentor_xmpp::is_guest(&user.jid) {
+        effects.put(STATE, REMOVAL, serde_json::to_vec(&Removal { v: 1, at: now.unix }).unwrap_or_default());
+    }
+}
+
+impl Uploads {
+    /// The questions about an address whose answers [`Self::removed_until`] reads.
+    pub fn removal_queries() -> Vec<Query> {
+        let record = |collection, key: &str| Query::Record { collection, key: key.into() };
+        vec![record(STATE, REMOVAL), record(ACCOUNT, CREDENTIALS)]
+    }
+
+    /// The time up to which the files of an address are those of a removed account, in milliseconds since 1970 UTC.
+    /// `None` if no account was removed, or the store could not be read.
+    pub fn removed_until(answers: &[Rows]) -> Option<u64> {
+        let [Rows::Record(Some(removal)), Rows::Record(account)] = answers else { return None };
+        let removal = stored::read::<Removal>(&removal.value).filter(|removal| removal.v == 1)?;
+        // The clock of a shared folder may differ. So the time only counts if somebody has the name again.
+        Some(if account.is_some() { removal.at } else { u64::MAX })
     }
 }
 
@@ -83,10 +124,16 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
     let bytes =
         asked.attribute("size").and_then(|size| size.trim().parse::<u64>().ok()).filter(|size| *size > 0);
     let (Some(bytes), Some(name)) = (bytes, asked.attribute("filename").and_then(file_name)) else {
-        return Err(Condition::BadRequest.into());
+        let text = "A file needs a name, and a size of at least one byte.";
+        return Err(StanzaError::new(Condition::BadRequest).with_text(text));
     };
     if bytes > uploads.bytes_max {
         return Err(too_large(uploads.bytes_max));
+    }
+    if !hosts.upload_space.admit(bytes, 0) {
+        // 6: a temporary error, as for a quota.
+        let text = "The server has no room for this file. Try again later, or tell the administrator.";
+        return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
     }
     let number = match user.client_of(request) {
         // The number is unique: `handled` differs for each stanza of a stream, and `attachment` for each stream of
@@ -142,7 +189,8 @@ mod tests {
         for nothing in ["", " ", ".", "..", "a/"] {
             check(nothing, None);
         }
-        let long = "é".repeat(100) + ".jpg";
+        assert_eq!(file_name(&"я".repeat(100)), Some("%D1%8F".repeat(100)));
+        let long = "é".repeat(200) + ".jpg";
         assert!(file_name(&long).is_some_and(|name| name.ends_with("%C3%A9.jpg")));
     }
 }

@@ -2,7 +2,7 @@
 //! link to each file by account, which is no copy. `incoming/` has incomplete files.
 
 use std::fs::{self, DirBuilder};
-use std::io::{self, Write as _};
+use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,30 +11,33 @@ use std::time::SystemTime;
 use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::StreamExt as _;
-use futures_util::future::LocalBoxFuture;
-use stentor_upload::Slot;
+use futures_util::stream::{self, LocalBoxStream};
+use stentor_upload::Space;
 
-use super::{IS_TOO_OLD, Refusal, SHARE_IS_USED, Share, Shares, Storage, log_removal};
-use crate::limits::INCOMPLETE_TIME;
+use super::body::Body;
+use super::now;
+use super::storage::{self, Doing, File, Refusal, Storage};
+use crate::limits::{INCOMPLETE_TIME, RESERVE_BYTES, RESERVE_PARTS};
 
 /// The folder.
 #[derive(Debug)]
 pub(super) struct Folder {
     pub(super) path: PathBuf,
-    pub(super) shares: Shares,
+    /// See [`super::UploadSettings::reserve_bytes`].
+    pub(super) reserve_bytes: Option<u64>,
+    pub(super) space: Arc<Space>,
 }
 
-/// A file that is being uploaded. If this is dropped before it is [finished](Folder::finish), the file is removed.
+/// An attempt to upload a file. Its entry in `incoming/` is removed when this is dropped.
 #[derive(Debug)]
 struct Incoming {
     path: PathBuf,
-    name: String,
-    slot: Slot,
+    content: fs::File,
 }
 
 impl Drop for Incoming {
     fn drop(&mut self) {
-        // After the upload was finished, this file no longer exists.
+        // If this fails, the entry is removed when it is old.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -45,94 +48,80 @@ pub(super) fn create_all(path: &Path) -> io::Result<()> {
 }
 
 impl Storage for Arc<Folder> {
-    fn store(&self, slot: Slot, name: String, body: web::Payload) -> LocalBoxFuture<'_, Result<(), Refusal>> {
-        Box::pin(store(self, slot, name, body))
+    fn store<'a>(&'a self, file: &'a File, mut body: Body) -> Doing<'a, ()> {
+        Box::pin(async move {
+            let (begun, finished) = (file.clone(), file.clone());
+            let mut incoming = blocking(self, move |folder| folder.begin(&begun)).await?;
+            while let Some(part) = body.next().await? {
+                incoming = blocking(self, move |folder| {
+                    incoming.content.write_all(&part)?;
+                    folder.measure();
+                    Ok(incoming)
+                })
+                .await?;
+            }
+            blocking(self, move |folder| folder.finish(&finished, &incoming)).await
+        })
     }
 
-    fn serve<'a>(
-        &'a self,
-        name: &'a str,
-        request: &'a HttpRequest,
-    ) -> LocalBoxFuture<'a, Result<HttpResponse, Refusal>> {
-        let file = self.file(name).and_then(|path| NamedFile::open(path).ok());
-        Box::pin(async move { Ok(file.ok_or(Refusal::Missing)?.into_response(request)) })
+    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse> {
+        Box::pin(async move {
+            match NamedFile::open(self.file(name)?) {
+                Ok(file) => Ok(file.into_response(request)),
+                Err(error) if error.kind() == ErrorKind::NotFound => Err(Refusal::Missing),
+                Err(error) => Err(error.into()),
+            }
+        })
     }
 
-    fn clean(&self) -> LocalBoxFuture<'_, Result<(), Refusal>> {
-        let folder = Self::clone(self);
-        Box::pin(async move { Ok(blocking(move || Folder::clean(&folder)).await?) })
+    fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {
+        let owner = self.owner(account);
+        Box::pin(blocking(self, move |_| Ok(files(&owner)?)))
+    }
+
+    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<File>, Refusal>> {
+        let owners = blocking(self, |folder| Ok(entries(&folder.path.join("owners"))?));
+        let portions = stream::once(owners).flat_map(move |owners| match owners {
+            Ok(owners) => stream::iter(owners)
+                .then(move |owner| blocking(self, move |_| Ok(files(&owner)?)))
+                .boxed_local(),
+            Err(error) => stream::iter([Err(error)]).boxed_local(),
+        });
+        portions.boxed_local()
+    }
+
+    fn remove<'a>(&'a self, file: &'a File) -> Doing<'a, ()> {
+        let (published, link) = (self.file(&file.name), self.owner(&file.account).join(&file.name));
+        Box::pin(blocking(self, move |folder| {
+            for path in published.into_iter().chain([link]) {
+                ignoring(ErrorKind::NotFound, fs::remove_file(path))?;
+            }
+            folder.measure();
+            Ok(())
+        }))
+    }
+
+    fn tidy(&self) -> Doing<'_, ()> {
+        Box::pin(blocking(self, |folder| Ok(folder.remove_leftovers()?)))
+    }
+
+    fn refresh(&self) {
+        self.measure();
     }
 }
 
-/// Writes the body to the file, and finishes the upload if it is complete.
-async fn store(
+async fn blocking<T: Send + 'static>(
     folder: &Arc<Folder>,
-    slot: Slot,
-    name: String,
-    mut body: web::Payload,
-) -> Result<(), Refusal> {
-    let bytes = slot.bytes;
-    let begin = Arc::clone(folder);
-    let begun = blocking(move || begin.begin(slot, &name)).await;
-    let (mut file, incoming) = begun.map_err(|error| match error.kind() {
-        io::ErrorKind::AlreadyExists => Refusal::Exists,
-        _ => error.into(),
-    })?;
-    let mut written = 0;
-    while let Some(part) = body.next().await {
-        let part = part.map_err(|_| Refusal::BrokenOff)?;
-        written += part.len() as u64;
-        if written > bytes {
-            return Err(Refusal::BrokenOff);
-        }
-        file = blocking(move || file.write_all(&part).map(|()| file)).await?;
-    }
-    if written < bytes {
-        return Err(Refusal::BrokenOff);
-    }
+    work: impl FnOnce(&Folder) -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, Refusal> {
     let folder = Arc::clone(folder);
-    Ok(blocking(move || folder.finish(&file, &incoming)).await?)
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    web::block(work).await.map_err(io::Error::other)?
+    web::block(move || work(&folder)).await.map_err(io::Error::other)?
 }
 
 impl Folder {
-    /// The path of a file. `None` if the name is invalid.
-    fn file(&self, name: &str) -> Option<PathBuf> {
-        Some(self.path.join(super::path(name)?))
-    }
-
-    /// Begins an upload.
-    ///
-    /// # Errors
-    /// `AlreadyExists`: the file exists, or is being uploaded.
-    fn begin(&self, slot: Slot, name: &str) -> io::Result<(fs::File, Incoming)> {
-        if self.file(name).is_none_or(|path| path.exists()) {
-            return Err(io::ErrorKind::AlreadyExists.into());
-        }
-        let path = self.path.join("incoming").join(name);
-        let file = fs::OpenOptions::new().write(true).create_new(true).open(&path)?;
-        Ok((file, Incoming { path, name: name.to_owned(), slot }))
-    }
-
-    /// Publishes a complete file. It is on disk when this returns.
-    ///
-    /// # Errors
-    /// Those of the disk.
-    fn finish(&self, file: &fs::File, incoming: &Incoming) -> io::Result<()> {
-        file.sync_all()?;
-        let owner = self.owner(&incoming.slot.account);
-        create(&owner)?;
-        self.make_room(&owner, incoming.slot.bytes)?;
-        let path = self.file(&incoming.name).ok_or(io::ErrorKind::InvalidFilename)?;
-        let shard = path.parent().ok_or(io::ErrorKind::InvalidFilename)?;
-        create(shard)?;
-        // In this order, every published file can be found by its owner.
-        fs::hard_link(&incoming.path, owner.join(&incoming.name))?;
-        fs::rename(&incoming.path, &path)?;
-        fs::File::open(shard)?.sync_all()
+    /// The path of a file.
+    fn file(&self, name: &str) -> Result<PathBuf, Refusal> {
+        Ok(self.path.join(storage::path(name).ok_or(Refusal::Missing)?))
     }
 
     /// An account's folder.
@@ -140,72 +129,82 @@ impl Folder {
         self.path.join("owners").join(account.replace('/', "_"))
     }
 
-    fn share(&self, owner: &Path) -> Share {
-        self.shares.of(&account(owner))
+    /// Begins an upload. Each attempt has an entry of its own, because an older one may be open at another member, or
+    /// left by a process that died.
+    fn begin(&self, file: &File) -> Result<Incoming, Refusal> {
+        if self.file(&file.name)?.exists() {
+            return Err(Refusal::Exists);
+        }
+        let path = self.path.join("incoming").join(format!("{}.{}", file.name, file.time.as_nanos()));
+        let content = fs::OpenOptions::new().write(true).create_new(true).open(&path)?;
+        Ok(Incoming { path, content })
     }
 
-    /// Removes an account's oldest files until there is room for this number of bytes.
-    fn make_room(&self, owner: &Path, bytes: u64) -> io::Result<()> {
-        let mut files = files(owner)?;
-        files.sort_by_key(|file| file.modified);
-        let share = self.share(owner);
-        let mut all: u64 = files.iter().map(|file| file.bytes).sum();
-        for file in files {
-            if all.saturating_add(bytes) <= share.bytes_max {
-                break;
-            }
-            all = all.saturating_sub(file.bytes);
-            self.remove(owner, &file, SHARE_IS_USED)?;
+    /// Publishes a complete file, unless another attempt was first. It is on disk when this returns.
+    fn finish(&self, file: &File, incoming: &Incoming) -> Result<(), Refusal> {
+        incoming.content.sync_all()?;
+        let (owner, path) = (self.owner(&file.account), self.file(&file.name)?);
+        let shard = path.parent().ok_or(Refusal::Missing)?;
+        create(&owner)?;
+        create(shard)?;
+        // In this order, every published file can be found by its owner.
+        ignoring(ErrorKind::AlreadyExists, fs::hard_link(&incoming.path, owner.join(&file.name)))?;
+        fs::File::open(owner)?.sync_all()?;
+        match fs::hard_link(&incoming.path, &path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(Refusal::Exists),
+            linked => linked?,
         }
-        Ok(())
+        Ok(fs::File::open(shard)?.sync_all()?)
     }
 
-    fn remove(&self, owner: &Path, file: &Stored, why: &'static str) -> io::Result<()> {
-        log_removal(&account(owner), &file.name, file.bytes, why);
-        if let Some(path) = self.file(&file.name) {
-            gone(fs::remove_file(path))?;
-        }
-        gone(fs::remove_file(owner.join(&file.name)))
-    }
-
-    /// Removes expired files and uploads that were never finished.
-    fn clean(&self) -> io::Result<()> {
-        let is_older = |file: &Stored, time| file.modified.elapsed().is_ok_and(|age| age > time);
-        for owner in fs::read_dir(self.path.join("owners"))? {
-            let owner = owner?.path();
-            let keep = self.share(&owner).keep;
-            for file in files(&owner)?.iter().filter(|file| is_older(file, keep)) {
-                self.remove(&owner, file, IS_TOO_OLD)?;
-            }
-        }
+    /// Removes uploads that were never finished, and the empty folders of accounts.
+    fn remove_leftovers(&self) -> io::Result<()> {
         let incoming = self.path.join("incoming");
-        for file in files(&incoming)?.iter().filter(|file| is_older(file, INCOMPLETE_TIME)) {
-            gone(fs::remove_file(incoming.join(&file.name)))?;
+        for file in files(&incoming)?.iter().filter(|file| now().saturating_sub(file.time) > INCOMPLETE_TIME)
+        {
+            ignoring(ErrorKind::NotFound, fs::remove_file(incoming.join(&file.name)))?;
+        }
+        for owner in entries(&self.path.join("owners"))? {
+            // A new folder is about to get its first file.
+            let changed = owner.metadata().and_then(|about| about.modified());
+            if changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|age| age > INCOMPLETE_TIME)) {
+                // This fails if it has files.
+                let _ = fs::remove_dir(owner);
+            }
         }
         Ok(())
     }
+
+    /// Measures the free space of the disk. Some network file systems do not know their size.
+    fn measure(&self) {
+        let disk = rustix::fs::statvfs(&self.path).ok().filter(|disk| disk.f_blocks > 0);
+        self.space.set_on_disk(disk.map(|disk| {
+            let [size, free] =
+                [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
+            free.saturating_sub(self.reserve_bytes.unwrap_or(RESERVE_BYTES.min(size / RESERVE_PARTS)))
+        }));
+    }
 }
 
-/// The account whose folder this is.
-fn account(owner: &Path) -> String {
-    owner.file_name().unwrap_or_default().to_string_lossy().into_owned()
+/// The paths in a folder. It need not exist.
+fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    match fs::read_dir(folder) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(Vec::new())
+        }
+        entries => entries?.map(|entry| Ok(entry?.path())).collect(),
+    }
 }
 
-#[derive(Debug)]
-struct Stored {
-    name: String,
-    bytes: u64,
-    modified: SystemTime,
-}
-
-fn files(folder: &Path) -> io::Result<Vec<Stored>> {
+/// The files in the folder of an account.
+fn files(owner: &Path) -> io::Result<Vec<File>> {
+    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
+    for path in entries(owner)? {
         // Another member may have removed it meanwhile.
-        let Ok(about) = entry.metadata() else { continue };
-        let name = entry.file_name().to_string_lossy().into_owned();
-        files.push(Stored { name, bytes: about.len(), modified: about.modified()? });
+        let Ok(about) = path.metadata() else { continue };
+        let time = about.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        files.push(File { account: name(owner), name: name(&path), bytes: about.len(), time });
     }
     Ok(files)
 }
@@ -214,97 +213,36 @@ fn create(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Treats a missing file as removed.
-fn gone(removed: io::Result<()>) -> io::Result<()> {
-    removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+/// Treats one kind of error as success.
+fn ignoring(kind: ErrorKind, result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == kind { Ok(()) } else { Err(error) })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::time::Duration;
-
-    use stentor_upload::SlotKey;
 
     use super::*;
 
-    fn key() -> SlotKey {
-        SlotKey::derive(b"secret")
-    }
-
-    fn uploads(path: &Path, keep: Duration) -> Folder {
-        let domains =
-            ["montague.lit", "capulet.lit"].map(|name| (name.to_owned(), Share { bytes_max: 10, keep }));
-        create_all(path).expect("a folder");
-        Folder { path: path.to_owned(), shares: Shares(domains.into()) }
-    }
-
-    /// Uploads a file, and returns its name.
-    fn upload(uploads: &Folder, account: &str, number: u64, text: &str) -> String {
-        let slot = Slot { account: account.to_owned(), bytes: text.len() as u64, given: 0, number };
-        let name = slot.name(&key());
-        let (mut file, incoming) = uploads.begin(slot, &name).expect("a new file");
-        file.write_all(text.as_bytes()).expect("room");
-        // The disk may store times with low precision.
-        let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000 + number);
-        file.set_modified(time).expect("set");
-        uploads.finish(&file, &incoming).expect("finished");
-        name
-    }
-
-    fn is_there(uploads: &Folder, name: &str) -> bool {
-        uploads.file(name).expect("a name").exists()
-    }
-
     #[test]
-    fn oldest_files_of_an_account_are_deleted() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let uploads = uploads(folder.path(), Duration::MAX);
-        let others = upload(&uploads, "tybalt@capulet.lit", 0, "0123456789");
-        let names: Vec<_> = (1..=3).map(|n| upload(&uploads, "romeo@montague.lit", n, "01234")).collect();
-        assert_eq!(
-            names.iter().map(|name| is_there(&uploads, name)).collect::<Vec<_>>(),
-            [false, true, true]
-        );
-        assert!(is_there(&uploads, &others));
-    }
-
-    #[test]
-    fn incomplete_or_repeated_upload_is_refused() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let uploads = uploads(folder.path(), Duration::MAX);
-        let slot = Slot { account: "romeo@montague.lit".into(), bytes: 3, given: 0, number: 1 };
-        let name = slot.name(&key());
-        let begun = uploads.begin(slot.clone(), &name).expect("a new file");
-        uploads.begin(slot.clone(), &name).expect_err("it is being uploaded");
-        drop(begun);
-        assert!(!is_there(&uploads, &name), "it was not finished");
-        upload(&uploads, "romeo@montague.lit", 1, "abc");
-        uploads.begin(slot, &name).expect_err("it is there");
-        assert_eq!(uploads.file("../../../../../../../etc/passwd.."), None);
-    }
-
-    /// If a host is left out of the configuration by mistake, its files are still there when it comes back.
-    #[test]
-    fn files_outlive_a_start_without_their_domain() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let before = uploads(folder.path(), Duration::MAX);
-        let name = upload(&before, "romeo@montague.lit", 1, "abc");
-        let path = before.file(&name).expect("a name");
-        let file = fs::OpenOptions::new().write(true).open(path).expect("the file");
-        file.set_modified(SystemTime::now()).expect("set");
-        let without = Folder { path: before.path, shares: Shares(BTreeMap::new()) };
-        without.clean().expect("cleaned");
-        assert!(is_there(&without, &name));
-    }
-
-    #[test]
-    fn expired_files_are_deleted() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let uploads = uploads(folder.path(), Duration::from_secs(3_600));
-        let name = upload(&uploads, "romeo@montague.lit", 1, "abc");
-        uploads.clean().expect("cleaned");
-        assert!(!is_there(&uploads, &name));
-        assert!(files(&uploads.owner("romeo@montague.lit")).expect("a folder").is_empty());
+    fn first_complete_attempt_is_the_file() {
+        let place = tempfile::tempdir().expect("a folder");
+        create_all(place.path()).expect("a folder");
+        let folder = Folder { path: place.path().to_owned(), reserve_bytes: None, space: Arc::default() };
+        let attempt = |seconds| File {
+            account: "romeo@montague.lit".to_owned(),
+            name: "a".repeat(32),
+            bytes: 1,
+            time: Duration::from_secs(seconds),
+        };
+        let [older, mut newer] = [1, 2].map(|time| folder.begin(&attempt(time)).expect("a new file"));
+        newer.content.write_all(b"n").expect("room");
+        folder.finish(&attempt(2), &newer).expect("the first");
+        assert!(matches!(folder.finish(&attempt(1), &older), Err(Refusal::Exists)));
+        assert!(matches!(folder.begin(&attempt(3)), Err(Refusal::Exists)));
+        drop((older, newer));
+        assert_eq!(fs::read(folder.file(&attempt(1).name).expect("a name")).expect("a file"), b"n");
+        assert!(entries(&place.path().join("incoming")).expect("a folder").is_empty());
+        assert!(folder.file("../../../../../../../etc/passwd..").is_err());
     }
 }

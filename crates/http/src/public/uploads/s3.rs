@@ -1,26 +1,32 @@
 //! A client for one bucket of an S3 server. The server gets a file in one request, so it never has a part of a file.
+//!
+//! A request is sent again after a fault of the server or of the connection. It is not sent again if the server is
+//! silent, because the user's client would give up meanwhile.
 
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
-use std::future::Future;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 
 use actix_web::body::SizedStream;
 use actix_web::error::PayloadError;
-use actix_web::http::header::HeaderMap;
+use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue};
 use actix_web::http::{Method, StatusCode};
-use actix_web::rt::time::timeout;
-use actix_web::web::{Bytes, Payload};
+use actix_web::rt::time::{sleep, timeout};
+use actix_web::web::Bytes;
+use awc::error::{ConnectError, SendRequestError};
 use awc::{Client, ClientRequest, ClientResponse, Connector};
 use futures_util::future::{Either, select};
 use futures_util::{Stream, StreamExt as _, stream};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::mpsc;
 
-use super::signing::{Bucket, Page, error_code};
+use super::body::Body;
+use super::replay::Replay;
+use super::signing::{AccessKey, Bucket, Page, error_code};
 use super::{Refusal, now};
-use crate::limits::{BUCKET_ANSWER_BYTES_MAX, BUCKET_TIME};
+use crate::limits::{BUCKET_ANSWER_BYTES_MAX, BUCKET_PAUSES, BUCKET_TIME};
 
 /// Why a request to an S3 server failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -43,15 +49,28 @@ pub enum BucketError {
         /// Its status, and the code of the error if there is one.
         why: String,
     },
+    /// The bucket is in another region. The server did not carry out the request.
+    #[error("the bucket {bucket:?} is in the region {region}, which s3.region and s3.endpoint must name")]
+    Elsewhere {
+        /// The bucket's name.
+        bucket: String,
+        /// Its region.
+        region: String,
+    },
 }
+
+/// The result of one attempt to send a request. `None` if there was no answer in time.
+type Attempt = Option<Result<ClientResponse, SendRequestError>>;
 
 /// Why a request failed after [`BUCKET_TIME`].
 const NO_ANSWER: &str = "it does not answer";
 
 /// The client.
 pub(super) struct S3 {
-    bucket: Bucket,
+    bucket: RefCell<Bucket>,
     client: Client,
+    /// The bytes of all copies of uploads.
+    copied: Cell<usize>,
 }
 
 impl S3 {
@@ -63,12 +82,23 @@ impl S3 {
         }
         // Each use has a time limit of its own. A redirected request would need another signature.
         let client = Client::builder().connector(connector).disable_timeout().disable_redirects().finish();
-        Self { bucket, client }
+        Self { bucket: RefCell::new(bucket), client, copied: Cell::default() }
     }
 
-    /// Reads the beginning of the list of objects.
+    /// Signs further requests with this key.
+    pub(super) fn replace_key(&self, key: AccessKey) {
+        self.bucket.borrow_mut().key = key;
+    }
+
+    /// Tries each kind of request that uploads need, with an empty object.
     pub(super) async fn check(&self) -> Result<(), BucketError> {
-        self.list("", None).await.map(drop)
+        self.list("", None).await?;
+        // It is among the files, because a key may have rights only there. No file has such a name.
+        let object = format!("files/check-{}", now().as_nanos());
+        self.create(&object).await?;
+        let read = async { self.accepted(self.get(&Method::HEAD, &object, HeaderMap::new()).await?).await };
+        let read = read.await.map(drop);
+        read.and(self.remove(&object).await)
     }
 
     /// A page of the objects whose names begin with `prefix`.
@@ -77,8 +107,8 @@ impl S3 {
         if let Some(next) = next {
             parameters.insert(0, ("continuation-token", next));
         }
-        let request = self.request(&Method::GET, "", &parameters, false);
-        let mut answer = self.accepted(self.answer(request.send()).await?).await?;
+        let answer = self.send(|| self.request(&Method::GET, "", &parameters, false)).await?;
+        let mut answer = self.accepted(answer).await?;
         let text = text(&mut answer).await.map_err(|error| self.unavailable(error))?;
         Page::read(&text).ok_or_else(|| self.refused(answer.status(), Some("no list of objects")))
     }
@@ -90,22 +120,21 @@ impl S3 {
         object: &str,
         headers: HeaderMap,
     ) -> Result<ClientResponse, BucketError> {
-        let mut request = self.request(method, object, &[], false);
-        for (name, value) in headers {
-            request = request.insert_header((name, value));
-        }
-        self.answer(request.send()).await
+        let with = |request: ClientRequest, (name, value): (&HeaderName, &HeaderValue)| {
+            request.insert_header((name.clone(), value.clone()))
+        };
+        self.send(|| headers.iter().fold(self.request(method, object, &[], false), with)).await
     }
 
     /// Creates an empty object.
     pub(super) async fn create(&self, object: &str) -> Result<(), BucketError> {
-        let answer = self.answer(self.request(&Method::PUT, object, &[], false).send()).await?;
+        let answer = self.send(|| self.request(&Method::PUT, object, &[], false)).await?;
         self.accepted(answer).await.map(drop)
     }
 
     /// Removes an object. It need not exist.
     pub(super) async fn remove(&self, object: &str) -> Result<(), BucketError> {
-        let answer = self.answer(self.request(&Method::DELETE, object, &[], false).send()).await?;
+        let answer = self.send(|| self.request(&Method::DELETE, object, &[], false)).await?;
         if answer.status() == StatusCode::NOT_FOUND {
             return Ok(());
         }
@@ -113,40 +142,60 @@ impl S3 {
     }
 
     /// Creates an object from a body of this size. The client may be slow, but the server may not.
-    pub(super) async fn store(&self, object: &str, bytes: u64, body: Payload) -> Result<(), Refusal> {
+    pub(super) async fn store(&self, object: &str, bytes: u64, body: &mut Body) -> Result<(), Refusal> {
+        let mut body = Replay::new(body, &self.copied);
+        let mut attempt = self.put(object, bytes, &mut body).await?;
+        for pause in BUCKET_PAUSES {
+            if !is_worth_repeating(&attempt) || !body.rewind() {
+                break;
+            }
+            sleep(pause).await;
+            attempt = self.put(object, bytes, &mut body).await?;
+        }
+        self.accepted(self.answer(attempt)?).await?;
+        Ok(())
+    }
+
+    /// Sends a body once.
+    async fn put(&self, object: &str, bytes: u64, body: &mut Replay<'_>) -> Result<Attempt, Refusal> {
         let (parts, mut waiting) = mpsc::channel(1);
         let waiting = stream::poll_fn(move |context| waiting.poll_recv(context)).map(Ok::<_, Infallible>);
         let request = self.request(&Method::PUT, object, &[], true);
         let answer = pin!(request.send_body(SizedStream::new(bytes, waiting)));
-        let feeding = pin!(self.feed(body, bytes, parts));
-        let answer = match select(feeding, answer).await {
+        let feeding = pin!(self.feed(body, parts));
+        match select(feeding, answer).await {
             // If the body broke off, this drops the request, and the server drops what it has.
             Either::Left((fed, answer)) => {
                 fed?;
-                self.answer(answer).await?
+                Ok(timeout(BUCKET_TIME, answer).await.ok())
             }
-            Either::Right((answer, _)) => self.answer(async { answer }).await?,
-        };
-        self.accepted(answer).await?;
-        Ok(())
+            Either::Right((answer, _)) => Ok(Some(answer)),
+        }
     }
 
     /// Passes on the body. It ends early if the request has ended.
-    async fn feed(&self, mut body: Payload, bytes: u64, parts: mpsc::Sender<Bytes>) -> Result<(), Refusal> {
-        let mut fed = 0;
-        while let Some(part) = body.next().await {
-            let part = part.map_err(|_| Refusal::BrokenOff)?;
-            fed += part.len() as u64;
-            if fed > bytes {
-                return Err(Refusal::BrokenOff);
-            }
+    async fn feed(&self, body: &mut Replay<'_>, parts: mpsc::Sender<Bytes>) -> Result<(), Refusal> {
+        while let Some(part) = body.next().await? {
             let taken =
                 timeout(BUCKET_TIME, parts.send(part)).await.map_err(|_| self.unavailable(NO_ANSWER))?;
             if taken.is_err() {
-                return Ok(());
+                break;
             }
         }
-        if fed < bytes { Err(Refusal::BrokenOff) } else { Ok(()) }
+        Ok(())
+    }
+
+    /// Sends a request without a body, and waits for the head of its answer.
+    async fn send(&self, request: impl Fn() -> ClientRequest) -> Result<ClientResponse, BucketError> {
+        let mut attempt = timeout(BUCKET_TIME, request().send()).await.ok();
+        for pause in BUCKET_PAUSES {
+            if !is_worth_repeating(&attempt) {
+                break;
+            }
+            sleep(pause).await;
+            attempt = timeout(BUCKET_TIME, request().send()).await.ok();
+        }
+        self.answer(attempt)
     }
 
     fn request(
@@ -156,18 +205,13 @@ impl S3 {
         parameters: &[(&str, &str)],
         has_body: bool,
     ) -> ClientRequest {
-        let signed = self.bucket.sign(method.as_str(), object, parameters, has_body, now());
+        let signed = self.bucket.borrow().sign(method.as_str(), object, parameters, has_body, now());
         let request = self.client.request(method.clone(), signed.url);
         signed.headers.into_iter().fold(request, |request, header| request.insert_header(header))
     }
 
-    /// Waits for the head of an answer.
-    async fn answer(
-        &self,
-        answer: impl Future<Output = Result<ClientResponse, awc::error::SendRequestError>>,
-    ) -> Result<ClientResponse, BucketError> {
-        let answer = timeout(BUCKET_TIME, answer).await.map_err(|_| self.unavailable(NO_ANSWER))?;
-        answer.map_err(|error| self.unavailable(error))
+    fn answer(&self, attempt: Attempt) -> Result<ClientResponse, BucketError> {
+        attempt.ok_or_else(|| self.unavailable(NO_ANSWER))?.map_err(|error| self.unavailable(error))
     }
 
     /// The answer to a request that was carried out.
@@ -176,21 +220,47 @@ impl S3 {
         if status.is_success() {
             return Ok(answer);
         }
+        if let Some(elsewhere) = self.elsewhere(&answer) {
+            return Err(elsewhere);
+        }
         let code = text(&mut answer).await.ok().and_then(|text| error_code(&text));
         Err(self.refused(status, code.as_deref()))
     }
 
+    /// The error for a refusal that names another region than that of the settings. Amazon answers 301 at the wrong
+    /// endpoint, and 400 to a signature for the wrong region.
+    fn elsewhere(&self, answer: &ClientResponse) -> Option<BucketError> {
+        let bucket = self.bucket.borrow();
+        let region = answer.headers().get("x-amz-bucket-region")?.to_str().ok()?;
+        let is_other = region != bucket.region && answer.status() == StatusCode::BAD_REQUEST;
+        (is_other || answer.status().is_redirection())
+            .then(|| BucketError::Elsewhere { bucket: bucket.name.clone(), region: region.to_owned() })
+    }
+
     fn unavailable(&self, why: impl ToString) -> BucketError {
-        BucketError::Unavailable { endpoint: self.bucket.endpoint.clone(), why: why.to_string() }
+        BucketError::Unavailable { endpoint: self.bucket.borrow().endpoint.clone(), why: why.to_string() }
     }
 
     fn refused(&self, status: StatusCode, code: Option<&str>) -> BucketError {
         let why = code.map_or_else(|| status.to_string(), |code| format!("{status}, {code}"));
-        if status.is_server_error() {
+        if is_temporary(status) {
             return self.unavailable(why);
         }
-        let Bucket { endpoint, name, .. } = &self.bucket;
+        let Bucket { endpoint, name, .. } = &*self.bucket.borrow();
         BucketError::Refused { endpoint: endpoint.clone(), bucket: name.clone(), why }
+    }
+}
+
+/// True if the same request may succeed in a moment.
+fn is_temporary(status: StatusCode) -> bool {
+    status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
+}
+
+fn is_worth_repeating(attempt: &Attempt) -> bool {
+    match attempt {
+        Some(Ok(answer)) => is_temporary(answer.status()),
+        Some(Err(SendRequestError::Connect(ConnectError::Timeout))) | None => false,
+        Some(Err(_)) => true,
     }
 }
 

@@ -36,6 +36,8 @@ pub struct AccessKey {
     pub id: String,
     /// Its secret.
     pub secret: Zeroizing<String>,
+    /// The session token of a temporary key.
+    pub token: Option<Zeroizing<String>>,
 }
 
 impl fmt::Debug for AccessKey {
@@ -50,7 +52,7 @@ pub(super) struct Signed {
     /// The address.
     pub(super) url: String,
     /// The names and values of the headers.
-    pub(super) headers: [(&'static str, String); 4],
+    pub(super) headers: Vec<(&'static str, String)>,
 }
 
 impl Bucket {
@@ -70,23 +72,27 @@ impl Bucket {
         let host = self.endpoint.split_once("://").map_or(&*self.endpoint, |(_, host)| host);
         let body = if has_body { UNSIGNED.to_owned() } else { HEXLOWER.encode(&Sha256::digest(b"")) };
         let time = time(now);
-        let authorization = self.authorization(&[method, &path, &query], host, &body, &time);
+        let mut headers = vec![
+            ("host", host.to_owned()),
+            ("x-amz-content-sha256", body.clone()),
+            ("x-amz-date", time.clone()),
+        ];
+        headers.extend(self.key.token.as_ref().map(|token| ("x-amz-security-token", token.to_string())));
+        headers.push(("authorization", self.authorization(&[method, &path, &query], &headers, &body, &time)));
         let question = if query.is_empty() { "" } else { "?" };
-        Signed {
-            url: format!("{}{path}{question}{query}", self.endpoint),
-            headers: [
-                ("host", host.to_owned()),
-                ("x-amz-content-sha256", body),
-                ("x-amz-date", time),
-                ("authorization", authorization),
-            ],
-        }
+        Signed { url: format!("{}{path}{question}{query}", self.endpoint), headers }
     }
 
-    /// The header `Authorization` of a request with this method, path and query.
-    fn authorization(&self, request: &[&str; 3], host: &str, body: &str, time: &str) -> String {
-        let names = "host;x-amz-content-sha256;x-amz-date";
-        let headers = format!("host:{host}\nx-amz-content-sha256:{body}\nx-amz-date:{time}\n");
+    /// The header `Authorization` of a request with this method, path and query. `headers` are sorted by name.
+    fn authorization(
+        &self,
+        request: &[&str; 3],
+        headers: &[(&str, String)],
+        body: &str,
+        time: &str,
+    ) -> String {
+        let names = headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
+        let headers: String = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
         let request = format!("{}\n{headers}\n{names}\n{body}", request.join("\n"));
         let day = time.split('T').next().unwrap_or_default();
         let scope = format!("{day}/{}/s3/aws4_request", self.region);
@@ -155,6 +161,7 @@ mod tests {
         let key = AccessKey {
             id: "AKIAIOSFODNN7EXAMPLE".to_owned(),
             secret: Zeroizing::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY".to_owned()),
+            token: None,
         };
         Bucket {
             endpoint: "https://s3.example.org:3900".to_owned(),
@@ -170,8 +177,10 @@ mod tests {
         let request = ["GET", "/", "max-keys=2&prefix=J"];
         let body = HEXLOWER.encode(&Sha256::digest(b""));
         let time = time(Duration::from_secs(1_369_353_600));
+        let host = "examplebucket.s3.amazonaws.com".to_owned();
+        let headers = [("host", host), ("x-amz-content-sha256", body.clone()), ("x-amz-date", time.clone())];
         assert_eq!(
-            bucket().authorization(&request, "examplebucket.s3.amazonaws.com", &body, &time),
+            bucket().authorization(&request, &headers, &body, &time),
             "AWS4-HMAC-SHA256 Credential=AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request, \
              SignedHeaders=host;x-amz-content-sha256;x-amz-date, \
              Signature=34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"
@@ -188,6 +197,15 @@ mod tests {
         assert_eq!(signed.url, "https://s3.example.org:3900/files/a/b");
         assert_eq!(signed.headers[1].1, UNSIGNED);
         assert!(!format!("{:?}", bucket()).contains("wJalr"), "the secret is not shown");
+    }
+
+    #[test]
+    fn session_token_is_sent_and_signed() {
+        let mut bucket = bucket();
+        bucket.key.token = Some("to/ken=".to_owned().into());
+        let signed = bucket.sign("GET", "a", &[], false, Duration::ZERO);
+        assert_eq!(signed.headers[3], ("x-amz-security-token", "to/ken=".to_owned()));
+        assert!(signed.headers[4].1.contains("x-amz-date;x-amz-security-token, "), "{signed:?}");
     }
 
     #[test]

@@ -1,16 +1,19 @@
 //! The public HTTP port, as browsers use it.
 
 mod connections;
+mod faulty_bucket;
 mod s3;
 mod uploads;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_http::{
-    BoshRequests, Domain, Invitations, Invited, PublicServer, Share, Site, UploadPlace, UploadSettings, Visit,
+    BoshRequests, Domain, Invitations, Invited, PublicServer, RemovedAccounts, Share, Site, UploadPlace,
+    UploadSettings, Visit,
 };
 use stentor_upload::SlotKey;
 
@@ -24,17 +27,28 @@ fn key() -> SlotKey {
     SlotKey::derive(b"secret")
 }
 
+/// Settings that keep uploaded files there for this time.
+fn settings(place: UploadPlace, keep: Duration) -> UploadSettings {
+    UploadSettings {
+        place,
+        key: key(),
+        domains: [("example.org".to_owned(), Share { bytes_max: 1_000, keep })].into(),
+        bytes_max: None,
+        reserve_bytes: Some(0),
+        space: Arc::default(),
+        removed: RemovedAccounts(Arc::new(|_| Box::pin(async { None }))),
+        read_key: None,
+    }
+}
+
 impl Web {
     fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let place = UploadPlace::Folder(folder.path().join("uploads"));
-        Self::with_uploads(folder, place, Duration::from_secs(3_600))
+        Self::with_uploads(folder, settings(place, Duration::from_secs(3_600)))
     }
 
-    /// A server that keeps uploaded files there for this time.
-    fn with_uploads(folder: tempfile::TempDir, place: UploadPlace, keep: Duration) -> Self {
-        let domains = [("example.org".to_owned(), Share { bytes_max: 1_000, keep })].into();
-        let settings = UploadSettings { place, key: key(), domains };
+    fn with_uploads(folder: tempfile::TempDir, settings: UploadSettings) -> Self {
         settings.place.prepare().expect("a folder");
         let domain = |name: &str| Domain { name: name.to_owned(), url: format!("https://{name}:5443") };
         let site = Site {

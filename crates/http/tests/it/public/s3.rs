@@ -32,7 +32,7 @@ impl S3 {
         let mut parts =
             url.trim_end().trim_start_matches("http://").split([':', '@', '/']).map(str::to_owned);
         let mut part = || parts.next().expect("http://ID:SECRET@HOST:PORT/BUCKET");
-        let key = AccessKey { id: part(), secret: part().into() };
+        let key = AccessKey { id: part(), secret: part().into(), token: None };
         let endpoint = format!("http://{}:{}", part(), part());
         Some(Self { process, bucket: Bucket { endpoint, name: part(), region: "us-east-1".to_owned(), key } })
     }

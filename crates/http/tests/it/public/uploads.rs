@@ -2,21 +2,24 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
-use stentor_http::{AccessKey, Bucket, BucketError, UploadPlace, check_bucket};
+use stentor_http::{
+    AccessKey, Bucket, BucketError, RemovedAccounts, UploadPlace, UploadSettings, check_bucket,
+};
 use stentor_upload::Slot;
 
 use super::s3::S3;
-use super::{ANY_ORIGIN, Web, key};
+use super::{ANY_ORIGIN, Web, key, settings};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+pub(super) const HOUR: Duration = Duration::from_secs(3_600);
 
 /// The time for something that happens soon.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A slot that was given now, as the file's name and the path for the upload.
-fn slot(number: u64, bytes: u64) -> (String, String) {
+pub(super) fn slot(number: u64, bytes: u64) -> (String, String) {
     let given =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970").as_millis() as u64;
     let slot = Slot { account: "romeo@example.org".to_owned(), bytes, given, number };
@@ -25,23 +28,35 @@ fn slot(number: u64, bytes: u64) -> (String, String) {
     (name, path)
 }
 
-fn on(place: &UploadPlace, keep: Duration) -> Web {
-    Web::with_uploads(tempfile::tempdir().expect("a folder"), place.clone(), keep)
+pub(super) fn on(place: &UploadPlace, keep: Duration) -> Web {
+    with(settings(place.clone(), keep))
+}
+
+pub(super) fn with(settings: UploadSettings) -> Web {
+    Web::with_uploads(tempfile::tempdir().expect("a folder"), settings)
+}
+
+pub(super) fn wait_for(what: &str, is_so: impl Fn() -> bool) {
+    let start = Instant::now();
+    while !is_so() {
+        assert!(start.elapsed() < DEADLINE, "{what}");
+        std::thread::yield_now();
+    }
 }
 
 impl Web {
     /// The first line of the answer to an upload.
-    fn put(&self, path: &str, body: &[u8]) -> String {
+    pub(super) fn put(&self, path: &str, body: &[u8]) -> String {
         let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nContent-Length: {}", body.len());
         self.ask(&request, body).0.split("\r\n").next().expect("a line").to_owned()
     }
 
     /// The head and the body of the answer to a download.
-    fn get(&self, name: &str) -> (String, Vec<u8>) {
+    pub(super) fn get(&self, name: &str) -> (String, Vec<u8>) {
         self.ask(&format!("GET /upload/{name}/a.html HTTP/1.1\nHost: example.org"), b"")
     }
 
-    fn has(&self, name: &str) -> bool {
+    pub(super) fn has(&self, name: &str) -> bool {
         self.get(name).0.starts_with("http/1.1 200 ")
     }
 }
@@ -78,6 +93,8 @@ fn file_is_uploaded_once_and_served_safely() {
         assert_eq!(ask("GET", "a.html", "", &download), b"hello");
         assert_eq!(ask("HEAD", "a.html", "", &download), b"");
         assert_eq!(ask("GET", "a.PNG", "", &["200 ok", "image/png", "inline"]), b"hello");
+        ask("HEAD", "IMG%201.HEIC", "", &["image/heic", "inline"]);
+        ask("HEAD", "a.pdf", "", &["application/pdf", "attachment"]);
         let part = ["206 partial content", "content-range: bytes 1-3/5", "etag"];
         assert_eq!(ask("GET", "a.mp4", "\nRange: bytes=1-3", &part), b"ell");
         ask("GET", "a.mp4", "\nRange: bytes=9-", &["416 range not satisfiable"]);
@@ -108,6 +125,89 @@ fn upload_that_breaks_off_leaves_no_file() {
 }
 
 #[test]
+fn newer_attempt_replaces_a_silent_one() {
+    with_each_place(|place| {
+        let web = on(place, HOUR);
+        let (name, path) = slot(1, 5);
+        let mut silent = web.connect();
+        let head =
+            format!("PUT {path} HTTP/1.1\r\nContent-Length: 5\r\nHost: a\r\nExpect: 100-continue\r\n\r\nxx");
+        silent
+            .write_all(head.as_bytes())
+            .and_then(|()| silent.read_exact(&mut [0; 25]))
+            .expect("it has begun");
+        assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
+        let mut answer = String::new();
+        silent.read_to_string(&mut answer).expect("an answer");
+        assert!(answer.starts_with("HTTP/1.1 4"), "{answer}");
+        assert_eq!(web.get(&name).1, b"hello");
+    });
+}
+
+#[test]
+fn file_in_chunks_must_have_its_size() {
+    with_each_place(|place| {
+        let web = on(place, HOUR);
+        let (name, path) = slot(1, 5);
+        let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nTransfer-Encoding: chunked");
+        for (rest, status) in [("", "400"), ("3\r\nllo\r\n1\r\n!\r\n", "400"), ("3\r\nllo\r\n", "201")] {
+            assert!(!web.has(&name));
+            let (head, _) = web.ask(&request, format!("2\r\nhe\r\n{rest}0\r\n\r\n").as_bytes());
+            assert!(head.starts_with(&format!("http/1.1 {status}")), "{rest:?}: {head}");
+        }
+        assert_eq!(web.get(&name).1, b"hello");
+    });
+}
+
+#[test]
+fn files_of_all_members_count_for_the_limit() {
+    with_each_place(|place| {
+        let (first, path) = slot(1, 6);
+        assert_eq!(on(place, HOUR).put(&path, b"hello!"), "http/1.1 201 created");
+        // A host that is left out of the configuration by mistake keeps its files, too.
+        let limited =
+            UploadSettings { bytes_max: Some(10), domains: [].into(), ..settings(place.clone(), HOUR) };
+        let (space, web) = (Arc::clone(&limited.space), with(limited));
+        wait_for("the files are counted", || space.used() == 6);
+        assert_eq!(space.free(), Some(4));
+        assert_eq!(web.put(&slot(2, 5).1, b"hello"), "http/1.1 507 insufficient storage");
+        assert!(web.has(&first));
+        assert_eq!(web.put(&slot(3, 4).1, b"hell"), "http/1.1 201 created");
+    });
+}
+
+#[test]
+fn reserve_of_the_disk_is_not_used() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let place = UploadPlace::Folder(folder.path().to_owned());
+    let web = with(UploadSettings { reserve_bytes: Some(1 << 60), ..settings(place, HOUR) });
+    assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 507 insufficient storage");
+}
+
+#[test]
+fn files_go_with_their_account() {
+    with_each_place(|place| {
+        let until = Arc::new(OnceLock::new());
+        let told = Arc::clone(&until);
+        let removed = RemovedAccounts(Arc::new(move |_| Box::pin(std::future::ready(told.get().copied()))));
+        let settings = UploadSettings { removed, ..settings(place.clone(), HOUR) };
+        let (web, unaware) = (with(settings.clone()), on(place, HOUR));
+        let [(first, path), (late, late_path), (missed, missed_path)] =
+            [1, 2, 3].map(|number| slot(number, 5));
+        assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
+        until.set(Duration::MAX).expect("once");
+        web.server.account_removed("romeo@example.org");
+        wait_for("the file is deleted", || !web.has(&first));
+        assert_eq!(web.put(&late_path, b"hello"), "http/1.1 403 forbidden");
+        assert!(!web.has(&late));
+        // A process died before it deleted this file. The next one finds it.
+        assert_eq!(unaware.put(&missed_path, b"hello"), "http/1.1 201 created");
+        let web = with(settings);
+        wait_for("the file is deleted at the start", || !web.has(&missed));
+    });
+}
+
+#[test]
 fn large_file_arrives_whole() {
     with_each_place(|place| {
         let web = on(place, HOUR);
@@ -125,10 +225,7 @@ fn expired_file_is_deleted() {
         let (name, path) = slot(1, 5);
         assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
         let _strict = on(place, Duration::ZERO);
-        let start = Instant::now();
-        while web.has(&name) {
-            assert!(start.elapsed() < DEADLINE, "it is still there");
-        }
+        wait_for("it is deleted", || !web.has(&name));
     });
 }
 
@@ -168,7 +265,7 @@ fn client_gets_an_error_if_the_store_hangs() {
         endpoint: format!("http://{}", listener.local_addr().expect("an address")),
         name: "files".to_owned(),
         region: "us-east-1".to_owned(),
-        key: AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into() },
+        key: AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
     };
     let web = on(&UploadPlace::Bucket(bucket), HOUR);
     assert!(web.get(&"a".repeat(32)).0.starts_with("http/1.1 503 "));

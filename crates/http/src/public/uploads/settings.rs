@@ -1,0 +1,97 @@
+//! The settings for uploads, and what they need from the rest of the server.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use actix_web::rt::System;
+use stentor_upload::{SlotKey, Space};
+
+use super::s3::S3;
+use super::{AccessKey, Bucket, BucketError, folder};
+use crate::Told;
+
+/// The settings for uploads.
+#[derive(Clone, Debug)]
+pub struct UploadSettings {
+    /// Where the files are kept.
+    pub place: UploadPlace,
+    /// The key that signs upload slots.
+    pub key: SlotKey,
+    /// The limits for the accounts of each domain.
+    pub domains: BTreeMap<String, Share>,
+    /// The size of all files together, in bytes. `None`: no limit.
+    pub bytes_max: Option<u64>,
+    /// The bytes that stay free on the disk of a folder. `None`: as many as suit the size of the disk.
+    pub reserve_bytes: Option<u64>,
+    /// Receives the used and the free space.
+    pub space: Arc<Space>,
+    /// Finds out which files belong to removed accounts.
+    pub removed: RemovedAccounts,
+    /// Reads the access key of a bucket again. A temporary key is replaced while the server runs.
+    pub read_key: Option<ReadKey>,
+}
+
+/// Looks up an address. The answer is the time since 1970 up to which its files are those of a removed account. It is
+/// `None` if no account was removed, or if that is not known.
+#[derive(Clone)]
+pub struct RemovedAccounts(pub Arc<LookUp>);
+
+type LookUp = dyn Fn(&str) -> Told<'static, Option<Duration>> + Send + Sync;
+
+impl fmt::Debug for RemovedAccounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RemovedAccounts")
+    }
+}
+
+/// Reads the current access key. With `None`, the last one stays in use.
+#[derive(Clone)]
+pub struct ReadKey(pub Arc<dyn Fn() -> Option<AccessKey> + Send + Sync>);
+
+impl fmt::Debug for ReadKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ReadKey")
+    }
+}
+
+/// A place for uploaded files.
+#[derive(Clone, Debug)]
+pub enum UploadPlace {
+    /// A folder.
+    Folder(PathBuf),
+    /// A bucket of an S3 server.
+    Bucket(Bucket),
+}
+
+impl UploadPlace {
+    /// Creates the folder if it does not exist. A bucket must exist.
+    ///
+    /// # Errors
+    /// The folder could not be created.
+    pub fn prepare(&self) -> io::Result<()> {
+        match self {
+            Self::Folder(path) => folder::create_all(path),
+            Self::Bucket(_) => Ok(()),
+        }
+    }
+}
+
+/// Lists the bucket, and writes, reads and deletes an object in it. This blocks the thread until the answer.
+///
+/// # Errors
+/// The server refused, or did not answer in time.
+pub fn check_bucket(bucket: Bucket) -> Result<(), BucketError> {
+    System::new().block_on(async { S3::new(bucket).check().await })
+}
+
+/// The limits for the files of an account.
+#[derive(Clone, Copy, Debug)]
+pub struct Share {
+    /// The size of all its files in bytes. The oldest are removed to make room.
+    pub bytes_max: u64,
+    /// How long a file is kept.
+    pub keep: Duration,
+}

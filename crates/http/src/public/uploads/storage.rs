@@ -1,0 +1,104 @@
+//! The interface to a place for uploaded files, and its errors.
+
+use std::io;
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpRequest, HttpResponse};
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::LocalBoxStream;
+
+use super::BucketError;
+use super::body::Body;
+
+/// The future result of a storage.
+pub(super) type Doing<'a, T> = LocalBoxFuture<'a, Result<T, Refusal>>;
+
+/// A stored file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct File {
+    pub(super) account: String,
+    pub(super) name: String,
+    pub(super) bytes: u64,
+    /// The time of its upload, since 1970.
+    pub(super) time: Duration,
+}
+
+/// A kind of storage for uploaded files. It knows no limits.
+pub(super) trait Storage {
+    /// Stores the body as this file. The file is safe when this returns. An incomplete body leaves no file.
+    fn store<'a>(&'a self, file: &'a File, body: Body) -> Doing<'a, ()>;
+
+    /// Answers a request for a file, or for a part of it.
+    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse>;
+
+    /// The files of an account. A file is listed once for each attempt to upload it that was not cleaned up.
+    fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>>;
+
+    /// The files of all accounts, in portions. Those of one account follow each other.
+    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<File>, Refusal>>;
+
+    /// Removes a file. It need not exist.
+    fn remove<'a>(&'a self, file: &'a File) -> Doing<'a, ()>;
+
+    /// Removes what uploads have left behind, apart from files.
+    fn tidy(&self) -> Doing<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Takes note of changes that others have made: to the free space of a disk, or to an access key.
+    fn refresh(&self);
+}
+
+/// The path of a file within its place. `None` if the name is invalid.
+pub(super) fn path(name: &str) -> Option<String> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    let shard = name.get(..2).filter(|_| name.len() == 32 && name.bytes().all(is_plain))?;
+    Some(format!("files/{shard}/{name}"))
+}
+
+/// Why a file was not stored or not read.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::public) enum Refusal {
+    /// It does not exist.
+    #[error("there is no such file")]
+    Missing,
+    /// It exists.
+    #[error("the file exists")]
+    Exists,
+    /// The limit for all files is reached, or the disk has only its reserve left. Nothing was stored.
+    #[error("there is no room for the file")]
+    Full,
+    /// The slot is that of a removed account. The file was deleted again.
+    #[error("the account was removed")]
+    Removed,
+    /// The body had another size than its slot, fell silent, or was replaced by a newer attempt. Nothing was stored.
+    #[error("the upload broke off")]
+    BrokenOff,
+    /// The disk failed.
+    #[error(transparent)]
+    Disk(#[from] io::Error),
+    /// The S3 server refused, or did not answer.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+}
+
+impl Refusal {
+    /// The status and the text for the client.
+    pub(in crate::public) fn answer(&self) -> (StatusCode, &'static str) {
+        match self {
+            Self::Missing => (StatusCode::NOT_FOUND, "This file is not here, or not any more."),
+            Self::Exists => (StatusCode::CONFLICT, "This file was uploaded already."),
+            Self::Full => (StatusCode::INSUFFICIENT_STORAGE, "The server has no room for this file."),
+            Self::Removed => (StatusCode::FORBIDDEN, "The account of this slot was removed."),
+            Self::BrokenOff => (StatusCode::BAD_REQUEST, "The upload broke off."),
+            Self::Disk(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The server cannot use its files."),
+            Self::Bucket(BucketError::Unavailable { .. }) => {
+                (StatusCode::SERVICE_UNAVAILABLE, "The storage for files is not available. Try again later.")
+            }
+            Self::Bucket(BucketError::Refused { .. } | BucketError::Elsewhere { .. }) => {
+                (StatusCode::BAD_GATEWAY, "The storage for files refused the request.")
+            }
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Uploads to an imitation of an S3 server, which fails on demand.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use stentor_http::{AccessKey, Bucket, BucketError, ReadKey, UploadPlace, UploadSettings, check_bucket};
+
+use super::settings;
+use super::uploads::{HOUR, on, slot, wait_for, with};
+
+#[derive(Default)]
+struct State {
+    objects: BTreeMap<String, Vec<u8>>,
+    /// Answers that are each given once: the beginning of the request, and the status with further headers.
+    faults: Vec<(String, &'static str)>,
+    /// The head of the last request.
+    head: String,
+}
+
+struct Faulty {
+    bucket: Bucket,
+    state: Arc<Mutex<State>>,
+}
+
+impl Faulty {
+    fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let bucket = Bucket {
+            endpoint: format!("http://{}", listener.local_addr().expect("an address")),
+            name: "b".to_owned(),
+            region: "us-east-1".to_owned(),
+            key: AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
+        };
+        let state = Arc::<Mutex<State>>::default();
+        let shared = Arc::clone(&state);
+        std::thread::spawn(move || listener.incoming().flatten().for_each(|socket| answer(&socket, &shared)));
+        Self { bucket, state }
+    }
+
+    fn place(&self) -> UploadPlace {
+        UploadPlace::Bucket(self.bucket.clone())
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no panic")
+    }
+
+    fn fail(&self, request: &str, status: &'static str) {
+        self.state().faults.push((request.to_owned(), status));
+    }
+}
+
+fn answer(mut socket: &TcpStream, state: &Mutex<State>) {
+    let (mut reader, mut head) = (BufReader::new(socket), String::new());
+    while reader.read_line(&mut head).is_ok_and(|bytes| bytes > 2) {}
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    reader.read_exact(&mut body).expect("the body");
+    let mut words = head.split(' ');
+    let (method, path) = (words.next().expect("a method"), words.next().expect("a path"));
+    let object = path.trim_start_matches("/b/").to_owned();
+    let mut state = state.lock().expect("no panic");
+    state.head.clone_from(&head);
+    let fault = state.faults.iter().position(|(request, _)| head.starts_with(request));
+    let (status, body) = match (fault, method) {
+        (Some(fault), _) => (state.faults.remove(fault).1, Vec::new()),
+        (None, "GET") if path.contains("list-type") => {
+            let keys: String = state.objects.keys().map(|key| format!("<Key>{key}</Key>")).collect();
+            ("200 OK", format!("<ListBucketResult>{keys}</ListBucketResult>").into_bytes())
+        }
+        (None, "PUT") => ("200 OK", state.objects.insert(object, body).unwrap_or_default()),
+        (None, "DELETE") => ("200 OK", state.objects.remove(&object).unwrap_or_default()),
+        (None, _) => {
+            state.objects.get(&object).map_or(("404 Not Found", Vec::new()), |it| ("200 OK", it.clone()))
+        }
+    };
+    let head = format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", body.len());
+    // The client does not wait for every body.
+    let _ = socket.write_all(&[head.as_bytes(), if method == "HEAD" { &[] } else { &body }].concat());
+}
+
+#[test]
+fn passing_faults_do_not_reach_the_user() {
+    let server = Faulty::start();
+    let web = on(&server.place(), HOUR);
+    for request in ["HEAD /b/files", "PUT /b/owners", "PUT /b/files", "PUT /b/files", "GET /b/files"] {
+        server.fail(request, "503 Slow Down");
+    }
+    let body: Vec<u8> = (0..300_000_u32).map(|number| (number % 251) as u8).collect();
+    let (name, path) = slot(1, body.len() as u64);
+    assert_eq!(web.put(&path, &body), "http/1.1 201 created");
+    assert!(web.get(&name).1 == body);
+    assert!(server.state().faults.is_empty());
+}
+
+#[test]
+fn refused_deletion_does_not_end_the_cleaning() {
+    let server = Faulty::start();
+    let web = on(&server.place(), HOUR);
+    let [refused, other] = [1, 2].map(|number| {
+        let (name, path) = slot(number, 5);
+        assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
+        name
+    });
+    server.fail("DELETE /b/files", "403 Forbidden");
+    let _strict = on(&server.place(), Duration::ZERO);
+    wait_for("the second file is deleted", || server.state().objects.len() == 2);
+    assert!(web.has(&refused) && !web.has(&other));
+}
+
+#[test]
+fn check_tries_each_right_and_names_the_region() {
+    let server = Faulty::start();
+    check_bucket(server.bucket.clone()).expect("it can be used");
+    assert!(server.state().objects.is_empty());
+    for request in ["PUT", "HEAD", "DELETE"] {
+        server.fail(request, "403 Forbidden");
+        assert!(matches!(check_bucket(server.bucket.clone()), Err(BucketError::Refused { .. })), "{request}");
+    }
+    server.fail("GET", "301 Moved Permanently\r\nx-amz-bucket-region: eu-west-1");
+    let error = check_bucket(server.bucket.clone()).expect_err("another region").to_string();
+    assert!(error.contains("in the region eu-west-1"), "{error}");
+}
+
+#[test]
+fn renewed_key_is_used() {
+    let server = Faulty::start();
+    let renewed = AccessKey { token: Some("renewed".to_owned().into()), ..server.bucket.key.clone() };
+    let read_key = Some(ReadKey(Arc::new(move || Some(renewed.clone()))));
+    let web = with(UploadSettings { read_key, ..settings(server.place(), HOUR) });
+    assert!(!web.has(&"a".repeat(32)));
+    assert!(server.state().head.contains("x-amz-security-token: renewed\r\n"));
+}
