@@ -337,9 +337,17 @@ impl Authenticating {
         Ok(None)
     }
 
+    /// The caller postpones the exchange under way. Without one, nothing happens.
+    pub(crate) fn postpone(&mut self, why: Postponed, shared: &mut Shared) -> Next {
+        match self.turn {
+            Turn::Client(_) | Turn::Caller(_) | Turn::Token(_) => self.put_off(why, shared),
+            Turn::Idle | Turn::Register { .. } => Ok(None),
+        }
+    }
+
     /// Ends the stream in place of `<temporary-auth-failure/>` (6.5.11). Apps take any SASL failure for a wrong
     /// password, and Monal then disables the account.
-    pub(crate) fn put_off(&mut self, why: Postponed, shared: &mut Shared) -> Next {
+    fn put_off(&mut self, why: Postponed, shared: &mut Shared) -> Next {
         self.turn = Turn::Idle;
         let (account, failure) = (self.account.take(), SaslFailure::TemporaryAuthFailure);
         shared.action = Some(Action::AuthenticationFailed { account, failure });

@@ -198,7 +198,7 @@ impl ClientStream {
     /// [`Action::NeedCredentials`], [`Action::NeedClient`] and [`Action::Verify`].
     pub fn postpone_authentication(&mut self, why: Postponed, out: &mut Vec<u8>) {
         if let Stage::Authenticating(stage) = &mut self.stage {
-            let next = stage.put_off(why, &mut self.shared);
+            let next = stage.postpone(why, &mut self.shared);
             self.go(next, out);
         }
     }

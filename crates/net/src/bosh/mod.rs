@@ -97,8 +97,9 @@ impl Bosh {
     async fn ask(session: Option<mpsc::Sender<Asked>>, body: Body) -> String {
         let Some(session) = session else { return body::terminate(Condition::ItemNotFound) };
         let (answer, answered) = oneshot::channel();
-        if session.try_send((body, answer)).is_err() {
-            return body::terminate(Condition::ItemNotFound);
+        if let Err(mpsc::error::TrySendError::Full(_)) = session.try_send((body, answer)) {
+            // XEP-0124 17.3: the session is busy, and the client sends it again.
+            return body::write(" type='error'", "");
         }
         answered.await.unwrap_or_else(|_| body::terminate(Condition::ItemNotFound))
     }

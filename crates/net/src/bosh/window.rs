@@ -84,7 +84,9 @@ impl<A> Window<A> {
             self.ended = Some(Some(Condition::ItemNotFound));
             self.held.push_back((rid, answer, now));
         } else {
-            self.early.insert(rid, (body, answer));
+            // XEP-0124 14.3: a repeated request replaces the open one.
+            let older = self.early.insert(rid, (body, answer));
+            step.answers.extend(older.map(|(_, older)| (older, body::write(" type='error'", ""))));
             while let Some((body, answer)) = self.early.remove(&self.next) {
                 self.held.push_back((self.next, answer, now));
                 self.next += 1;
@@ -270,6 +272,8 @@ mod tests {
         let mut window = window();
         let body = |rid: u64| Body { rid, ..Body::default() };
         assert!(window.request(body(12), 12, at(1)).bodies.is_empty());
+        let again = window.request(body(12), 99, at(1));
+        assert!(matches!(&*again.answers, [(12, text)] if text.contains("type='error'")), "{again:?}");
         let step = window.request(body(11), 11, at(1));
         assert_eq!(step.bodies.iter().map(|body| body.rid).collect::<Vec<_>>(), [11, 12]);
     }
