@@ -7,12 +7,14 @@ mod descriptors;
 mod fuzz;
 mod ipv6;
 mod json;
+mod listeners;
 mod postgres;
 mod process;
 mod rooms;
 mod saved;
 mod service;
 mod settings;
+mod threads;
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
