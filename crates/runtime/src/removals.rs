@@ -2,7 +2,7 @@
 
 use crate::start::{Administration, Shared};
 use std::sync::OnceLock;
-use stentor_engine::{Epoch, Key, Write, WriteSet};
+use stentor_engine::{Epoch, Key, WriteSet};
 use stentor_entities::Uploads;
 use stentor_store::Committed;
 use stentor_xmpp::BareJid;
@@ -13,37 +13,34 @@ pub type OnRemoval = Box<dyn Fn(&BareJid) + Send + Sync>;
 /// The receiver of removed accounts, once there is one.
 pub(crate) type Receiver = OnceLock<OnRemoval>;
 
-/// The write sets of an arbiter that remove an account, until the store has answered: account, epoch and ticket.
+/// The removed accounts in the write sets of an arbiter, until the store has answered. Each has the owner, the epoch
+/// and the ticket of its write set.
 #[derive(Default)]
-pub(crate) struct Removals(Vec<(BareJid, Epoch, u64)>);
+pub(crate) struct Removals(Vec<(BareJid, Key, Epoch, u64)>);
 
 impl Removals {
     /// Notes a write set on its way to the store.
     pub(crate) fn note(&mut self, set: &WriteSet) {
-        if let Key::User(account) = &set.owner
-            && set.writes.iter().any(|write| matches!(write, Write::Erase))
-            && !stentor_xmpp::is_guest(account)
-        {
-            self.0.push((account.clone(), set.epoch, set.ticket));
-        }
+        self.0.extend(
+            Uploads::removed_by(set).map(|account| (account, set.owner.clone(), set.epoch, set.ticket)),
+        );
     }
 
-    /// Reports the account if this write set has removed one.
+    /// Reports the accounts of a write set, if the store has taken it.
     pub(crate) fn committed(&mut self, committed: &Committed, receiver: &Receiver) {
-        let Key::User(owner) = &committed.owner else { return };
-        let is_it = |(account, epoch, ticket): &(BareJid, Epoch, u64)| {
-            (account, *epoch, *ticket) == (owner, committed.epoch, committed.ticket)
-        };
-        let Some(index) = self.0.iter().position(is_it) else { return };
-        self.0.swap_remove(index);
-        if let (Ok(()), Some(receiver)) = (&committed.result, receiver.get()) {
-            receiver(owner);
+        let done = self.0.extract_if(.., |(_, owner, epoch, ticket)| {
+            (&*owner, *epoch, *ticket) == (&committed.owner, committed.epoch, committed.ticket)
+        });
+        for (account, ..) in done {
+            if let (Ok(()), Some(receiver)) = (&committed.result, receiver.get()) {
+                receiver(&account);
+            }
         }
     }
 }
 
 impl Shared {
-    /// Sets the function that receives the accounts which this member removes from now on.
+    /// Sets the function that receives the accounts whose removal this member records from now on.
     pub fn on_removal(&self, receiver: OnRemoval) {
         // Only the first call counts.
         let _ = self.removed.set(receiver);
@@ -53,6 +50,10 @@ impl Shared {
 impl Administration {
     /// See [`Uploads::removed_until`].
     pub async fn removed_until(&self, account: BareJid) -> Option<u64> {
-        Uploads::removed_until(&self.read(Key::User(account), Uploads::removal_queries()).await)
+        let mut answers = Vec::new();
+        for (owner, queries) in Uploads::removal_queries(&account)? {
+            answers.extend(self.read(owner, queries).await);
+        }
+        Uploads::removed_until(&answers)
     }
 }

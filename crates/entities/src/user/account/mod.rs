@@ -15,6 +15,7 @@ pub use disabled::DISABLED;
 pub(crate) use disabled::Disabled;
 pub(crate) use lifecycle::Account;
 pub use lifecycle::CREDENTIALS;
+pub(crate) use removed_names::REMOVED;
 pub(crate) use xep_0077_registration::{FEATURE as REGISTRATION, PasswordChange};
 pub use xep_0175_guests::GUEST;
 pub(crate) use xep_0175_guests::{FEATURE as GUESTS, LEFT};

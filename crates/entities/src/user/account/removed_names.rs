@@ -11,7 +11,7 @@ use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, MessageType, Stanza, is_guest, ns};
 
 /// One record for each localpart.
-const REMOVED: Collection = Collection("removed");
+pub(crate) const REMOVED: Collection = Collection("removed");
 
 /// Asks for the record that exists if an account with this localpart was removed.
 pub(super) fn query(name: &str) -> Query {

@@ -3,16 +3,16 @@
 //! message.
 
 use crate::user::User;
-use crate::user::account::CREDENTIALS;
+use crate::user::account::{CREDENTIALS, REMOVED};
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
 use crate::{Hosts, stored};
 use std::sync::Arc;
-use stentor_engine::{Effects, Now, Query, Rows};
+use stentor_engine::{Key, Query, Rows, Write, WriteSet};
 use stentor_upload::{Slot, SlotKey, escaped};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -21,16 +21,12 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Uploads, ns::DISCO_ITEMS, |_, request, _| items(request)),
         (Asked::Uploads, ns::UPLOAD, |user, request, _| slot(user, request)),
     ],
-    on_removed: note_removal,
     ..Feature::named("XEP-0363", "HTTP File Upload", "1.2.0")
 };
 
 /// Bytes of a file's name: as many as the file systems of its recipients allow. A longer one loses its beginning,
 /// since its end has the type of the file.
 const NAME_BYTES_MAX: usize = 255;
-
-/// The name of the record with the time at which an account of this address was last removed.
-const REMOVAL: &str = "uploads_removed";
 
 /// The upload service of a host.
 #[derive(Clone, Debug)]
@@ -52,36 +48,39 @@ impl Hosts {
     }
 }
 
-/// The record of a removed account. It is written together with the removal, so the account's files are found even if
-/// the process dies. A missing account alone proves nothing: the store may be empty because it awaits a restore.
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Removal {
-    v: u8,
-    /// Milliseconds since 1970 UTC.
-    at: u64,
-}
-
-fn note_removal(user: &mut User, now: Now, effects: &mut Effects) {
-    // Guests cannot upload files.
-    if !stentor_xmpp::is_guest(&user.jid) {
-        effects.put(STATE, REMOVAL, serde_json::to_vec(&Removal { v: 1, at: now.unix }).unwrap_or_default());
-    }
-}
-
+/// The files of an account go with it. The proof is the record that its host keeps of each removed name, so the files
+/// are found even if the process dies. A missing account proves nothing: the store may be empty before a restore.
 impl Uploads {
-    /// The questions about an address whose answers [`Self::removed_until`] reads.
-    pub fn removal_queries() -> Vec<Query> {
+    /// The accounts whose removal a write set records.
+    pub fn removed_by(set: &WriteSet) -> impl Iterator<Item = BareJid> {
+        set.writes.iter().filter_map(|write| match (write, &set.owner) {
+            (Write::Put { collection, key, .. }, Key::User(host)) if *collection == REMOVED => {
+                BareJid::parse(&format!("{key}@{host}")).ok()
+            }
+            _ => None,
+        })
+    }
+
+    /// The questions whose answers [`Self::removed_until`] reads, by owner. `None` if the address is a domain.
+    pub fn removal_queries(account: &BareJid) -> Option<[(Key, Vec<Query>); 2]> {
         let record = |collection, key: &str| Query::Record { collection, key: key.into() };
-        vec![record(STATE, REMOVAL), record(ACCOUNT, CREDENTIALS)]
+        Some([
+            (Key::User(account.to_domain()), vec![record(REMOVED, account.local()?)]),
+            (Key::User(account.clone()), vec![record(ACCOUNT, CREDENTIALS), record(STATE, "created")]),
+        ])
     }
 
     /// The time up to which the files of an address are those of a removed account, in milliseconds since 1970 UTC.
     /// `None` if no account was removed, or the store could not be read.
     pub fn removed_until(answers: &[Rows]) -> Option<u64> {
-        let [Rows::Record(Some(removal)), Rows::Record(account)] = answers else { return None };
-        let removal = stored::read::<Removal>(&removal.value).filter(|removal| removal.v == 1)?;
-        // The clock of a shared folder may differ. So the time only counts if somebody has the name again.
-        Some(if account.is_some() { removal.at } else { u64::MAX })
+        match answers {
+            [Rows::Record(Some(_)), Rows::Record(None), Rows::Record(None)] => Some(u64::MAX),
+            // Somebody has the name again.
+            [Rows::Record(Some(_)), Rows::Record(Some(_)), Rows::Record(Some(created))] => {
+                stored::read::<serde_json::Value>(&created.value)?.get("at")?.as_u64()
+            }
+            _ => None,
+        }
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) async fn clean_regularly(uploads: Data<Uploads>, pause: Duration) {
     }
 }
 
-/// Deletes the files of each account that this process removes.
+/// Deletes the files of each account whose removal this process has recorded.
 pub(super) async fn clean_after_removals(uploads: Data<Uploads>, mut removed: mpsc::Receiver<String>) {
     while let Some(account) = removed.recv().await {
         match uploads.storage.files_of(&account).await {
