@@ -190,7 +190,10 @@ fn own_requests(server: &Server) {
         for (sender, full) in [(&mut mallory, "mallory118@example.org/a"), (&mut other, "s118@example.org/b")]
         {
             sender.send(&format!("<iq type='set' id='p' to='s118@example.org/a'>{privileged}</iq>"));
-            // The request is refused, or passed on with its sender's full address.
+            // The request is refused, or passed on with its sender's full address. The account may be on another
+            // arbiter, and has handled it once it answers the next one.
+            sender.send("<iq type='get' id='next' to='s118@example.org'><x xmlns='urn:example'/></iq>");
+            sender.until("id='next'");
             sender.settle();
             let got = owner.settle();
             for iq in got.split("<iq").skip(1).filter(|iq| iq.contains("id='p'")) {
