@@ -70,7 +70,6 @@ pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use setting::{Change, Diff, Listed, Reload};
 pub use stentor_store::Engine;
-pub use store::first_line;
 pub use store::{ENGINES, StoreConfig, StoreEngine, StoreTls};
 pub use stream_management::StreamManagementConfig;
 pub use tls::{TlsConfig, TlsVersion};
@@ -341,6 +340,7 @@ fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, V
     check_socket(&config, &root, &mut reader);
     if !reader.is_partial {
         listeners::adapt_defaults(&mut config, &root, &mut reader);
+        listeners::check_proxied(&config, &root, &mut reader);
         listen::check(&config, &root, &mut reader);
         components::check(&config, &root, &mut reader);
         store::check(&config, &root, &mut reader);

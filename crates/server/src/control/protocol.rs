@@ -150,6 +150,8 @@ pub enum ControlRequest {
         /// Its absolute path.
         path: PathBuf,
     },
+    /// Send a consistent copy of the store. It follows the reply on this connection, which then ends.
+    BackupStream,
     /// The state of the cluster as this member sees it.
     ClusterStatus,
     /// The member that serves an account.
@@ -202,6 +204,7 @@ impl ControlRequest {
             | Self::Peer { .. }
             | Self::DnsCheck { .. } => CONTROL_LONG,
             Self::Status
+            | Self::BackupStream
             | Self::UserAdd { .. }
             | Self::UserPasswd { .. }
             | Self::UserDisable { .. }
@@ -287,6 +290,9 @@ pub struct ServerStatus {
     pub uptime_seconds: u64,
     /// The domains served.
     pub hosts: Vec<String>,
+    /// The other domains of this server: those of rooms, nodes and components.
+    #[serde(default)]
+    pub services: Vec<String>,
     /// True if the server is about to stop.
     pub is_draining: bool,
     /// The number of bound sessions. `None` if the build or the state of the server has no sessions.
@@ -321,6 +327,12 @@ pub struct UserEntry {
     pub jid: BareJid,
     /// Its bound sessions.
     pub sessions: u64,
+    /// True if it is disabled.
+    #[serde(default)]
+    pub is_disabled: bool,
+    /// Seconds since its last login or logout. Zero while it has a session. `None` if neither is on record.
+    #[serde(default)]
+    pub seen_seconds: Option<u64>,
 }
 
 /// One account.
