@@ -26,9 +26,17 @@ pub(crate) trait Archived {
     /// The key of the names that clients use for its entries.
     fn ids(&self) -> &Ids;
 
+    /// The most milliseconds by which the id of an entry is ahead of its time.
+    fn lead(&self) -> u64;
+
     /// The message of an entry, as the client that asks may see it. `None` if the entry is not in the archive, or has
     /// nothing to do with the address `with`.
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza>;
+
+    /// True if a query may name this entry as the beginning or the end of a page.
+    fn is_position(&self, row: &LogRow) -> bool {
+        self.message(row, None).is_some()
+    }
 
     /// The text by which the log finds entries with this address. `None` if each entry has to be checked.
     ///

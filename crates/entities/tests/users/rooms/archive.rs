@@ -207,3 +207,31 @@ fn empty_room_is_not_loaded_at_start() {
     scene.gets(B, &["<message …<invite …"]);
     assert_eq!((is_quiet(&scene), open(&scene)), (true, 0));
 }
+
+#[test]
+fn anonymous_authors_stay_hidden_after_whois_changes() {
+    let mut scene = archiving(&[]);
+    scene.sends(A, &says("before"));
+    configures(&mut scene, A, &[("whois", "anyone")]);
+    scene.sends(A, &says("after"));
+    scene.room_dies(R);
+    let by_alice = "<field var='with'><value>alice@a.example</value></field>";
+    for (client, known) in [(B, 1), (A, 2)] {
+        assert_eq!(asks(&mut scene, client, by_alice).unwrap().len(), known, "{client}");
+        scene.sends(client, &query(""));
+        let got = scene.take(client).concat();
+        assert_eq!((got.matches("<body>").count(), got.matches("jid='alice@").count()), (2, known), "{got}");
+        assert!(!got.contains("urn:stentor"), "{got}");
+    }
+}
+
+#[test]
+fn id_of_unarchived_message_is_a_position() {
+    let mut scene = archiving(&[]);
+    scene.sends(A, &says("1").replace("</body>", "</body><no-permanent-store xmlns='urn:xmpp:hints'/>"));
+    scene.sends(A, &says("2"));
+    let all = heard(&scene.take(A));
+    let field = |name: &str| format!("<field var='{name}'><value>{}</value></field>", all[0].0);
+    assert_eq!(asks(&mut scene, B, &field("after-id")), Ok(all[1..].to_vec()));
+    assert!(asks(&mut scene, B, &field("ids")).is_err_and(|error| error.contains("<item-not-found ")));
+}

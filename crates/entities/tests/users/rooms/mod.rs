@@ -12,6 +12,7 @@ mod occupants;
 mod owners;
 mod passing;
 mod settings;
+mod stays;
 mod strangers;
 mod voice;
 
