@@ -176,7 +176,11 @@ mod tests {
         assert_eq!(web(5443).url("example.org"), "https://example.org:5443");
         assert_eq!(web(443).url("example.org"), "https://example.org");
         let listen = vec![([127, 0, 0, 1], 5443).into()];
-        let hidden = WebConfig { listen, proxies: vec![[127, 0, 0, 1].into()], ..WebConfig::default() };
+        let hidden = WebConfig {
+            listen,
+            proxies: Proxy::parse("127.0.0.1").into_iter().collect(),
+            ..WebConfig::default()
+        };
         assert_eq!(hidden.url("example.org"), "https://example.org");
     }
 }
