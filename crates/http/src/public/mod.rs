@@ -11,6 +11,7 @@ mod invite;
 mod page;
 mod routes;
 mod site;
+mod stall;
 mod upload;
 mod uploads;
 mod ws;
@@ -18,11 +19,13 @@ mod ws;
 pub use bosh::{Answering, BoshRequests};
 pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
 pub use site::{Domain, Site};
-pub use uploads::{AccessKey, Bucket, BucketError, Share, UploadPlace, UploadSettings, check_bucket};
+pub use uploads::{
+    AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings,
+    check_bucket,
+};
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
@@ -36,7 +39,7 @@ use tokio::sync::mpsc;
 
 use uploads::Uploads;
 
-use crate::limits::{IDLE, LINGER, PUBLIC_ARRIVING_MAX, REQUEST_TIME};
+use crate::limits::{IDLE, LINGER, PUBLIC_ARRIVING_MAX, REMOVED_ACCOUNTS_MAX, REQUEST_TIME, STALL_TIME};
 
 /// The bytes of a connection, after TLS.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
@@ -46,17 +49,29 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 /// A connection on its way to another thread. The function is called on that thread.
 pub type Arriving = Box<dyn FnOnce() -> io::Result<Box<dyn Connection>> + Send>;
 
+/// The use of a connection. It decides whether the connection stays open after an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Visit {
+    /// It comes from a proxy. It ends after its answer, because the next request may open a stream.
+    Proxied,
+    /// It began with a request of BOSH.
+    Bosh,
+    /// It began with a request for a file or a page.
+    Pages,
+}
+
 /// A connection that was handed over.
 struct Visitor {
     arriving: Arriving,
     address: IpAddr,
-    is_proxied: bool,
+    visit: Visit,
 }
 
 /// The public HTTP server. It has a thread of its own, and ends when this is dropped.
 #[derive(Clone)]
 pub struct PublicServer {
     visitors: mpsc::Sender<Visitor>,
+    removed: mpsc::Sender<String>,
 }
 
 impl PublicServer {
@@ -66,39 +81,43 @@ impl PublicServer {
     /// The thread could not be started.
     pub fn start(site: Site) -> io::Result<Self> {
         let (visitors, waiting) = mpsc::channel(PUBLIC_ARRIVING_MAX);
+        let (removed, accounts) = mpsc::channel(REMOVED_ACCOUNTS_MAX);
         let (tell, told) = sync_channel(1);
         thread::Builder::new().name("web".to_owned()).spawn(move || {
             System::new().block_on(async {
+                let uploads = site.uploads.clone().map(|settings| Uploads::start(settings, accounts));
                 // The caller waits for this.
                 let _ = tell.send(());
-                serve(Arc::new(site), waiting).await;
+                serve(site, uploads, waiting).await;
             });
         })?;
         told.recv().map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
-        Ok(Self { visitors })
+        Ok(Self { visitors, removed })
     }
 
-    /// Accepts a connection of the client with this address. If too many wait, it is closed. A connection from a
-    /// proxy ends after its answer, because the next request may open a stream.
-    pub fn take(&self, address: IpAddr, is_proxied: bool, arriving: Arriving) {
-        if self.visitors.try_send(Visitor { arriving, address, is_proxied }).is_err() {
+    /// Deletes the files of an account that was removed. This does not wait for it.
+    pub fn account_removed(&self, account: &str) {
+        // Without room in the queue, the next cleaning deletes them.
+        let _ = self.removed.try_send(account.to_owned());
+    }
+
+    /// Accepts a connection of the client with this address. If too many wait, it is closed.
+    pub fn take(&self, address: IpAddr, visit: Visit, arriving: Arriving) {
+        if self.visitors.try_send(Visitor { arriving, address, visit }).is_err() {
             tracing::warn!(%address, "too many requests at the public HTTP port; closed a connection");
         }
     }
 }
 
-async fn serve(site: Arc<Site>, mut waiting: mpsc::Receiver<Visitor>) {
-    let uploads = site.uploads.clone().map(|settings| web::Data::new(Uploads::new(settings)));
-    if let Some(uploads) = uploads.clone() {
-        actix_web::rt::spawn(uploads::clean(uploads));
-    }
-    let site = web::Data::from(site);
-    let lasting = service(site.clone(), uploads.clone(), KeepAlive::Timeout(IDLE)).await;
-    let single = service(site, uploads, KeepAlive::Disabled).await;
-    let (Ok(lasting), Ok(single)) = (lasting, single) else {
+async fn serve(site: Site, uploads: Option<web::Data<Uploads>>, mut waiting: mpsc::Receiver<Visitor>) {
+    let site = web::Data::new(site);
+    let of = |visit| service(site.clone(), uploads.clone(), visit);
+    let (Ok(proxied), Ok(bosh), Ok(pages)) =
+        (of(Visit::Proxied).await, of(Visit::Bosh).await, of(Visit::Pages).await)
+    else {
         return tracing::error!("could not start the public HTTP port");
     };
-    while let Some(Visitor { arriving, address, is_proxied }) = waiting.recv().await {
+    while let Some(Visitor { arriving, address, visit }) = waiting.recv().await {
         let connection = match arriving() {
             Ok(connection) => connection,
             Err(error) => {
@@ -106,11 +125,19 @@ async fn serve(site: Arc<Site>, mut waiting: mpsc::Receiver<Visitor>) {
                 continue;
             }
         };
-        let service = if is_proxied { &single } else { &lasting };
+        let service = match visit {
+            Visit::Proxied => &proxied,
+            Visit::Bosh => &bosh,
+            Visit::Pages => &pages,
+        };
+        let (connection, progress) = stall::watch(connection);
         let served = service.call((connection, Some(SocketAddr::new(address, 0))));
         actix_web::rt::spawn(async move {
-            if let Err(error) = served.await {
-                tracing::debug!(%address, ?error, "a connection of HTTP failed");
+            tokio::select! {
+                served = served => if let Err(error) = served {
+                    tracing::debug!(%address, ?error, "a connection of HTTP failed");
+                },
+                () = progress.stalled(STALL_TIME) => tracing::debug!(%address, "closed a silent connection of HTTP"),
             }
         });
     }
@@ -120,7 +147,7 @@ async fn serve(site: Arc<Site>, mut waiting: mpsc::Receiver<Visitor>) {
 async fn service(
     site: web::Data<Site>,
     uploads: Option<web::Data<Uploads>>,
-    keep_alive: KeepAlive,
+    visit: Visit,
 ) -> Result<
     impl Service<
         (Box<dyn Connection>, Option<SocketAddr>),
@@ -130,7 +157,8 @@ async fn service(
     >,
     (),
 > {
-    let mut app = App::new().app_data(site).configure(routes::all);
+    let keep_alive = if visit == Visit::Proxied { KeepAlive::Disabled } else { KeepAlive::Timeout(IDLE) };
+    let mut app = App::new().app_data(site).app_data(visit).configure(routes::all);
     if let Some(uploads) = uploads {
         app = app.app_data(uploads);
     }
