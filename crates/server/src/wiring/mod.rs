@@ -28,4 +28,5 @@ pub(crate) use secret::{replace_secret, secret_in};
 pub(crate) use settings::{
     address_limits, certificates, derive, hosts, oldest_tls, session_limits, stream_settings,
 };
+pub(crate) use uploads::upload_status;
 pub(crate) use web::{accept_web, bind_web_ports};

@@ -107,6 +107,18 @@ fn own_resource(server: &Server) {
     assert!(String::from_utf8_lossy(&pushes.stderr).contains("has registered for push"), "{pushes:?}");
 }
 
+/// S060: a device with an old password does not lock out the account's other devices at its address.
+#[test]
+fn token_works_while_passwords_are_barred() {
+    let server = Server::start(&[]);
+    server.account("s065@example.org");
+    let token = by_password(&server, PASSWORD);
+    for _ in 0..10 {
+        assert!(by_token(&server, "guessed", PHONE, "HT-SHA-256-NONE").contains("<not-authorized"));
+    }
+    assert!(by_token(&server, &token, PHONE, "HT-SHA-256-NONE").contains("<success"));
+}
+
 /// The backup is all that moves: to an empty data folder, to a database, and back.
 #[test]
 fn token_is_valid_after_a_restore() {

@@ -2,14 +2,17 @@
 //! accounts. The HTTP server has the files. Purposes (5) make no difference: every file is stored like one in a
 //! message.
 
-use crate::Hosts;
 use crate::user::User;
+use crate::user::account::{CREDENTIALS, REMOVED};
+use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
+use crate::{Hosts, stored};
 use std::sync::Arc;
+use stentor_engine::{Key, Query, Rows, Write, WriteSet};
 use stentor_upload::{Slot, SlotKey, escaped};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -21,8 +24,9 @@ pub(crate) const FEATURE: Feature = Feature {
     ..Feature::named("XEP-0363", "HTTP File Upload", "1.2.0")
 };
 
-/// Bytes of a file's name. A longer one loses its beginning, since its end has the type of the file.
-const NAME_BYTES_MAX: usize = 128;
+/// Bytes of a file's name: as many as the file systems of its recipients allow. A longer one loses its beginning,
+/// since its end has the type of the file.
+const NAME_BYTES_MAX: usize = 255;
 
 /// The upload service of a host.
 #[derive(Clone, Debug)]
@@ -41,6 +45,42 @@ impl Hosts {
     /// True if an upload service has this domain.
     pub(crate) fn has_uploads(&self, domain: &str) -> bool {
         self.uploads.contains_key(domain)
+    }
+}
+
+/// The files of an account go with it. The proof is the record that its host keeps of each removed name, so the files
+/// are found even if the process dies. A missing account proves nothing: the store may be empty before a restore.
+impl Uploads {
+    /// The accounts whose removal a write set records.
+    pub fn removed_by(set: &WriteSet) -> impl Iterator<Item = BareJid> {
+        set.writes.iter().filter_map(|write| match (write, &set.owner) {
+            (Write::Put { collection, key, .. }, Key::User(host)) if *collection == REMOVED => {
+                BareJid::parse(&format!("{key}@{host}")).ok()
+            }
+            _ => None,
+        })
+    }
+
+    /// The questions whose answers [`Self::removed_until`] reads, by owner. `None` if the address is a domain.
+    pub fn removal_queries(account: &BareJid) -> Option<[(Key, Vec<Query>); 2]> {
+        let record = |collection, key: &str| Query::Record { collection, key: key.into() };
+        Some([
+            (Key::User(account.to_domain()), vec![record(REMOVED, account.local()?)]),
+            (Key::User(account.clone()), vec![record(ACCOUNT, CREDENTIALS), record(STATE, "created")]),
+        ])
+    }
+
+    /// The time up to which the files of an address are those of a removed account, in milliseconds since 1970 UTC.
+    /// `None` if no account was removed, or the store could not be read.
+    pub fn removed_until(answers: &[Rows]) -> Option<u64> {
+        match answers {
+            [Rows::Record(Some(_)), Rows::Record(None), Rows::Record(None)] => Some(u64::MAX),
+            // Somebody has the name again.
+            [Rows::Record(Some(_)), Rows::Record(Some(_)), Rows::Record(Some(created))] => {
+                stored::read::<serde_json::Value>(&created.value)?.get("at")?.as_u64()
+            }
+            _ => None,
+        }
     }
 }
 
@@ -83,10 +123,16 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
     let bytes =
         asked.attribute("size").and_then(|size| size.trim().parse::<u64>().ok()).filter(|size| *size > 0);
     let (Some(bytes), Some(name)) = (bytes, asked.attribute("filename").and_then(file_name)) else {
-        return Err(Condition::BadRequest.into());
+        let text = "A file needs a name, and a size of at least one byte.";
+        return Err(StanzaError::new(Condition::BadRequest).with_text(text));
     };
     if bytes > uploads.bytes_max {
         return Err(too_large(uploads.bytes_max));
+    }
+    if !hosts.upload_space.admit(bytes, 0) {
+        // 6: a temporary error, as for a quota.
+        let text = "The server has no room for this file. Try again later, or tell the administrator.";
+        return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
     }
     let number = match user.client_of(request) {
         // The number is unique: `handled` differs for each stanza of a stream, and `attachment` for each stream of
@@ -142,7 +188,8 @@ mod tests {
         for nothing in ["", " ", ".", "..", "a/"] {
             check(nothing, None);
         }
-        let long = "é".repeat(100) + ".jpg";
+        assert_eq!(file_name(&"я".repeat(100)), Some("%D1%8F".repeat(100)));
+        let long = "é".repeat(200) + ".jpg";
         assert!(file_name(&long).is_some_and(|name| name.ends_with("%C3%A9.jpg")));
     }
 }
