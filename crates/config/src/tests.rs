@@ -23,6 +23,7 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.hosts = config.hosts.clone();
     // These have no defaults, but the example shows some values.
     expected.web.public_url.clone_from(&config.web.public_url);
+    expected.web.disk_reserve_bytes = config.web.disk_reserve_bytes;
     expected.calls.secret_file.clone_from(&config.calls.secret_file);
     expected.s3.clone_from(&config.s3);
     for host in &mut expected.hosts {
@@ -49,6 +50,17 @@ fn the_example_is_the_default() {
     let lines: Vec<_> = EXAMPLE.lines().map(|line| uncommented(line).unwrap_or(line)).collect();
     let config = parse(&lines.join("\n"), &[]).expect("the commented defaults have no mistake");
     assert_eq!(config, default_with_hosts_of(&config));
+}
+
+#[test]
+fn written_resumption_time_also_limits_phones() {
+    let of_phones = |settings: &str| {
+        let config = parse(&format!("{HOST}[stream_management]\n{settings}"), &[]).expect("no mistake");
+        config.stream_management.push_resume_seconds_max
+    };
+    assert_eq!(of_phones(""), 259_200);
+    assert_eq!(of_phones("resume_seconds_max = 600"), 600);
+    assert_eq!(of_phones("push_resume_seconds_max = 9_000\nresume_seconds_max = 60"), 9_000);
 }
 
 /// The settings that an example has, in its order.

@@ -1,10 +1,12 @@
 //! `[web]`: the public port of HTTP, for browsers, files and pages.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use stentor_net::Proxy;
+
 use super::listen::any_address;
-use super::rule::{File, ListenAddress, Optional, Several};
+use super::rule::{File, Integer, ListenAddress, Optional, Several};
 use super::setting::{At, Component, Reader, Rule, Setting, restart};
 use super::tree::Node;
 
@@ -14,7 +16,7 @@ pub struct WebConfig {
     /// The addresses to listen on. The port uses TLS with the hosts' certificates, or no TLS if there are `proxies`.
     pub listen: Vec<SocketAddr>,
     /// The proxies that handle TLS in place of the server. If there are any, nobody else can connect.
-    pub proxies: Vec<IpAddr>,
+    pub proxies: Vec<Proxy>,
     /// The address at which clients reach the port, without a final slash. `None`: the host's domain and the first
     /// port.
     pub public_url: Option<String>,
@@ -22,6 +24,10 @@ pub struct WebConfig {
     pub chat: PathBuf,
     /// The folder of uploaded files, which members of a cluster share. In the file, relative to `data`.
     pub uploads: PathBuf,
+    /// The size of all uploaded files together. Zero: no limit.
+    pub uploads_bytes_max: u64,
+    /// The space that uploads leave free on the disk of their folder. `None`: as much as suits the size of the disk.
+    pub disk_reserve_bytes: Option<u64>,
 }
 
 impl Default for WebConfig {
@@ -32,11 +38,14 @@ impl Default for WebConfig {
             public_url: None,
             chat: PathBuf::from("chat"),
             uploads: PathBuf::from("uploads"),
+            uploads_bytes_max: 0,
+            disk_reserve_bytes: None,
         }
     }
 }
 
 const PROXIES_MAX: usize = 64;
+const BYTES: Integer = Integer { min: 0, max: 1 << 60, unit: "bytes" };
 
 impl Component for WebConfig {
     const SETTINGS: &'static [Setting<Self>] = &[
@@ -48,12 +57,17 @@ impl Component for WebConfig {
             "proxies",
             &At(
                 |config: &mut Self| &mut config.proxies,
-                Several { item: IpAddress, min: 0, max: PROXIES_MAX },
+                Several { item: ProxyAddress, min: 0, max: PROXIES_MAX },
             ),
         ),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
         restart("chat", &At(|config: &mut Self| &mut config.chat, File)),
         restart("uploads", &At(|config: &mut Self| &mut config.uploads, File)),
+        restart("uploads_bytes_max", &At(|config: &mut Self| &mut config.uploads_bytes_max, BYTES)),
+        restart(
+            "disk_reserve_bytes",
+            &At(|config: &mut Self| &mut config.disk_reserve_bytes, Optional(BYTES)),
+        ),
     ];
 }
 
@@ -77,24 +91,24 @@ impl WebConfig {
     }
 }
 
-/// The address of a machine.
-struct IpAddress;
+/// The address of a machine, or a network.
+struct ProxyAddress;
 
-impl Rule<IpAddr> for IpAddress {
+impl Rule<Proxy> for ProxyAddress {
     fn allowed(&self) -> String {
-        "IP addresses, such as \"127.0.0.1\" or \"2001:db8::7\"".to_owned()
+        "IP addresses or networks, such as \"127.0.0.1\", \"2001:db8::7\" or \"172.18.0.0/16\"".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<IpAddr> {
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Proxy> {
         let text = reader.text(node, || self.allowed())?;
-        let address = text.parse::<IpAddr>().ok();
-        if address.is_none() {
+        let proxy = Proxy::parse(text);
+        if proxy.is_none() {
             reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
         }
-        address.map(|address| address.to_canonical())
+        proxy
     }
 
-    fn show(&self, value: &IpAddr) -> String {
+    fn show(&self, value: &Proxy) -> String {
         value.to_string()
     }
 }
@@ -162,7 +176,11 @@ mod tests {
         assert_eq!(web(5443).url("example.org"), "https://example.org:5443");
         assert_eq!(web(443).url("example.org"), "https://example.org");
         let listen = vec![([127, 0, 0, 1], 5443).into()];
-        let hidden = WebConfig { listen, proxies: vec![[127, 0, 0, 1].into()], ..WebConfig::default() };
+        let hidden = WebConfig {
+            listen,
+            proxies: Proxy::parse("127.0.0.1").into_iter().collect(),
+            ..WebConfig::default()
+        };
         assert_eq!(hidden.url("example.org"), "https://example.org");
     }
 }

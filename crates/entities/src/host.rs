@@ -79,6 +79,8 @@ pub struct UserLimits {
     pub outbox_bytes_max: usize,
     /// Seconds for which a stream can be resumed after its connection was lost (XEP-0198).
     pub resume_seconds: u32,
+    /// The same for a client that can be woken (XEP-0357), if it is more.
+    pub push_resume_seconds: u32,
     /// Stanzas that a client has not acknowledged. With more, its stream cannot be resumed.
     pub unacknowledged_stanzas_max: usize,
     /// Their size in bytes.
@@ -99,6 +101,7 @@ impl Default for UserLimits {
             outbox_max: 1_000,
             outbox_bytes_max: 4 * 1024 * 1024,
             resume_seconds: 600,
+            push_resume_seconds: 3 * 24 * 3_600,
             unacknowledged_stanzas_max: 1_000,
             unacknowledged_bytes_max: 256 * 1024,
         }
@@ -150,6 +153,8 @@ pub struct Hosts {
     pub started: u64,
     /// The upload services (XEP-0363), by their domains.
     pub uploads: BTreeMap<Box<str>, Uploads>,
+    /// The space for uploaded files, of all services together.
+    pub upload_space: Arc<stentor_upload::Space>,
     /// The components that may connect, by their domains.
     pub components: BTreeMap<Box<str>, Component>,
     /// The namespaces that are delegated to components (XEP-0355).
@@ -195,6 +200,7 @@ impl Hosts {
             version: version.into(),
             started,
             uploads: BTreeMap::new(),
+            upload_space: Arc::default(),
             components: BTreeMap::new(),
             delegations: Vec::new(),
             calls: CallServers::default(),
@@ -210,13 +216,14 @@ impl Hosts {
     }
 
     /// These settings, with the data of `before` that belongs to the process: its start time, its secrets, the known
-    /// capabilities of clients, and the addresses of subscribers.
+    /// capabilities of clients, the addresses of subscribers, and the space for uploads.
     pub fn instead_of(self, before: &Self) -> Self {
         Self {
             started: before.started,
             seed: before.seed,
             known_hashes: Arc::clone(&before.known_hashes),
             subscribers: Arc::clone(&before.subscribers),
+            upload_space: Arc::clone(&before.upload_space),
             ..self
         }
     }

@@ -195,6 +195,7 @@ impl Server {
             services: services(&config),
             is_draining: *self.phase.borrow() != Phase::Running,
             sessions: Some(sessions),
+            uploads: wiring::upload_status(&self.connections.services.administration),
         }
     }
 }
