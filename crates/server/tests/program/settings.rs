@@ -17,6 +17,8 @@ with all settings, their defaults and the explanations below. `stentor check` re
 
 After a change, run `stentor reload`. It lists the changes that need a restart. Below, such settings are marked *restart*.
 
+A setting is shown with its default, unless it is marked *example* or is required, as `domain` and most of `[cluster]` are.
+
 An environment variable can also set each setting, and overrides the file: `STENTOR__LOG__FILTER=debug` sets `filter` in
 `[log]`, and `STENTOR__HOST__0__KEEP=false` sets `keep` of the first host.
 
@@ -26,6 +28,7 @@ An environment variable can also set each setting, and overrides the file: `STEN
 /// Adds the settings that `example` explains to the page. Settings that are already on the page are left out.
 fn describe(example: &str, page: &mut String, left: &mut Vec<Listed>) {
     let (mut section, mut heading, mut text) = (String::new(), String::new(), Vec::new());
+    let mut is_example = false;
     for line in example.lines() {
         // A comment has a space after its `#`. A setting that is commented out has none.
         if let Some(prose) = line.strip_prefix("# ") {
@@ -49,12 +52,16 @@ fn describe(example: &str, page: &mut String, left: &mut Vec<Listed>) {
                 let is_first = !heading.is_empty();
                 page.push_str(&std::mem::take(&mut heading));
                 if !text.is_empty() {
-                    page.push_str(&format!("\n{}\n\n", text.join("\n")));
+                    // An explanation also covers the settings that follow it directly.
+                    is_example = text.join(" ").contains("No default");
+                    page.push_str(&format!("\n### `{key}`\n\n{}\n\n", text.join("\n")));
                 } else if is_first {
+                    is_example = false;
                     page.push('\n');
                 }
                 let restart = if setting.reload == Reload::Restart { " *restart*" } else { "" };
-                writeln!(page, "- `{key} = {value}`{restart}  \n  Allowed: {}", setting.allowed)
+                let example = if is_example { " *example*" } else { "" };
+                writeln!(page, "- `{key} = {value}`{example}{restart}  \n  Allowed: {}", setting.allowed)
                     .expect("a string takes all");
             }
         }
