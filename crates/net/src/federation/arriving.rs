@@ -7,7 +7,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use std::time::Duration;
 use stentor_engine::Reply;
-use stentor_runtime::{Administration, Incoming};
+use stentor_runtime::{Administration, Incoming, Rarely};
 use stentor_xmpp::Stanza;
 use tokio::time::{Instant, sleep_until};
 
@@ -24,6 +24,8 @@ pub(super) struct Arriving {
     is_counted: bool,
     /// True if the peer has asked for an acknowledgement, and the last one did not include all its stanzas.
     is_asked: bool,
+    /// Malformed stanzas that cannot be answered.
+    dropped: Rarely,
 }
 
 impl Arriving {
@@ -38,6 +40,7 @@ impl Arriving {
             counted_from: 0,
             is_counted: false,
             is_asked: false,
+            dropped: Rarely::default(),
         }
     }
 
@@ -64,6 +67,11 @@ impl Arriving {
     pub(super) fn answered(&mut self, answer: Option<Box<Stanza>>) {
         if let Some(answer) = answer {
             self.administration.send_foreign(*answer);
+        } else if let Some(more) = self.dropped.happened(std::time::Instant::now()) {
+            tracing::warn!(
+                more,
+                "dropped a stanza of another server or a component: its address or form is invalid"
+            );
         }
         self.incoming.skip();
     }
