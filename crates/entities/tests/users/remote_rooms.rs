@@ -192,3 +192,18 @@ fn rooms_are_asked_after_the_loss_of_any_member() {
     scene.passes(10);
     assert!(scene.sent_away().concat().contains("<ping "));
 }
+
+/// The room's answer to the departure arrives after the new request has left.
+#[test]
+fn quick_return_to_remote_room_leaves_no_ghost() {
+    let (mut scene, _) = entered();
+    scene.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+    scene.sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    scene.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+    scene.gets(A, &["<presence …type='unavailable'…"]);
+    shows_in(&mut scene);
+    scene.sent_away();
+    scene.closes(A);
+    let sent = scene.sent_away().concat();
+    assert!(sent.contains(&format!("to='{SEAT}'")) && sent.contains("type='unavailable'"), "{sent}");
+}

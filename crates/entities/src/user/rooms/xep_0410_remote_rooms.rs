@@ -158,7 +158,7 @@ impl User {
         }
     }
 
-    /// Handles the client's own presence in the room. Returns true if the client need not get it.
+    /// Handles the client's own presence in the room. Returns true if no later step may see it.
     fn room_shows(
         &mut self,
         now: Now,
@@ -169,6 +169,11 @@ impl User {
     ) -> bool {
         let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return false };
         match stanza.presence_type() {
+            // The room answers in order. So this ends an earlier stay, and the answer to the request follows.
+            PresenceType::Unavailable if self.resources.iter().any(|it| seat.is_entered_by(it)) => {
+                self.deliver_to_named(stanza.clone(), effects);
+                return true;
+            }
             PresenceType::Unavailable => self.leaves_at(place, effects),
             PresenceType::Error if seat.is_in && is_unreachable(stanza) => {
                 // The client is not notified of an outage, since the server brings it back into the room.
