@@ -4,6 +4,7 @@
 //! notified too. The room also understands and sends the elements of XEP-0425 version 0.2.1.
 
 use super::Room;
+use super::messages::is_subject;
 use super::privileges::Role;
 use super::requests::Answer;
 use crate::mail::entry::{Entry, Way};
@@ -197,6 +198,9 @@ impl Room {
         let own = said.stanza.children().filter(|child| child.namespace == ns::STENTOR_ROOMS);
         own.for_each(|child| stanza.push(&said.stanza.element(child)));
         self.recent.remove(id);
+        if is_subject(&said.stanza) && self.subject.take_if(|subject| subject.at == said.at).is_some() {
+            self.put_subject(effects);
+        }
         let same = self.retractions.waiting.iter_mut().filter(|waiting| waiting.id == id);
         same.for_each(|waiting| waiting.is_late = true);
         let value = Entry { stanza, ..said }.to_bytes();

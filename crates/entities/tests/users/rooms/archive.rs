@@ -152,6 +152,19 @@ fn a_retracted_message_leaves_a_tombstone() {
     assert!(!got.concat().contains("<body>magic"), "{got:#?}");
 }
 
+#[test]
+fn retracted_subject_is_shown_no_more() {
+    let mut scene = archiving(&[]);
+    scene.sends(A, &format!("<message type='groupchat' to='{R}'><subject>4711</subject></message>"));
+    let got = scene.take(A).concat();
+    let id = got.split("<stanza-id ").nth(1).and_then(|rest| rest.split("id='").nth(1)?.split('\'').next());
+    let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{}'/>", id.expect("an id"));
+    scene.sends(A, &format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>"));
+    scene.sends(B, &join("bob"));
+    let got = scene.take(B).concat();
+    assert!(got.contains("<subject/>") && !got.contains(">4711<"), "{got}");
+}
+
 /// The room sets how long messages stay. The host has an upper limit.
 #[test]
 fn old_messages_are_deleted_from_the_room() {
