@@ -217,3 +217,16 @@ fn stream_that_would_miss_messages_ends() {
     scene.resumes(PHONE, count);
     scene.gets(PHONE, &["not resumed…"]);
 }
+
+#[test]
+fn message_that_was_held_up_wakes_the_phone() {
+    let (mut scene, _) = sleeping_phone(UserLimits::default());
+    scene.tells_room(
+        ROOM,
+        &format!("<message from='{ROMEO}' to='{ROOM}' type='groupchat'><body>lost</body></message>"),
+    );
+    assert_eq!(woken(&mut scene), [false; 0]);
+    says(&mut scene, "shows the gap");
+    scene.passes(5);
+    assert_eq!(woken(&mut scene), [true]);
+}

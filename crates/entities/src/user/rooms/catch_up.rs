@@ -4,7 +4,7 @@
 
 use super::asks::Asks;
 use super::stays::has_no_room;
-use crate::stay::Signal;
+use crate::stay::{Signal, plain};
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::received::Step;
@@ -102,6 +102,7 @@ impl User {
             Some(Signal::Said { after, id }) if stay.last.as_ref() == Some(&after) => {
                 stay.last = id.or(Some(after));
                 self.pass_to_client(now, stanza, effects);
+                self.wake_if_held_up(now, stanza, effects);
             }
             Some(Signal::Last(last)) if last.is_some() && last == stay.last => {}
             Some(Signal::Said { .. } | Signal::Last(_)) => self.rooms.asks.note_gap(&resource.jid, room),
@@ -121,7 +122,16 @@ impl User {
         Step::TAKEN
     }
 
-    /// The same for a client that has no stay in the room, or does not exist.
+    /// A room's message with a delay counts as history, and wakes nobody. But one that comes by catching up is new.
+    fn wake_if_held_up(&mut self, now: Now, message: &Stanza, effects: &mut Effects) {
+        if message.has_child("delay", ns::DELAY) && !self.is_of_blocked(message) {
+            let mut live = plain(message);
+            live.remove(|child| child.is("delay", ns::DELAY));
+            self.wake_for(now.unix, &live, effects);
+        }
+    }
+
+    /// Handles such a message for a client that has no stay in the room, or does not exist.
     fn take_without_stay(
         &mut self,
         now: Now,
