@@ -1,5 +1,5 @@
 //! The elements by which a room and its readers agree on who has got which message. A reader is the account of a local
-//! client, or the entity of another server. [Decision 0030](../../../docs/decisions/0030-stays.md) describes the
+//! client, or the entity of another server. [Decision 0023](../../../docs/decisions/0023-stays.md) describes the
 //! protocol.
 //!
 //! An account names a position by the id that clients see, because a session learns it from the stanzas that it
