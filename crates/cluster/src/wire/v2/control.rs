@@ -127,6 +127,6 @@ mod tests {
         let encoded = encode(&Control::Status(status)).expect("it is short");
         let mut hex = String::new();
         encoded.bytes().iter().for_each(|byte| _ = write!(hex, "{byte:02x}"));
-        assert_eq!(hex, "000000130103fb0201fc7011010003fb0001fc00004000");
+        assert_eq!(hex, "000000130203fb0201fc7011010003fb0001fc00004000");
     }
 }
