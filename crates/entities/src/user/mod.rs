@@ -15,6 +15,7 @@ mod foreign;
 mod iq;
 mod load;
 mod messages;
+mod notices;
 mod pacing;
 mod pep;
 mod push;

@@ -59,6 +59,16 @@ fn report(scene: &mut Scene) -> String {
 }
 
 #[test]
+fn user_is_told_of_a_displaced_registration() {
+    let mut scene = scene();
+    for number in 2..=21 {
+        scene.sends(DESK, &ENABLE.replace("push@", &format!("push{number}@")));
+        let got = scene.take(DESK).concat();
+        assert_eq!(got.contains("of the client phone, was removed"), number == 21, "{got}");
+    }
+}
+
+#[test]
 fn thousand_stanzas_wake_a_sleeping_client_once() {
     let mut scene = scene();
     scene.drops(PHONE);

@@ -95,7 +95,8 @@ fn many_reports_at_once_are_limited() {
         (0..50).map(|number| format!("<item jid='{number}@example.net'>{report}</item>")).collect();
     let block = format!("<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'>{items}</block></iq>");
     scene.sends("juliet@a.example/chamber", &block);
-    scene.gets("juliet@a.example/chamber", &["<iq…type='result' id='b'/>"]);
+    let got = scene.take("juliet@a.example/chamber").concat();
+    assert!(got.contains("type='result' id='b'") && got.contains("only the first 10 were reported"), "{got}");
     assert_eq!(scene.reports.len(), 10);
     assert!(scene.reports.iter().all(|report| report.reason == AbuseReason::Other));
 }

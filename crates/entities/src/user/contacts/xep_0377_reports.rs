@@ -33,11 +33,11 @@ impl User {
     /// blocking.
     pub(super) fn report_blocked(&mut self, request: &Request<'_>, effects: &mut Effects) {
         let items = request.payload.children().filter(|item| item.is("item", ns::BLOCKING));
-        let reports = items.filter_map(|item| {
+        let mut reports = items.filter_map(|item| {
             let reported = Jid::parse(item.attribute("jid")?).ok()?;
             Some((reported, item.child("report", ns::REPORTING)?))
         });
-        for (reported, report) in reports.take(REPORTS_MAX) {
+        for (reported, report) in reports.by_ref().take(REPORTS_MAX) {
             for contact in self.abuse_contacts() {
                 let text = self.written(&reported, report);
                 self.write_to_operator(request.now, contact, &text, effects);
@@ -49,6 +49,10 @@ impl User {
             };
             let (reporter, messages) = (self.jid.clone(), ids(report).count());
             effects.report(AbuseReport { reporter, reported, reason, messages });
+        }
+        if reports.next().is_some() {
+            let text = format!("All addresses are blocked, but only the first {REPORTS_MAX} were reported.");
+            self.tell_of_limit(&text, effects);
         }
     }
 

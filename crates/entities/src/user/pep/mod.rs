@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Query, Rows};
 use stentor_xml::{ElementBuilder, Node as Xml};
-use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, Jid, Stanza, StanzaError, ns};
 use xep_0115_contacts::ContactClients;
 
 pub(crate) use xep_0049_private_storage::FEATURE as PRIVATE_STORAGE;
@@ -208,14 +208,6 @@ impl User {
         let groups: BTreeSet<&str> =
             self.roster.iter().flat_map(|item| &item.more.groups).map(AsRef::as_ref).collect();
         groups.into_iter().map(Into::into).collect()
-    }
-
-    /// Tells the account's available clients of a limit that was reached, if there is no request to refuse.
-    fn tell_of_limit(&self, text: &str, effects: &mut Effects) {
-        let mut stanza = Stanza::message(MessageType::Headline);
-        stanza.set_from(Some(self.jid.to_domain().to_jid()));
-        stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
-        self.send_copy(&stanza, self.jid.to_jid(), effects);
     }
 
     /// The error for the sender. For a stranger, it is the same as for an account that does not exist (XEP-0030 8).

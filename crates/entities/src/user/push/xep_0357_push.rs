@@ -114,7 +114,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
                 return Err(Condition::NotAcceptable.into());
             }
             let (service, node) = (service.as_str().into(), node.into());
-            user.push.register(Registration {
+            let displaced = user.push.register(Registration {
                 number: 0,
                 service,
                 node,
@@ -131,6 +131,13 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
                 reminded: None,
                 awaited: None,
             });
+            if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
+                let text = format!(
+                    "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
+                    displaced.resource
+                );
+                user.tell_of_limit(&text, effects);
+            }
         }
         // 6: for one node, or for all nodes of the service.
         ("disable", IqType::Set) => user.push.clients.retain(|client| {
@@ -150,16 +157,17 @@ impl Push {
     }
 
     /// 5: the last request for a node counts. A client has one registration with a service, even if the node changes.
-    fn register(&mut self, new: Registration) {
+    /// Returns the registration that had to make room.
+    fn register(&mut self, new: Registration) -> Option<Registration> {
         self.clients.retain(|old| {
             old.service != new.service || (old.node != new.node && old.resource != new.resource)
         });
-        if self.clients.len() >= CLIENTS_MAX {
-            self.clients.remove(self.clients.iter().position(|client| client.is_off).unwrap_or(0));
-        }
+        let displaced = (self.clients.len() >= CLIENTS_MAX)
+            .then(|| self.clients.remove(self.clients.iter().position(|client| client.is_off).unwrap_or(0)));
         let is_free = |number: &u8| self.clients.iter().all(|client| client.number != *number);
         let number = (0..=u8::MAX).find(is_free).unwrap_or_default();
         self.clients.push(Registration { number, ..new });
+        displaced
     }
 
     /// The registration with this number.
