@@ -24,6 +24,15 @@ pub(super) fn done(
     }
 }
 
+/// Warns if users of older servers cannot reach an account of this name. The operator may still want it.
+pub(super) fn warn_of_spelling(jid: &BareJid, output: &Output) {
+    if let Some(other) = jid.local().and_then(stentor_xmpp::spelling_elsewhere) {
+        let text =
+            format!("many other servers turn this name into {other}, so their users cannot reach {jid}");
+        output.warning(&text, None);
+    }
+}
+
 /// The failure for an unexpected answer, which a server of another build may send.
 pub(super) fn unexpected(response: &ControlResponse) -> Failure {
     let message = format!("the server answered another request: {response:?}");

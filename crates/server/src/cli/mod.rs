@@ -144,6 +144,7 @@ fn run_user(command: UserCommand, source: &ConfigSource, output: &Output) -> Res
             // Connects first, so that nobody types a password in vain. Then closes the connection, because the server
             // does not wait while somebody types.
             drop(connect(source, output)?);
+            accounts::warn_of_spelling(&jid, output);
             let request = ControlRequest::UserAdd { password: password::read(&password, &jid, output)?, jid };
             accounts::done(&mut connect(source, output)?, &request, "the account is created", output)
         }

@@ -10,6 +10,7 @@ mod fuzz;
 mod ipv6;
 mod json;
 mod listeners;
+mod names;
 mod postgres;
 mod process;
 mod rooms;

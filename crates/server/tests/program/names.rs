@@ -1,0 +1,15 @@
+//! The names of accounts that an operator creates.
+
+use crate::process::{Server, initialised, run};
+
+#[test]
+fn name_that_other_servers_respell_gets_a_warning() {
+    let folder = initialised();
+    let _server = Server::start(folder.path());
+    for (name, is_warned) in [("stra\u{df}e@example.org", true), ("zo\u{eb}@example.org", false)] {
+        let output = run(folder.path(), &["user", "add", name, "--password", "secret"]);
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{said}");
+        assert_eq!(said.contains("turn this name into"), is_warned, "{said}");
+    }
+}
