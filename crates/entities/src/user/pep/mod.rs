@@ -34,8 +34,8 @@ use rights::Rights;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Query, Rows};
-use stentor_xml::{ElementBuilder, Node as Xml};
-use stentor_xmpp::{BareJid, Condition, Jid, Stanza, StanzaError, ns};
+use stentor_xml::Node as Xml;
+use stentor_xmpp::{BareJid, Condition, Jid, StanzaError};
 use xep_0115_contacts::ContactClients;
 
 pub(crate) use xep_0049_private_storage::FEATURE as PRIVATE_STORAGE;
