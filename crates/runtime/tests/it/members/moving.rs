@@ -48,7 +48,7 @@ async fn waiting_question_follows_a_moved_slot() {
     pair.b.runtime.shared().install(&table);
     pair.a.runtime.shared().install(&table);
     for member in [&mut pair.a, &mut pair.b] {
-        for _ in 0..2 {
+        for _ in 0..ARBITERS {
             let report = member.reports.recv().await;
             assert!(matches!(report, Some(Report::HandedOver { version: 4, .. })), "{report:?}");
         }
@@ -142,7 +142,7 @@ async fn resumable_streams_move_with_their_slot() {
     let mut romeo = Client::resuming(&pair.b, "romeo@a.example", stream).await;
     pair.a.runtime.shared().install(&table);
     for member in [&mut pair.a, &mut pair.b] {
-        for _ in 0..2 {
+        for _ in 0..ARBITERS {
             while !matches!(member.reports.recv().await, Some(Report::HandedOver { version: 4, .. })) {}
         }
     }
@@ -190,7 +190,7 @@ async fn is_cut_off_while_its_slot_moves(of: fn(&Pair) -> &Member, when: Cut) {
         pair.a.runtime.shared().install(&table);
     }
     for member in [&mut pair.a, &mut pair.b] {
-        for _ in 0..2 {
+        for _ in 0..ARBITERS {
             while !matches!(member.reports.recv().await, Some(Report::HandedOver { version: 4, .. })) {}
         }
     }

@@ -1,7 +1,7 @@
 //! One member dies, and the other takes over.
 
 use super::client::Client;
-use super::pair::{A, B, Member, Pair, pair};
+use super::pair::{A, ARBITERS, B, Member, Pair, pair};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -44,7 +44,7 @@ async fn dies(pair: &mut Pair) {
     let shared = pair.b.runtime.shared();
     shared.install(&table);
     shared.gone(A);
-    for _ in 0..2 {
+    for _ in 0..ARBITERS {
         while !matches!(pair.b.reports.recv().await, Some(Report::HandedOver { version: 4, .. })) {}
     }
     shared.gathered(&slots);
