@@ -21,11 +21,11 @@ fn named(metrics: &str) -> BTreeSet<String> {
     heads.filter_map(|head| head.split(' ').next()).map(str::to_owned).collect()
 }
 
-/// The names of the documented metrics, except those with this prefix.
-fn documented(but: &str) -> BTreeSet<String> {
+/// The names of the documented metrics, except those with these prefixes.
+fn documented(but: &[&str]) -> BTreeSet<String> {
     let text = include_str!("../../../../docs/metrics.md");
     let rows = text.lines().filter_map(|line| line.strip_prefix("| `")?.split(['`', '{']).next());
-    rows.filter(|name| !name.starts_with(but)).map(str::to_owned).collect()
+    rows.filter(|name| !but.iter().any(|start| name.starts_with(start))).map(str::to_owned).collect()
 }
 
 #[test]
@@ -78,7 +78,9 @@ fn metrics_do_not_name_users() {
     ] {
         assert!(metrics.lines().any(|found| found == line), "{line} in {metrics}");
     }
-    assert_eq!(documented("stentor_cluster_"), named(&metrics), "docs/metrics.md names each metric");
+    // This server has no cluster and no uploads.
+    let documented = documented(&["stentor_cluster_", "stentor_uploads_"]);
+    assert_eq!(documented, named(&metrics), "docs/metrics.md names each metric");
     assert!(!metrics.contains("metered") && !metrics.contains("example"), "{metrics}");
 
     server.signal(Signal::TERM);

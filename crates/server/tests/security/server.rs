@@ -233,9 +233,9 @@ impl Server {
         self.accounts.lock().expect("no panic").insert(format!("{jid:?}"));
     }
 
-    /// Counts a room among the entities that may stay loaded.
-    pub(crate) fn keeps(&self, room: &str) {
-        self.accounts.lock().expect("no panic").insert(format!("{room:?}"));
+    /// Counts a room, a node or a remote domain among the entities that may stay loaded.
+    pub(crate) fn keeps(&self, name: &str) {
+        self.accounts.lock().expect("no panic").insert(format!("{name:?}"));
     }
 
     /// The lines of the log up to now.

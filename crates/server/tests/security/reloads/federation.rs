@@ -65,5 +65,6 @@ fn many_messages_arrive_late(live: &Live) -> bool {
 
 fn connects_to_the_other_server(live: &Live) -> bool {
     let tried = live.server.told(&["s2s", "check", DOMAIN]);
+    live.server.keeps(DOMAIN);
     tried["tried"][0]["port"] == live.closed[1].1.port()
 }

@@ -118,6 +118,7 @@ fn second_node_is_refused(live: &Live) -> bool {
     assert!(first.contains("type='result'"), "{first}");
     for node in ["first", "second"] {
         to_nodes(&mut client, "#owner", &format!("<delete node='{node}'/>"));
+        live.server.keeps(node);
     }
     second.contains("type='error'")
 }
@@ -128,6 +129,7 @@ fn second_item_is_refused(live: &Live) -> bool {
     let item = "<publish node='news'><item><note xmlns='urn:example'/></item></publish>";
     let [_, second] = [(); 2].map(|()| to_nodes(&mut client, "", item));
     to_nodes(&mut client, "#owner", "<delete node='news'/>");
+    live.server.keeps("news");
     second.contains("type='error'")
 }
 
