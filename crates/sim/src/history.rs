@@ -153,6 +153,11 @@ impl History {
         }
     }
 
+    /// True if a refused message was sent again. The server then takes it as a new one, which may succeed.
+    pub(crate) fn is_retried(&self, id: Id) -> bool {
+        self.messages.get(&id).is_some_and(|message| message.is_refused && message.is_doubtful)
+    }
+
     /// The server has acknowledged a message.
     pub(crate) fn acknowledge(&mut self, id: Id) {
         self.message(id).is_acknowledged = true;

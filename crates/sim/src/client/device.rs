@@ -89,6 +89,7 @@ impl Client {
                 stage.history.handed_over(bytes);
                 Ok(())
             }
+            (None, Some(id)) if is_sent && stage.history.is_retried(id) => Ok(()),
             (None, Some(id)) if is_sent && !is_to_self => {
                 devices.copied(Delivery { id, client, stream, is_delayed })
             }
