@@ -70,6 +70,9 @@ impl Room {
         if speaker.role < least {
             return Err(Condition::Forbidden);
         }
+        if self.is_retraction_too_many(&stanza) {
+            return Err(Condition::ResourceConstraint);
+        }
         let person = speaker.person.clone();
         let stanza = self.reflected(speaker, stanza);
         if matches!(self.stage, Stage::Locked) {

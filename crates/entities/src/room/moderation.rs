@@ -72,11 +72,16 @@ impl Room {
         Ok(Answer::Itself)
     }
 
+    /// True if this message is a retraction that would find no room to wait.
+    pub(super) fn is_retraction_too_many(&self, stanza: &Stanza) -> bool {
+        self.retractions.waiting.len() >= WAITING_MAX && stanza.has_child("retract", ns::RETRACT)
+    }
+
     /// Handles a message that may retract an earlier one of the same person.
     pub(super) fn retracts_own(&mut self, person: &BareJid, stanza: &Stanza, effects: &mut Effects) {
         let Some(retract) = stanza.child("retract", ns::RETRACT) else { return };
         let Some(id) = retract.attribute("id").and_then(|id| self.ids.parse(id)) else { return };
-        // If there is no room for it, the message stays in the log. Clients that support retractions hide it anyway.
+        // There is room for it, so it fails only for an id that no message has.
         let _ = self.retract(id, By::Author(person.clone(), stanza.id().map(ToOwned::to_owned)), effects);
     }
 

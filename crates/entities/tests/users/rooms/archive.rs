@@ -153,6 +153,28 @@ fn a_retracted_message_leaves_a_tombstone() {
 }
 
 #[test]
+fn each_of_many_retractions_is_done_or_refused() {
+    let mut scene = archiving(&[]);
+    scene.sends(B, &join("bob"));
+    scene.clear();
+    scene.sends_together(B, &vec![says("magic"); 300]);
+    let retract = |(id, _): &(String, String)| {
+        let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>");
+        format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>")
+    };
+    let retractions: Vec<String> = heard(&scene.take(B)).iter().map(retract).collect();
+    scene.sends_together(B, &retractions);
+    // Errors wait until the connection has taken most of the reflections.
+    scene.flushes(B, 550);
+    let refused = scene.take(B).concat().matches("<resource-constraint").count();
+    let room = Key::Room(crate::scene::bare(R));
+    let all = Query::LogAfter { after: stentor_engine::LogId(0), limit: 1_000 };
+    let Rows::Log(rows) = scene.memory.query(&room, &all) else { panic!("no log") };
+    let left = rows.iter().filter(|row| String::from_utf8_lossy(&row.value).contains("<body>magic")).count();
+    assert_eq!((retractions.len(), left), (300, refused));
+}
+
+#[test]
 fn retracted_subject_is_shown_no_more() {
     let mut scene = archiving(&[]);
     scene.sends(A, &format!("<message type='groupchat' to='{R}'><subject>4711</subject></message>"));
