@@ -1,7 +1,7 @@
 //! The format of an export. It is text, and independent of the engine.
 //!
 //! Version 2 is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":2}`. The second can be
-//! `{"secret":…}`, with the server's secret in base64. The rows follow (`record`, `entry`, `tail`), each with its owner.
+//! `{"secret":…}`, with the server's secret. The rows follow (`record`, `entry`, `tail`), each with its owner.
 //! The last line is `{"end":{"rows":…,"sha256":…}}`, with the hash of all lines before it. A value is text if it is
 //! valid UTF-8, and base64 otherwise. Other kinds of lines are refused, so they need another version in the first line.
 //!
@@ -26,7 +26,7 @@ pub struct Secret(pub [u8; 32]);
 
 impl Secret {
     pub(crate) fn line(&self) -> Line {
-        Line::Secret(STANDARD.encode(self.0))
+        Line::Secret(SecretLine { owner: Box::default(), base64: STANDARD.encode(self.0) })
     }
 
     pub(crate) fn decode(text: &str) -> Option<Self> {
@@ -44,11 +44,18 @@ impl std::fmt::Debug for Secret {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Line {
     StentorExport(u32),
-    Secret(String),
+    Secret(SecretLine),
     Record(Owned<RecordLine>),
     Entry(Owned<EntryLine>),
     Tail(Owned<TailLine>),
     End(End),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SecretLine {
+    /// Always empty. Scripts that read version 1 expect an owner in each line between the first and the last.
+    pub(crate) owner: Box<str>,
+    pub(crate) base64: String,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -160,9 +160,9 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Imported
             }
             break;
         }
-        if let (Line::Secret(text), None, 0) = (&line, secret, rows) {
+        if let (Line::Secret(given), None, 0) = (&line, secret, rows) {
             let invalid = || lines.fault("the secret is not 32 bytes in base64".to_owned());
-            secret = Some(Secret::decode(text).ok_or_else(invalid)?);
+            secret = Some(Secret::decode(&given.base64).ok_or_else(invalid)?);
             continue;
         }
         let row = OwnedRow::try_from(line).map_err(|reason| lines.fault(reason.to_owned()))?;

@@ -51,7 +51,7 @@ fn export_format_never_changes() {
     let mut memory = MemoryBackend::new();
     full(&mut memory);
     let expected = r#"{"stentor_export":2}
-{"secret":"BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc="}
+{"secret":{"owner":"","base64":"BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc="}}
 {"entry":{"kind":"u","owner":"juliet@example.org","id":1,"value":""}}
 {"record":{"kind":"u","owner":"juliet@example.org","collection":"roster","key":"","version":1,"value":""}}
 {"tail":{"kind":"u","owner":"juliet@example.org","id":1}}
@@ -144,7 +144,7 @@ fn import_error_names_the_line() {
     for (text, expected) in [
         ("".to_owned(), "this is no export"),
         ("{\"stentor_export\":3}\n".to_owned(), "the export has version 3, where 1 to 2 are known"),
-        (row(r#"{"secret":"Bwc="}"#), "line 2: the secret is not 32 bytes in base64"),
+        (row(r#"{"secret":{"owner":"","base64":"Bwc="}}"#), "line 2: the secret is not 32 bytes in base64"),
         (
             row(r#"{"tail":{"kind":"u","owner":"a@b.org","id":-1}}"#),
             "line 2: column 46 is not as in an export",
