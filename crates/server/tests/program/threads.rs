@@ -1,6 +1,16 @@
 //! `runtime.threads`
 
+use std::time::{Duration, Instant};
+
 use crate::process::{Server, initialised, stentor};
+
+const DEADLINE: Duration = Duration::from_secs(20);
+
+fn arbiters(server: &Server) -> usize {
+    let tasks = std::fs::read_dir(format!("/proc/{}/task", server.process.id())).expect("it runs");
+    let names = tasks.filter_map(|task| std::fs::read_to_string(task.ok()?.path().join("comm")).ok());
+    names.filter(|name| name.starts_with("actix-rt")).count()
+}
 
 #[test]
 fn setting_decides_the_number_of_arbiters() {
@@ -9,8 +19,11 @@ fn setting_decides_the_number_of_arbiters() {
         let mut serve = stentor(folder.path(), &["serve"]);
         let mut server = Server::of(serve.env("STENTOR__RUNTIME__THREADS", threads.to_string()));
         server.wait_for("ready");
-        let tasks = std::fs::read_dir(format!("/proc/{}/task", server.process.id())).expect("it runs");
-        let names = tasks.filter_map(|task| std::fs::read_to_string(task.ok()?.path().join("comm")).ok());
-        assert_eq!(names.filter(|name| name.starts_with("actix-rt")).count(), threads);
+        // A thread that an arbiter starts has the arbiter's name until it has set its own.
+        let begun = Instant::now();
+        while arbiters(&server) != threads {
+            assert!(begun.elapsed() < DEADLINE, "{} arbiters instead of {threads}", arbiters(&server));
+            std::thread::yield_now();
+        }
     }
 }
