@@ -15,7 +15,7 @@ use stentor_engine::{Key, StreamId};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Counter, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
-pub(crate) use device::node_request;
+pub(crate) use device::node;
 pub(crate) use visit::{check_room, room};
 
 /// The client's behaviour for the whole run.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use stentor_cluster::arbiter::{HandOvers, Report, Round, ToArbiter, ToMember, by_arbiter, open, rerouted};
 use stentor_cluster::wire::Carried;
 use stentor_cluster::{Action, Ending, Gossip, Hint, PeerMessage, Steward};
-use stentor_engine::{MemberId, MemberInfo, Planted, Slot, Table};
+use stentor_engine::{Ask, Command, Event, MemberId, MemberInfo, Planted, Slot, Table};
 
 /// A simulated process.
 #[derive(Debug)]
@@ -86,6 +86,11 @@ impl Process {
             let me = MemberId(u64::from(place.incarnation));
             let table = Arc::new(Table::alone(me));
             process.member = Some(Member::start(me, &table, stage, planted));
+            if stage.devices.is_some() {
+                // A server loads its senders when it starts. Clients load the users, but may never ask the node.
+                let settle = Event::Command(Ask(0), Command::Settle);
+                stage.about(place, 0, InMember::Event(crate::client::node(), settle));
+            }
         }
         process
     }

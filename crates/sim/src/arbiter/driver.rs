@@ -2,7 +2,7 @@
 
 use super::Turn;
 use crate::abroad::{Home, ToWire};
-use crate::client::{account, node_request, room};
+use crate::client::{account, node, room};
 use crate::mail::Asked;
 use crate::member::Parcel;
 use crate::queue::End;
@@ -17,7 +17,6 @@ use stentor_engine::{
     Ask, Command, Epoch, Event, Key, Mail, MemberId, Password, PeerOrder, Query, Reply, Sent, SessionKey,
     Slot, ToSession, WriteSet,
 };
-use stentor_entities::Arrival;
 use stentor_xmpp::Jid;
 
 /// The open questions of one member.
@@ -189,13 +188,7 @@ impl Driver for Turn<'_> {
         let users = (0..self.stage.plan.accounts).map(|number| Key::User(account(number)));
         // A simulation with a crowd has no accounts to check here, and no room.
         let all = users.chain((self.stage.plan.accounts > 0).then(|| Key::Room(room())));
-        let node = self.stage.devices.as_ref().and_then(|_| {
-            match self.arbiter.hosts.arrival(node_request(account(0).as_str(), "", "<items node='n'/>")) {
-                Arrival::Deliver(key, _) => Some(key),
-                Arrival::Relay(..) | Arrival::Drop => None,
-            }
-        });
-        let all = all.chain(node);
+        let all = all.chain(self.stage.devices.is_some().then(node));
         let concerned: Vec<Key> = all.filter(|key| slots.contains(&key.slot())).collect();
         for user in concerned {
             let settle = Event::Command(Ask(0), Command::Settle);

@@ -5,14 +5,20 @@ use super::Client;
 use crate::history::Delivery;
 use crate::member::DOMAIN;
 use crate::stage::{Id, Stage};
-use stentor_xmpp::{IqType, Stanza, ns};
+use stentor_engine::Key;
+use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 
 /// The prefix of the ids of items, and of the requests that publish them. The [`Id`] follows.
 const ITEM: &str = "p:";
 const SUBSCRIBE: &str = "subscribe";
 
+/// The entity of the node.
+pub(crate) fn node() -> Key {
+    Key::Node(BareJid::parse(&format!("n@pubsub.{DOMAIN}")).expect("an address"))
+}
+
 /// A request about the node. `inner` is the content of `<pubsub/>`.
-pub(crate) fn node_request(from: &str, id: &str, inner: &str) -> Stanza {
+fn node_request(from: &str, id: &str, inner: &str) -> Stanza {
     let pubsub = format!("<pubsub xmlns='{}'>{inner}</pubsub>", ns::PUBSUB);
     Stanza::parse(&format!("<iq type='set' id='{id}' from='{from}' to='pubsub.{DOMAIN}'>{pubsub}</iq>"))
         .expect("only numbers and letters are filled in")
