@@ -14,7 +14,7 @@ use super::tree::Table;
 pub struct Listener {
     /// The setting's full name.
     pub setting: &'static str,
-    /// Who connects there.
+    /// The kind of peer that connects to this listener.
     pub peers: &'static str,
     /// Its addresses, at least one.
     pub addresses: Vec<SocketAddr>,

@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 pub struct SecretLine {
     /// The first line that is neither empty nor a comment, without blanks and quotes around it.
     pub plain: Zeroizing<String>,
-    /// That line as it is, if it is the file's first one and has blanks or quotes around it.
+    /// The secret's line, untrimmed. Set only if it is the first line and has blanks or quotes around it.
     pub verbatim: Option<Zeroizing<String>>,
 }
 

@@ -81,7 +81,7 @@ struct Run<'a> {
     seed: u64,
     accounts: usize,
     schedule: Schedule,
-    /// Of the traffic.
+    /// The duration of the traffic.
     length: Millis,
     clock: Clock,
 }

@@ -53,7 +53,7 @@ pub(crate) struct Testbed {
     other: Option<Server>,
     pub(crate) database: Database,
     pub(crate) network: Network,
-    /// What happened without being planned, and is no violation by itself.
+    /// Unplanned events. They are not violations by themselves.
     remarks: RefCell<Vec<String>>,
 }
 

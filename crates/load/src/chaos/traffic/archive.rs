@@ -11,7 +11,7 @@ const ERROR_PAUSE: Millis = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Looks for the end of what earlier runs left in the archive.
+    /// The client looks for the last archive entry of earlier runs.
     Marking,
     Marked,
     Reading {
@@ -104,7 +104,7 @@ impl Reader {
         }
     }
 
-    /// What the client waits for.
+    /// Describes what the client is waiting for, if anything.
     pub(super) fn need(&self) -> Option<String> {
         matches!(self.state, State::Marking | State::Reading { .. })
             .then(|| format!("a page of an archive, after {} messages{}", self.entries.len(), self.error))

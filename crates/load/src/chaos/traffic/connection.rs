@@ -174,7 +174,7 @@ impl Connection {
         self.traffic.history.borrow_mut().waits.extend(wait);
     }
 
-    /// What the client waits for.
+    /// Describes what the client is waiting for, if anything.
     pub(super) fn need(&self) -> Option<String> {
         let is_silent = self.traffic.now() > self.last_read + 3 * PROBE_AFTER;
         (self.link.unacknowledged() > 0 || is_silent).then(|| "an acknowledgement".to_owned())

@@ -75,7 +75,7 @@ pub(crate) struct Servers {
 /// The traffic of a run.
 pub(crate) struct Plan {
     pub(crate) servers: Servers,
-    /// Distinguishes the messages, rooms and nodes of this run from those of earlier runs.
+    /// The tag of this run. It tells its messages, rooms and nodes from those of earlier runs.
     pub(crate) tag: String,
     pub(crate) seed: u64,
     pub(crate) accounts: usize,

@@ -84,7 +84,7 @@ impl Requests {
         is_done.then(|| self.open.remove(index).purpose)
     }
 
-    /// What the client waits for.
+    /// Describes what the client is waiting for, if anything.
     pub(super) fn need(&self) -> Option<String> {
         let request = self.open.first()?;
         let error = request.error.as_ref().map(|error| format!(" (it got {error})")).unwrap_or_default();

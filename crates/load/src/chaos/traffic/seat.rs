@@ -141,7 +141,7 @@ impl Seat {
         self.stay().map(|_| View { device: self.device, room: self.room, nicknames: self.occupants.clone() })
     }
 
-    /// What the client waits for.
+    /// Describes what the client is waiting for, if anything.
     pub(super) fn need(&self, traffic: &Traffic) -> Option<String> {
         matches!(self.state, State::Entering { .. } | State::Out { until: Some(_) })
             .then(|| format!("its entry into {}{}", traffic.cast.room_jid(self.room), self.error))
