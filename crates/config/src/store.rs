@@ -55,6 +55,8 @@ pub struct StoreConfig {
     pub tls: StoreTls,
     /// PEM file of the authorities for the database's certificate. `None`: those of the system.
     pub authority: Option<PathBuf>,
+    /// The connections to PostgreSQL for logins and other lookups. Zero: it follows from the number of cores.
+    pub readers: u64,
 }
 
 impl Default for StoreConfig {
@@ -69,6 +71,7 @@ impl Default for StoreConfig {
             password_file: None,
             tls: StoreTls::default(),
             authority: None,
+            readers: 0,
         }
     }
 }
@@ -104,6 +107,10 @@ impl Component for StoreConfig {
             ),
         ),
         restart("authority", &At(|config: &mut Self| &mut config.authority, Optional(File))),
+        restart(
+            "readers",
+            &At(|config: &mut Self| &mut config.readers, Integer { min: 0, max: 256, unit: "connections" }),
+        ),
     ];
 }
 
@@ -119,7 +126,7 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     if store.tls == StoreTls::Off && store.authority.is_some() {
         reader.at(root, &["store", "authority"], "has no effect with tls = \"off\"", "only one of the two");
     }
-    for key in ["url", "password_file", "tls", "authority"] {
+    for key in ["url", "password_file", "tls", "authority", "readers"] {
         if !is_shared && root.node(&["store", key]).is_some() {
             let what = format!("has no effect with the engine {engine:?}");
             reader.at(root, &["store", key], &what, "with engine = \"postgres\"");

@@ -1,8 +1,11 @@
 //! The interface of a storage engine: commit a batch, answer questions, export all rows, and restore them.
 
 use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, OWNERS_PAGE, VALUE_BYTES_MAX};
+use crate::readers::Reading;
 use crate::row::{OwnedRow, Owner};
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
 use stentor_engine::{Batch, Collection, CommitError, Key, LogId, OpenRuns, Query, Rows, Slot, Write};
 
@@ -69,6 +72,25 @@ pub trait Backend: Send {
 pub trait Reader: Send {
     /// The answers, in order. All of them are from one state of the store.
     fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows>;
+
+    /// Answers the queries of several owners, as [`Reader::query`] does for each. `answer` gets the number of each
+    /// owner in `asked` once, with its answers. The failure of one owner's queries must not affect the others.
+    fn query_all(&self, asked: &[(Key, Vec<Query>)], answer: &mut (dyn FnMut(usize, Vec<Rows>) + Send)) {
+        for (at, (owner, queries)) in asked.iter().enumerate() {
+            answer(at, self.query(owner, queries));
+        }
+    }
+
+    /// How this engine is read best.
+    fn reading(&self) -> Reading {
+        Reading::default()
+    }
+
+    /// The counter of the statements that the engine sends to its database, for reads and commits. It stays zero for an
+    /// engine without a database.
+    fn statements(&self) -> Arc<AtomicU64> {
+        Arc::default()
+    }
 
     /// Passes every row of one state of the store to `each`, ordered by owner, until `each` returns false.
     ///

@@ -63,6 +63,7 @@ pub use directory::DirectoryError;
 pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;
 pub use memory::{Memory, MemoryBackend};
+pub use readers::Reading;
 pub use register::{LaneId, Register, Shared};
 pub use restore::{ImportError, Imported, import, restore};
 pub use row::{OwnedRow, Owner, Row};

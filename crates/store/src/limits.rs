@@ -12,10 +12,23 @@ pub const LOG_ID_MAX: u64 = (1 << 63) - 2;
 pub const SETS_WAITING_MAX: usize = 16_384;
 /// The bytes of their values.
 pub const SETS_WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Questions that wait for the readers.
+/// Questions that wait for the readers. As many searches may wait.
 pub const QUESTIONS_WAITING_MAX: usize = 16_384;
-/// Threads that answer questions. There are two, so that one long read does not delay all others.
-pub const READERS: usize = 2;
+/// The fewest and the most readers that follow from the number of cores. Even a small machine needs several, because
+/// they mostly wait for a disk or a database.
+pub const READERS_BY_CORES: (usize, usize) = (4, 16);
+/// Lookups in one statement. Each waits for all the others.
+pub const LOOKUPS_TOGETHER_MAX: usize = 128;
+/// Searches in one statement.
+pub const SEARCHES_TOGETHER_MAX: usize = 8;
+/// Log entries between two ids that a lookup reads. With more, it is a search. A login reads this many at each end of
+/// an archive.
+pub const LOOKUP_ENTRIES_MAX: u32 = 20;
+/// The time from one statement for lookups to the next, while the readers are busy. A statement costs the database
+/// several times as much as one more question in it.
+pub const GATHER_TIME: std::time::Duration = std::time::Duration::from_millis(3);
+/// The readers count as busy after a statement with this many questions, and while a statement is under way.
+pub const GATHER_FROM: usize = 3;
 /// Owners that are read in one go, when those of some slots are selected from all.
 pub const OWNERS_PAGE: usize = 1_024;
 /// Rows in one commit of a restore.

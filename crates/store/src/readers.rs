@@ -1,20 +1,169 @@
-//! The thread of a reader. It answers one question after the other.
+//! The threads that answer questions. Searches and listings have their own, so that they never delay a login.
+//!
+//! If the engine is a database, a reader takes all questions that wait, and asks them together. Meanwhile the next
+//! reader takes those that arrive. So neither the number of statements nor the distance of the database limits how
+//! many questions are answered.
 
 use crate::backend::Reader;
+use crate::limits::{
+    GATHER_FROM, GATHER_TIME, LOOKUP_ENTRIES_MAX, LOOKUPS_TOGETHER_MAX, QUESTIONS_WAITING_MAX,
+    READERS_BY_CORES, SEARCHES_TOGETHER_MAX,
+};
 use crate::queue::Queue;
 use crate::store::{Arbiters, Question, shielded};
-use stentor_engine::Rows;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use stentor_engine::{Key, Query, Rows};
 
-/// Runs until the queue is closed and empty.
-pub(crate) fn run(reader: &dyn Reader, questions: &Queue<Question>, arbiters: &Arbiters) {
-    let mut taken = Vec::new();
-    while let Some(refused) = questions.take(1, true, &mut taken) {
-        arbiters.room(refused);
-        for Question { owner, queries, reply, .. } in taken.drain(..) {
-            let rows = shielded(|| reader.query(&owner, &queries)).unwrap_or_else(|| {
-                queries.iter().map(|_| Rows::Failed("the engine panicked".to_owned())).collect()
-            });
-            shielded(|| reply(rows));
+/// How an engine is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reading {
+    /// The readers for logins, loads and other lookups. Searches and listings have half as many of their own.
+    pub readers: usize,
+    /// True if questions cost less together than one after the other.
+    pub is_batched: bool,
+}
+
+impl Default for Reading {
+    /// One reader for each core, within [`READERS_BY_CORES`]. Each takes one question at a time.
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        Self { readers: cores.clamp(READERS_BY_CORES.0, READERS_BY_CORES.1), is_batched: false }
+    }
+}
+
+impl Reading {
+    /// The readers for searches and listings.
+    pub fn searchers(self) -> usize {
+        self.readers.div_ceil(2)
+    }
+}
+
+/// All readers, with the questions that wait for them.
+pub(crate) struct Readers {
+    lookups: Arc<Pool>,
+    searches: Arc<Pool>,
+}
+
+impl Readers {
+    /// Creates the readers, but no threads.
+    pub(crate) fn new(reader: impl Fn() -> Box<dyn Reader>) -> Self {
+        let reading = reader().reading();
+        let pool = |count: usize, together_max, gather_time| {
+            Arc::new(Pool {
+                questions: Queue::new(QUESTIONS_WAITING_MAX, usize::MAX),
+                idle: Mutex::new((0..count.max(1)).map(|_| reader()).collect()),
+                count: count.max(1),
+                together_max: if reading.is_batched { together_max } else { 1 },
+                gather_time,
+                last: Mutex::new((Instant::now(), 0)),
+            })
+        };
+        Self {
+            lookups: pool(reading.readers, LOOKUPS_TOGETHER_MAX, GATHER_TIME),
+            searches: pool(reading.searchers(), SEARCHES_TOGETHER_MAX, Duration::ZERO),
+        }
+    }
+
+    /// The pool of each thread that must [run](Pool::run).
+    pub(crate) fn threads(&self) -> impl Iterator<Item = Arc<Pool>> {
+        let pools = [&self.lookups, &self.searches].into_iter();
+        pools.flat_map(|pool| std::iter::repeat_n(pool, pool.count)).cloned()
+    }
+
+    /// The queue in which this question waits.
+    pub(crate) fn queue_for(&self, question: &Question) -> &Queue<Question> {
+        let pool = if is_search(&question.owner, &question.queries) { &self.searches } else { &self.lookups };
+        &pool.questions
+    }
+
+    /// The number of waiting questions.
+    pub(crate) fn len(&self) -> usize {
+        self.lookups.questions.len() + self.searches.questions.len()
+    }
+
+    /// Accepts no more questions. The threads end when all are answered.
+    pub(crate) fn close(&self) {
+        self.lookups.questions.close();
+        self.searches.questions.close();
+    }
+}
+
+/// True for a search in an archive, and for the lists of a service. Both may read much that is not in a cache.
+fn is_search(owner: &Key, queries: &[Query]) -> bool {
+    let searches = |query: &Query| match query {
+        Query::LogBetween { contact, limit, .. } => contact.is_some() || *limit > LOOKUP_ENTRIES_MAX,
+        _ => false,
+    };
+    matches!(owner, Key::Service(_)) || queries.iter().any(searches)
+}
+
+/// The readers for one kind of question. It has a thread for each.
+pub(crate) struct Pool {
+    questions: Queue<Question>,
+    /// The one that was used last is used next. So a server only opens the connections that it needs at the same time.
+    idle: Mutex<Vec<Box<dyn Reader>>>,
+    count: usize,
+    together_max: usize,
+    gather_time: Duration,
+    /// When the last batch was taken, and its number of questions. Locked by the thread that takes the next.
+    last: Mutex<(Instant, usize)>,
+}
+
+impl Pool {
+    /// Answers questions until the queue is closed and empty.
+    pub(crate) fn run(&self, arbiters: &Arbiters) {
+        while let Some(questions) = self.next_batch(arbiters) {
+            // No thread uses more than one reader, so there is one.
+            let Some(reader) = locked(&self.idle).pop() else { return };
+            answer(&*reader, questions);
+            locked(&self.idle).push(reader);
+        }
+        // An engine is only closed when its readers are dropped.
+        drop(locked(&self.idle).pop());
+    }
+
+    /// Waits for questions. A single question is asked at once. When many arrive, those of a moment are gathered.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the thread is there to wait for questions; no arbiter's is"
+    )]
+    fn next_batch(&self, arbiters: &Arbiters) -> Option<Vec<Question>> {
+        let mut taken = Vec::new();
+        let last = (self.together_max > 1).then(|| locked(&self.last));
+        arbiters.room(self.questions.take(self.together_max, true, &mut taken)?);
+        let Some(mut last) = last else { return Some(taken) };
+        let is_busy = last.1 >= GATHER_FROM || locked(&self.idle).len() < self.count;
+        let rest = self.gather_time.saturating_sub(last.0.elapsed());
+        let room = self.together_max - taken.len();
+        if is_busy && room > 0 && !rest.is_zero() {
+            std::thread::sleep(rest);
+            arbiters.room(self.questions.take(room, false, &mut taken).unwrap_or_default());
+        }
+        *last = (Instant::now(), taken.len());
+        Some(taken)
+    }
+}
+
+/// The locked values are always consistent, so a panic in another thread does no harm.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Gives each question exactly one reply, even if the engine panics.
+fn answer(reader: &dyn Reader, questions: Vec<Question>) {
+    let parts = |Question { owner, queries, reply, .. }| ((owner, queries), Some(reply));
+    let (asked, mut replies): (Vec<_>, Vec<_>) = questions.into_iter().map(parts).unzip();
+    shielded(|| {
+        reader.query_all(&asked, &mut |at, rows| {
+            if let Some(reply) = replies.get_mut(at).and_then(Option::take) {
+                shielded(|| reply(rows));
+            }
+        });
+    });
+    for ((_, queries), reply) in asked.iter().zip(replies) {
+        if let Some(reply) = reply {
+            shielded(|| reply(vec![Rows::Failed("the engine panicked".to_owned()); queries.len()]));
         }
     }
 }

@@ -3,13 +3,15 @@
 use crate::backend::{Backend, Failure, Fault, Having, Reader};
 use crate::directory::{Directory, DirectoryError};
 use crate::export_format::Secret;
-use crate::limits::{QUESTIONS_WAITING_MAX, READERS, SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
+use crate::limits::{SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
 use crate::memory::MemoryBackend;
 use crate::queue::{NotTaken, Queue};
+use crate::readers::Readers;
 use crate::row::Owner;
-use crate::{readers, writer};
+use crate::writer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use stentor_engine::{CommitError, Epoch, Key, Query, Refused, Rows, Slot, Write, WriteSet};
@@ -170,7 +172,8 @@ pub struct Store {
 
 struct Inner {
     sets: Arc<Queue<(u16, WriteSet)>>,
-    questions: Arc<Queue<Question>>,
+    questions: Readers,
+    statements: Arc<AtomicU64>,
     arbiters: Arc<Arbiters>,
     /// Reads for exports, one at a time.
     exporter: Mutex<Box<dyn Reader>>,
@@ -228,17 +231,17 @@ impl Store {
     /// A thread could not be started. All others end.
     pub fn over(backend: Box<dyn Backend>) -> Result<Self, OpenError> {
         let sets = Arc::new(Queue::new(SETS_WAITING_MAX, SETS_WAITING_BYTES_MAX));
-        let questions = Arc::new(Queue::new(QUESTIONS_WAITING_MAX, usize::MAX));
+        let questions = Readers::new(|| backend.reader());
+        let statements = backend.reader().statements();
         let arbiters = Arc::new(Arbiters::default());
         let [exporter, lister] = [backend.reader(), backend.reader()].map(Mutex::new);
-        let readers: Vec<_> = (0..READERS).map(|_| backend.reader()).collect();
         let threads = Mutex::new(Vec::new());
-        let inner = Inner { sets, questions, arbiters, exporter, lister, threads };
+        let inner = Inner { sets, questions, statements, arbiters, exporter, lister, threads };
         let (sets, arbiters) = (Arc::clone(&inner.sets), Arc::clone(&inner.arbiters));
         inner.start("store-writer", move || writer::run(backend, &sets, &arbiters))?;
-        for reader in readers {
-            let (questions, arbiters) = (Arc::clone(&inner.questions), Arc::clone(&inner.arbiters));
-            inner.start("store-reader", move || readers::run(&*reader, &questions, &arbiters))?;
+        for pool in inner.questions.threads() {
+            let arbiters = Arc::clone(&inner.arbiters);
+            inner.start("store-reader", move || pool.run(&arbiters))?;
         }
         Ok(Self { inner: Arc::new(inner), secret: None })
     }
@@ -283,12 +286,18 @@ impl Store {
     /// The question is returned, as in [`Store::write`].
     pub fn query(&self, question: Question) -> Result<(), (Refused, Question)> {
         let arbiter = question.arbiter;
-        self.inner.questions.push(arbiter, 0, question).map_err(|(why, question)| (why.into(), question))
+        let queue = self.inner.questions.queue_for(&question);
+        queue.push(arbiter, 0, question).map_err(|(why, question)| (why.into(), question))
     }
 
     /// The number of waiting write sets and questions.
     pub fn waiting(&self) -> (usize, usize) {
         (self.inner.sets.len(), self.inner.questions.len())
+    }
+
+    /// The number of statements that were sent to the database, for reads and commits. Zero without a database.
+    pub fn statements(&self) -> u64 {
+        self.inner.statements.load(Ordering::Relaxed)
     }
 
     /// Why the engine accepts no more writes, if it has failed: a commit failed, or it panicked. The store must then

@@ -98,6 +98,7 @@ pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
     };
     let mut database =
         PostgresConfig::new(format!("{}?sslmode={mode}", store.url.as_deref().unwrap_or_default()));
+    database.readers = usize::try_from(store.readers).ok().filter(|readers| *readers > 0);
     database.ca_file.clone_from(&store.authority);
     let password = store.password_file.as_deref().map(settings::secret_line).transpose()?;
     database.password = password.map(|password| password.plain.to_string());

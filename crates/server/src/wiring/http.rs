@@ -109,6 +109,14 @@ impl Running {
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
             gauge("stentor_store_write_sets_waiting", "Groups of writes that wait for the store", sets),
             gauge("stentor_store_queries_waiting", "Reads that wait for the store", queries),
+            Metric {
+                kind: Kind::Counter,
+                ..gauge(
+                    "stentor_store_statements_total",
+                    "Statements that were sent to the database, for reads and commits",
+                    administration.store().statements() as usize,
+                )
+            },
         ];
         metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
         metrics.extend(super::uploads::metrics(administration));

@@ -1,12 +1,13 @@
 //! The settings for the connection to the database.
 
 use super::dial::Place;
+use crate::readers::Reading;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -36,6 +37,8 @@ pub struct PostgresConfig {
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
     pub patience: Duration,
+    /// The number of [readers](Reading::readers). `None`: it follows from the number of cores.
+    pub readers: Option<usize>,
 }
 
 impl PostgresConfig {
@@ -49,13 +52,14 @@ impl PostgresConfig {
             ca_file: None,
             schema: "stentor".to_owned(),
             patience: Duration::from_secs(120),
+            readers: None,
         }
     }
 }
 
 impl fmt::Debug for PostgresConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { url, password: _, password_file, is_tls, ca_file, schema, patience } = self;
+        let Self { url, password: _, password_file, is_tls, ca_file, schema, patience, readers } = self;
         let place = url.rsplit_once('@').map_or(&**url, |(_, place)| place);
         f.debug_struct("PostgresConfig")
             .field("place", &place)
@@ -64,6 +68,7 @@ impl fmt::Debug for PostgresConfig {
             .field("ca_file", ca_file)
             .field("schema", schema)
             .field("patience", patience)
+            .field("readers", readers)
             .finish_non_exhaustive()
     }
 }
@@ -128,6 +133,9 @@ pub(super) struct Target {
     pub(super) answer_time: Duration,
     /// The hosts, for messages.
     pub(super) place: String,
+    pub(super) reading: Reading,
+    /// Counts the statements of all lanes and readers.
+    pub(super) statements: Arc<AtomicU64>,
 }
 
 /// The longest time for a statement. Also the longest time for which another one can hold a lock.
@@ -175,6 +183,11 @@ impl Target {
             schema: config.schema.clone(),
             patience: config.patience,
             answer_time: ANSWER_TIME_MAX,
+            reading: Reading {
+                readers: config.readers.unwrap_or_else(|| Reading::default().readers),
+                is_batched: true,
+            },
+            statements: Arc::default(),
             place: hosts(&parsed).iter().map(shown).collect::<Vec<_>>().join(", "),
         })
     }

@@ -6,10 +6,12 @@
 //! - `statement.rs`: the parts of that statement that a batch needs. `fold.rs`, `rows.rs`: turn a batch into
 //!   parameters.
 //! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`: the backend. `register.rs`: leases and the routing table.
+//! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
+//!   fails.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
 //!   `config.rs`: the address and TLS settings. `trouble.rs`: the errors after which a retry makes sense.
 //!
-//! Every lane, reader and handle has its own connection. A member uses six.
+//! Every lane, reader and handle has its own connection, which is opened when it is first needed.
 
 mod config;
 mod dial;
@@ -18,10 +20,12 @@ mod fold;
 mod lane;
 mod migrate;
 mod names;
+mod questions;
 mod reader;
 mod register;
 mod restore;
 mod rows;
+mod select;
 mod session;
 mod statement;
 mod trouble;

@@ -9,7 +9,7 @@ pub(super) use super::trouble::Trouble;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{JoinHandle, yield_now};
@@ -52,6 +52,8 @@ pub(super) struct Live {
     driver: JoinHandle<()>,
     /// True if the database has sent a warning since the last check.
     is_warned: Arc<AtomicBool>,
+    /// Counts the prepared statements that are run. `None` for the register, which neither reads nor commits rows.
+    count: Option<Arc<AtomicU64>>,
 }
 
 /// True if a warning of the database may mean that a commit is not safe. One warning is ignored: when transaction
@@ -62,7 +64,7 @@ fn warns(severity: Option<Severity>, routine: Option<&str>) -> bool {
 }
 
 impl Live {
-    fn new((client, mut connection): Opened) -> Self {
+    fn new((client, mut connection): Opened, count: Option<Arc<AtomicU64>>) -> Self {
         let is_warned = Arc::new(AtomicBool::new(false));
         let warn = Arc::clone(&is_warned);
         let driver = tokio::spawn(async move {
@@ -78,7 +80,7 @@ impl Live {
                 }
             }
         });
-        Self { client, statements: HashMap::new(), driver, is_warned }
+        Self { client, statements: HashMap::new(), driver, is_warned, count }
     }
 
     /// Closes the connection. The server learns of it, unless it does not answer. So an unfinished transaction ends,
@@ -93,8 +95,11 @@ impl Live {
         }
     }
 
-    /// A prepared statement. Each connection prepares it once.
+    /// A prepared statement, which the caller runs once. Each connection prepares it once.
     pub(super) async fn prepared(&mut self, sql: &'static str) -> Result<Statement, Error> {
+        if let Some(count) = &self.count {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
         if let Some(statement) = self.statements.get(sql) {
             return Ok(statement.clone());
         }
@@ -209,7 +214,8 @@ impl Pause {
 
 async fn connect(target: &Target, purpose: Purpose) -> Result<Live, Trouble> {
     let connecting = async {
-        let live = Live::new(dial::connect(target).await?);
+        let count = (purpose != Purpose::Register).then(|| Arc::clone(&target.statements));
+        let live = Live::new(dial::connect(target).await?, count);
         settle(&live.client, target, purpose).await.map_err(|error| Trouble::from(&error))?;
         Ok(live)
     };

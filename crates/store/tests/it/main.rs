@@ -20,6 +20,7 @@ mod model;
 mod owners;
 mod postgres;
 mod power;
+mod readers;
 mod registers;
 mod standby;
 mod sync;

@@ -1,0 +1,313 @@
+//! One statement for many queries, of any owners and kinds. A statement sees one state of the database, so it needs no
+//! transaction.
+//!
+//! The statement has a part for each kind of query that is asked. Each part gets its queries as arrays, and reads one
+//! range of an index for each. Parts without queries are left out, because they would cost the database time.
+
+use super::names;
+use bytes::Bytes;
+use std::sync::OnceLock;
+use stentor_engine::{Key, LogId, LogRow, Query, Record, Rows};
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Error, Row};
+
+/// A kind of query. Its number is its place in [`PARTS`].
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    Records,
+    Forward,
+    Backward,
+    ContactForward,
+    ContactBackward,
+    Open,
+    Tail,
+}
+
+/// A column of the queries of one kind.
+#[derive(Clone, Copy, Debug)]
+enum Column {
+    /// The number of the query in the statement.
+    Ix,
+    Owner,
+    /// The most rows.
+    Most,
+    /// A collection, or a contact.
+    Name,
+    /// The first and the last key.
+    First,
+    Last,
+    /// The ids before the first entry and after the last.
+    After,
+    Before,
+}
+
+use Column::{After, Before, First, Ix, Last, Most, Name, Owner};
+
+const ENTRY: &str = "NULL::bytea, NULL::bytea, id, value";
+
+/// For each kind: the columns of its queries `q`, those of its rows, and where the rows of one query are. All rows
+/// have a key, a long key, a number and a value.
+const PARTS: [(&[Column], &str, &str); 7] = [
+    (
+        &[Ix, Owner, Most, Name, First, Last],
+        "key, long_key, version, value",
+        "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key <= q.last \
+         ORDER BY key LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, After, Before],
+        ENTRY,
+        "log WHERE owner = q.owner AND id > q.after AND id < q.before ORDER BY id LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, After, Before],
+        ENTRY,
+        "log WHERE owner = q.owner AND id > q.after AND id < q.before ORDER BY id DESC LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, Name, After, Before],
+        ENTRY,
+        "log WHERE owner = q.owner AND contact = q.name AND id > q.after AND id < q.before \
+         ORDER BY contact, id LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, Name, After, Before],
+        ENTRY,
+        "log WHERE owner = q.owner AND contact = q.name AND id > q.after AND id < q.before \
+         ORDER BY contact DESC, id DESC LIMIT q.most",
+    ),
+    // A record has the ranges of open entries, in the format of `stentor_engine::OpenRuns`.
+    (
+        &[Ix, Owner, Most],
+        ENTRY,
+        "jsonb_array_elements(coalesce((\
+             SELECT convert_from(value, 'UTF8')::jsonb -> 'runs' FROM records \
+             WHERE owner = q.owner AND collection = 'log' AND key = 'open'\
+         ), '[[0, 9223372036854775807]]')) AS runs(run) CROSS JOIN LATERAL (\
+             SELECT id, value FROM log \
+             WHERE owner = q.owner AND id >= (run ->> 0)::bigint AND id <= (run ->> 1)::bigint \
+             ORDER BY id LIMIT q.most\
+         ) AS entries ORDER BY id LIMIT q.most",
+    ),
+    (&[Ix, Owner], "NULL::bytea, NULL::bytea, tail, NULL::bytea", "owners WHERE owner = q.owner LIMIT 1"),
+];
+
+/// The statement for each set of kinds, by its bits.
+static STATEMENTS: [OnceLock<String>; 1 << PARTS.len()] = [const { OnceLock::new() }; 1 << PARTS.len()];
+
+/// Greater than any stored key, since UTF-8 has no such byte.
+const AFTER_ALL_KEYS: u8 = 0xff;
+
+impl Column {
+    fn name_and_type(self) -> (&'static str, &'static str) {
+        match self {
+            Ix => ("ix", "integer"),
+            Owner => ("owner", "bytea"),
+            Most => ("most", "bigint"),
+            Name => ("name", "bytea"),
+            First => ("first", "bytea"),
+            Last => ("last", "bytea"),
+            After => ("after", "bigint"),
+            Before => ("before", "bigint"),
+        }
+    }
+}
+
+/// The queries of one kind. Only the columns of that kind are filled.
+#[derive(Debug, Default)]
+struct Columns {
+    ix: Vec<i32>,
+    owner: Vec<Vec<u8>>,
+    most: Vec<i64>,
+    name: Vec<Vec<u8>>,
+    first: Vec<Vec<u8>>,
+    last: Vec<Vec<u8>>,
+    after: Vec<i64>,
+    before: Vec<i64>,
+}
+
+impl Columns {
+    fn get(&self, column: Column) -> &(dyn ToSql + Sync) {
+        match column {
+            Ix => &self.ix,
+            Owner => &self.owner,
+            Most => &self.most,
+            Name => &self.name,
+            First => &self.first,
+            Last => &self.last,
+            After => &self.after,
+            Before => &self.before,
+        }
+    }
+}
+
+/// The rows that a query reads.
+enum Range<'a> {
+    /// Records of a collection, from the first key to the last.
+    Keys(&'a str, Vec<u8>, Vec<u8>),
+    /// Entries between two ids, of one contact or of all.
+    Ids(Option<&'a str>, LogId, LogId),
+    Whole,
+}
+
+/// The kind of a query, its range, and its limit.
+fn described(query: &Query) -> (Kind, Range<'_>, u32) {
+    match query {
+        Query::Record { collection, key } => {
+            let key = names::key(key).into_owned();
+            (Kind::Records, Range::Keys(collection.0, key.clone(), key), 1)
+        }
+        Query::Records { collection, after, limit } => {
+            // Appending a zero byte gives the next string in order.
+            let first = after.as_ref().map(|after| [&*names::key(after), &[0]].concat());
+            (
+                Kind::Records,
+                Range::Keys(collection.0, first.unwrap_or_default(), vec![AFTER_ALL_KEYS]),
+                *limit,
+            )
+        }
+        Query::LogAfter { after, limit } => (Kind::Forward, Range::Ids(None, *after, LogId::END), *limit),
+        Query::LogBefore { before, limit } => {
+            (Kind::Backward, Range::Ids(None, LogId(0), before.unwrap_or(LogId::END)), *limit)
+        }
+        Query::LogBetween { contact, after, before, is_backward, limit } => {
+            let kind = match (contact.is_some(), is_backward) {
+                (false, false) => Kind::Forward,
+                (false, true) => Kind::Backward,
+                (true, false) => Kind::ContactForward,
+                (true, true) => Kind::ContactBackward,
+            };
+            (kind, Range::Ids(contact.as_deref(), *after, *before), *limit)
+        }
+        Query::LogOpen { limit } => (Kind::Open, Range::Whole, *limit),
+        Query::Tail => (Kind::Tail, Range::Whole, 1),
+    }
+}
+
+/// The statement for some questions, each an owner with its queries.
+pub(super) struct Select<'a> {
+    questions: &'a [(Key, Vec<Query>)],
+    parts: [Columns; PARTS.len()],
+}
+
+impl<'a> Select<'a> {
+    pub(super) fn of(questions: &'a [(Key, Vec<Query>)]) -> Self {
+        let mut parts: [Columns; PARTS.len()] = Default::default();
+        let mut numbers = 0..;
+        for (owner, queries) in questions {
+            let (kind, address) = owner.parts();
+            let name = names::name(kind, address);
+            let owner = names::owner(&name);
+            for (query, ix) in queries.iter().zip(&mut numbers) {
+                let (kind, range, limit) = described(query);
+                let Some(columns) = parts.get_mut(kind as usize) else { continue };
+                columns.ix.push(ix);
+                columns.owner.push(owner.to_vec());
+                columns.most.push(limit.into());
+                match range {
+                    Range::Keys(collection, first, last) => {
+                        columns.name.push(collection.into());
+                        columns.first.push(first);
+                        columns.last.push(last);
+                    }
+                    Range::Ids(contact, after, before) => {
+                        columns.name.extend(contact.map(Vec::from));
+                        columns.after.push(i64::try_from(after.0).unwrap_or(i64::MAX));
+                        columns.before.push(i64::try_from(before.0).unwrap_or(i64::MAX));
+                    }
+                    Range::Whole => {}
+                }
+            }
+        }
+        Self { questions, parts }
+    }
+
+    /// The statement. `None` if there is no query.
+    pub(super) fn statement(&self) -> Option<&'static str> {
+        let kinds = self.parts.iter().rev().fold(0, |bits, part| bits * 2 + usize::from(!part.ix.is_empty()));
+        let statement = STATEMENTS.get(kinds).filter(|_| kinds > 0)?;
+        Some(statement.get_or_init(|| render(kinds)))
+    }
+
+    /// The parameters of that statement.
+    pub(super) fn parameters(&self) -> Vec<&(dyn ToSql + Sync)> {
+        let asked = self.parts.iter().zip(&PARTS).filter(|(part, _)| !part.ix.is_empty());
+        asked.flat_map(|(part, (columns, ..))| columns.iter().map(|column| part.get(*column))).collect()
+    }
+
+    /// The answers to each question, from the rows of the statement.
+    ///
+    /// # Errors
+    /// A column has another type than this program gave it.
+    pub(super) fn answers(&self, rows: &[Row]) -> Result<Vec<Vec<Rows>>, Error> {
+        let mut found: Vec<Vec<&Row>> = vec![Vec::new(); self.parts.iter().map(|part| part.ix.len()).sum()];
+        for row in rows {
+            let ix = row.try_get::<_, i32>(0)?.unsigned_abs() as usize;
+            found.get_mut(ix).into_iter().for_each(|rows| rows.push(row));
+        }
+        let mut found = found.into_iter();
+        let answers = |(_, queries): &(Key, Vec<Query>)| {
+            queries.iter().zip(&mut found).map(|(query, rows)| answer(query, rows)).collect()
+        };
+        self.questions.iter().map(answers).collect()
+    }
+}
+
+fn render(kinds: usize) -> String {
+    let mut numbers = 1..;
+    let asked = PARTS.iter().enumerate().filter(|(at, _)| kinds & (1 << at) != 0);
+    let part = |(_, (columns, row, source)): (usize, &(&[Column], &str, &str))| {
+        let columns = || columns.iter().map(|column| column.name_and_type());
+        let arrays: Vec<String> =
+            columns().zip(&mut numbers).map(|((_, of), n)| format!("${n}::{of}[]")).collect();
+        let names: Vec<&str> = columns().map(|(name, _)| name).collect();
+        let (arrays, names) = (arrays.join(", "), names.join(", "));
+        format!(
+            "SELECT q.ix, r.* FROM unnest({arrays}) AS q({names}) \
+             CROSS JOIN LATERAL (SELECT {row} FROM {source}) AS r(key, long_key, number, value)"
+        )
+    };
+    asked.map(part).collect::<Vec<_>>().join(" UNION ALL ")
+}
+
+/// The answer to a query. The statement promises no order of its rows, so they are sorted here.
+fn answer(query: &Query, mut rows: Vec<&Row>) -> Result<Rows, Error> {
+    let (kind, ..) = described(query);
+    Ok(match kind {
+        Kind::Records if matches!(query, Query::Record { .. }) => {
+            Rows::Record(rows.pop().map(record).transpose()?)
+        }
+        Kind::Records => {
+            rows.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
+            Rows::Records(rows.into_iter().map(record).collect::<Result<_, _>>()?)
+        }
+        Kind::Tail => Rows::Tail(LogId(rows.pop().map_or(Ok(0), number)?)),
+        Kind::Forward | Kind::ContactForward | Kind::Open | Kind::Backward | Kind::ContactBackward => {
+            let mut entries = rows.into_iter().map(entry).collect::<Result<Vec<_>, _>>()?;
+            entries.sort_unstable_by_key(|entry| entry.id);
+            if matches!(kind, Kind::Backward | Kind::ContactBackward) {
+                entries.reverse();
+            }
+            Rows::Log(entries)
+        }
+    })
+}
+
+fn record(row: &Row) -> Result<Record, Error> {
+    let (short, long): (&[u8], Option<&[u8]>) = (row.try_get(1)?, row.try_get(2)?);
+    // Stored keys are always valid strings.
+    let key = String::from_utf8_lossy(long.unwrap_or(short)).into();
+    Ok(Record { key, version: number(row)?, value: value(row)? })
+}
+
+fn entry(row: &Row) -> Result<LogRow, Error> {
+    Ok(LogRow { id: LogId(number(row)?), value: value(row)? })
+}
+
+fn number(row: &Row) -> Result<u64, Error> {
+    row.try_get(3).map(i64::unsigned_abs)
+}
+
+fn value(row: &Row) -> Result<Bytes, Error> {
+    row.try_get(4).map(Bytes::copy_from_slice)
+}

@@ -1,0 +1,128 @@
+//! Readers that ask many questions together, and several at a time.
+
+use crate::engines::*;
+use crate::postgres::{Server, Sql, until};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+use stentor_engine::{Expect, Key, LOG, OPEN, Query, Rows};
+use stentor_store::limits::LOOKUPS_TOGETHER_MAX;
+use stentor_store::postgres::{Postgres, PostgresConfig};
+use stentor_store::{Engine, Question, Store};
+
+/// Only against hanging.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// Writes rows that differ for each owner. Returns the owners, each with queries of all kinds.
+fn filled(bench: &mut Bench, owners: u64) -> Vec<(Key, Vec<Query>)> {
+    let owner = |n: u64| user(&format!("{n}@example.org"));
+    let rows = |n: u64| {
+        let contacts = (0..n % 5).map(|at| put(ROSTER, &format!("c{at}"), &format!("{n}"), Expect::Any));
+        let entries = (1..=n % 7).map(|id| append_of(id, (id % 2 == 1).then_some("odd"), &format!("{n}")));
+        let runs = n.is_multiple_of(3).then(|| open(&[(1, 2), (4, 9)]));
+        set(&owner(n), contacts.chain(entries).chain(runs).collect())
+    };
+    assert_eq!(bench.commit((1..=owners).map(rows).collect()), []);
+    let queries = |n: u64| {
+        let mut queries = vec![
+            record(ROSTER, "c1"),
+            records(ROSTER, None, 9),
+            records(ROSTER, Some("c0"), 2),
+            after(1, 3),
+            before(None, 2),
+            between(Some("odd"), (0, 9), false, 2),
+            between(Some("odd"), (0, 9), true, 2),
+            Query::LogOpen { limit: 4 },
+            Query::Tail,
+        ];
+        queries.rotate_left(n as usize % 9);
+        queries.truncate(n as usize % 11);
+        queries
+    };
+    (1..=owners).map(|n| (owner(n), queries(n))).collect()
+}
+
+/// The answers, and the number of statements that they took.
+fn together(bench: &mut Bench, asked: &[(Key, Vec<Query>)]) -> (Vec<Vec<Rows>>, u64) {
+    let reader = bench.backend().reader();
+    let count = || reader.statements().load(std::sync::atomic::Ordering::Relaxed);
+    let (before, mut answers) = (count(), vec![None; asked.len()]);
+    reader.query_all(asked, &mut |at, rows| assert!(answers[at].replace(rows).is_none(), "answered twice"));
+    (answers.into_iter().map(Option::unwrap).collect(), count() - before)
+}
+
+#[test]
+fn many_owners_are_read_by_one_statement() {
+    let Some(server) = Server::shared() else { return };
+    for owners in [1, 10, 100] {
+        let (mut postgres, mut memory) = (Bench::postgres(server), Bench::new(Engine::Memory));
+        let asked = filled(&mut postgres, owners);
+        filled(&mut memory, owners);
+        assert_eq!(together(&mut postgres, &asked), (together(&mut memory, &asked).0, 1), "{owners} owners");
+    }
+}
+
+#[test]
+fn damaged_owner_does_not_fail_the_others() {
+    let Some(server) = Server::shared() else { return };
+    let mut bench = Bench::postgres(server);
+    let mut asked = filled(&mut bench, 12);
+    let (expected, _) = together(&mut bench, &asked);
+    let damaged = user("damaged@example.org");
+    bench.write(&damaged, vec![put(LOG, OPEN, "no JSON", Expect::Any)]);
+    asked.insert(5, (damaged, vec![Query::LogOpen { limit: 9 }]));
+    let (mut answers, _) = together(&mut bench, &asked);
+    assert!(matches!(answers.remove(5)[..], [Rows::Failed(_)]));
+    assert_eq!(answers, expected);
+}
+
+/// A store with these readers, whose reads of logs wait until the returned connection commits.
+fn with_locked_log(server: &Server, readers: usize) -> (Store, Sql, impl Fn() -> i64) {
+    let config = PostgresConfig { readers: Some(readers), ..server.config() };
+    let store = Store::over(Postgres::open(&config).unwrap().alone().unwrap()).unwrap();
+    let (lock, watch, log) =
+        (Sql::new(&server.url), Sql::new(&server.url), format!("\"{}\".log", config.schema));
+    lock.run(&format!("BEGIN; LOCK TABLE {log}"));
+    let waiting = format!("SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = '{log}'::regclass");
+    (store, lock, move || watch.number(&waiting))
+}
+
+fn ask(store: &Store, name: &str, query: Query) -> Receiver<Vec<Rows>> {
+    let (answer, answered) = channel();
+    let (owner, reply) =
+        (user(&format!("{name}@example.org")), Box::new(move |rows| drop(answer.send(rows))));
+    assert!(store.query(Question { arbiter: 0, owner, queries: vec![query], reply }).is_ok());
+    answered
+}
+
+#[test]
+fn waiting_questions_share_their_statements() {
+    let Some(server) = Server::shared() else { return };
+    for batches in [1, 8] {
+        let (store, lock, blocked) = with_locked_log(server, 1);
+        let first = ask(&store, "first", after(0, 1));
+        until("the reader waits", || blocked() == 1);
+        let names = 0..batches * LOOKUPS_TOGETHER_MAX;
+        let answers: Vec<_> = names.map(|n| ask(&store, &n.to_string(), Query::Tail)).collect();
+        lock.run("COMMIT");
+        assert_eq!(first.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
+        answers.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_tail(0)])));
+        assert_eq!(store.statements(), 1 + batches as u64);
+        store.close();
+    }
+}
+
+#[test]
+fn slow_searches_and_loads_delay_no_login() {
+    let Some(server) = Server::shared() else { return };
+    let (store, lock, blocked) = with_locked_log(server, 2);
+    let search = |n: u32| ask(&store, &n.to_string(), between(None, (0, 9), true, 51));
+    let mut slow: Vec<_> = (0..100).map(search).collect();
+    slow.push(ask(&store, "large", after(0, 1)));
+    until("a search and a load wait", || blocked() == 2);
+    let login = ask(&store, "juliet", record(ROSTER, "credentials"));
+    assert_eq!(login.recv_timeout(DEADLINE), Ok(vec![Rows::Record(None)]));
+    assert!(slow.iter().all(|answer| answer.try_recv().is_err()));
+    lock.run("COMMIT");
+    slow.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])])));
+    store.close();
+}
