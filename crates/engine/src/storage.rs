@@ -152,6 +152,26 @@ pub enum Query {
         /// At most this many.
         limit: u32,
     },
+    /// Records whose names are greater than `after` and less than `before`: [`Rows::Records`].
+    RecordsBetween {
+        /// The collection.
+        collection: Collection,
+        /// Only those after this name.
+        after: Option<Box<str>>,
+        /// Only those before this name.
+        before: Option<Box<str>>,
+        /// True if the last names come first.
+        is_backward: bool,
+        /// At most this many.
+        limit: u32,
+    },
+    /// Those of the named records that exist, in the order of `keys`: [`Rows::Records`].
+    RecordsNamed {
+        /// The collection.
+        collection: Collection,
+        /// The names of the records.
+        keys: Vec<Box<str>>,
+    },
     /// Entries of the log with an id greater than `after`, oldest first: [`Rows::Log`].
     LogAfter {
         /// The id before the first.
@@ -213,7 +233,7 @@ pub struct LogRow {
 pub enum Rows {
     /// To [`Query::Record`].
     Record(Option<Record>),
-    /// To [`Query::Records`].
+    /// To the queries of several records.
     Records(Vec<Record>),
     /// To the queries of a log.
     Log(Vec<LogRow>),

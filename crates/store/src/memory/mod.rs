@@ -198,6 +198,23 @@ impl Stored {
                 let wanted = names.filter(|(key, _)| after.as_ref().is_none_or(|after| *key > after));
                 Rows::Records(wanted.take(*limit as usize).map(|(key, stored)| record(key, stored)).collect())
             }
+            Query::RecordsBetween { collection, after, before, is_backward, limit } => {
+                let is_empty =
+                    after.as_ref().zip(before.as_ref()).is_some_and(|(after, before)| after >= before);
+                let [start, end] =
+                    [after, before].map(|key| key.as_deref().map_or(Bound::Unbounded, Bound::Excluded));
+                let names = self.collections.get(collection.0).filter(|_| !is_empty).into_iter();
+                let found = names.flat_map(|names| names.range::<str, _>((start, end)));
+                let found = found.map(|(key, stored)| record(key, stored));
+                Rows::Records(match is_backward {
+                    true => found.rev().take(*limit as usize).collect(),
+                    false => found.take(*limit as usize).collect(),
+                })
+            }
+            Query::RecordsNamed { collection, keys } => {
+                let names = self.collections.get(collection.0);
+                Rows::Records(keys.iter().filter_map(|key| Some(record(key, names?.get(key)?))).collect())
+            }
             Query::LogAfter { after, limit } => {
                 let entries = self.log.range((Bound::Excluded(*after), Bound::Unbounded)).map(log_row);
                 Rows::Log(entries.take(*limit as usize).collect())

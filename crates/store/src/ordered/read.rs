@@ -11,17 +11,17 @@ use stentor_engine::{Collection, LOG, LogId, LogRow, OPEN, QUIET, Query, Record,
 /// The answer to one question.
 pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows, Fault> {
     match query {
-        Query::Record { collection, key } => {
-            let row = view.get(&keys.row(Place::Record(collection.0, key)))?;
-            let record = |(version, value)| Record { key: key.clone(), version, value };
-            let stored = row.map(|row| layout::read_record(&row)).transpose()?;
-            Ok(Rows::Record(stored.map(record)))
-        }
+        Query::Record { collection, key } => record(view, keys, *collection, key).map(Rows::Record),
         Query::Records { collection, after, limit } => {
-            let first = keys.row(Place::Record(collection.0, after.as_deref().unwrap_or_default()));
-            let end = layout::after_prefix(keys.row(Place::Record(collection.0, "")));
-            let start = if after.is_some() { Bound::Excluded(&*first) } else { Bound::Included(&*first) };
-            records(view, (start, Bound::Excluded(&end)), *limit).map(Rows::Records)
+            records(view, keys, *collection, (after.as_deref(), None), Order::Up, *limit).map(Rows::Records)
+        }
+        Query::RecordsBetween { collection, after, before, is_backward, limit } => {
+            let between = (after.as_deref(), before.as_deref());
+            records(view, keys, *collection, between, order(*is_backward), *limit).map(Rows::Records)
+        }
+        Query::RecordsNamed { collection, keys: names } => {
+            let found = names.iter().filter_map(|name| record(view, keys, *collection, name).transpose());
+            found.collect::<Result<_, _>>().map(Rows::Records)
         }
         Query::LogAfter { after, limit } => {
             let (first, last) = (keys.row(Place::Log(*after)), keys.row(Place::Log(LogId(u64::MAX))));
@@ -95,9 +95,30 @@ fn id(view: &impl View, key: &[u8]) -> Result<Option<LogId>, Fault> {
     view.get(key)?.map(|row| layout::read_id(&row)).transpose()
 }
 
-fn records(view: &impl View, span: Span<'_>, limit: u32) -> Result<Vec<Record>, Fault> {
+fn record(view: &impl View, keys: &Keys, collection: Collection, key: &str) -> Result<Option<Record>, Fault> {
+    let row = view.get(&keys.row(Place::Record(collection.0, key)))?;
+    let stored = row.map(|row| layout::read_record(&row)).transpose()?;
+    Ok(stored.map(|(version, value)| Record { key: key.into(), version, value }))
+}
+
+fn records(
+    view: &impl View,
+    keys: &Keys,
+    collection: Collection,
+    (after, before): (Option<&str>, Option<&str>),
+    order: Order,
+    limit: u32,
+) -> Result<Vec<Record>, Fault> {
+    let row = |name| keys.row(Place::Record(collection.0, name));
+    let first = row(after.unwrap_or_default());
+    let end = before.map_or_else(|| layout::after_prefix(row("")), row);
+    let start = if after.is_some() { Bound::Excluded(&*first) } else { Bound::Included(&*first) };
+    let span = (start, Bound::Excluded(&*end));
     let mut found = Vec::new();
-    at_most(view, span, Order::Up, limit, |key, row| {
+    if is_empty(span) {
+        return Ok(found);
+    }
+    at_most(view, span, order, limit, |key, row| {
         let (_, Place::Record(_, name)) = layout::parse(key)? else {
             return Err(Fault::Corrupt("a row that is no record among records"));
         };

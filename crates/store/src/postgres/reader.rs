@@ -18,6 +18,16 @@ const RECORD: &str =
     "SELECT key, long_key, version, value FROM records WHERE owner = $1 AND collection = $2 AND key = $3";
 const RECORDS: &str = "SELECT key, long_key, version, value FROM records \
                        WHERE owner = $1 AND collection = $2 AND key >= $3 ORDER BY key LIMIT $4";
+const RECORDS_BETWEEN: &str = "SELECT key, long_key, version, value FROM records \
+    WHERE owner = $1 AND collection = $2 AND key >= $3 AND key < $4 ORDER BY key LIMIT $5";
+const RECORDS_BETWEEN_BACK: &str = "SELECT key, long_key, version, value FROM records \
+    WHERE owner = $1 AND collection = $2 AND key >= $3 AND key < $4 ORDER BY key DESC LIMIT $5";
+/// One look-up for each name. With `= ANY`, the planner may read the whole collection, since most are small.
+const RECORDS_NAMED: &str = "SELECT found.* FROM unnest($3::bytea[]) WITH ORDINALITY AS named (name, place) \
+    CROSS JOIN LATERAL (\
+        SELECT key, long_key, version, value FROM records \
+        WHERE owner = $1 AND collection = $2 AND key = named.name LIMIT 1\
+    ) AS found ORDER BY named.place";
 const LOG_AFTER: &str = "SELECT id, value FROM log WHERE owner = $1 AND id > $2 ORDER BY id LIMIT $3";
 const LOG_BEFORE: &str = "SELECT id, value FROM log WHERE owner = $1 AND id < $2 ORDER BY id DESC LIMIT $3";
 const BETWEEN: &str =
@@ -175,6 +185,18 @@ impl<'a> Asked<'a> {
                 let from: Parameter<'a> = Box::new(from.unwrap_or_default());
                 (RECORDS, vec![Box::new(collection.0.as_bytes()), from, Box::new(i64::from(*limit))])
             }
+            Query::RecordsBetween { collection, after, before, is_backward, limit } => {
+                let from = after.as_ref().map(|after| [&*names::key(after), &[0]].concat());
+                // No text begins with this byte.
+                let end = before.as_ref().map_or(Cow::Borrowed(&[0xff][..]), |before| names::key(before));
+                let (from, limit) = (Box::new(from.unwrap_or_default()), Box::new(i64::from(*limit)));
+                let sql = if *is_backward { RECORDS_BETWEEN_BACK } else { RECORDS_BETWEEN };
+                (sql, vec![Box::new(collection.0.as_bytes()), from, bytes(end), limit])
+            }
+            Query::RecordsNamed { collection, keys } => {
+                let keys: Vec<Cow<'a, [u8]>> = keys.iter().map(|key| names::key(key)).collect();
+                (RECORDS_NAMED, vec![Box::new(collection.0.as_bytes()), Box::new(keys)])
+            }
             Query::LogAfter { after, limit } => {
                 let after = i64::try_from(after.0).unwrap_or(i64::MAX);
                 (LOG_AFTER, vec![Box::new(after), Box::new(i64::from(*limit))])
@@ -242,7 +264,9 @@ async fn answers(live: &mut Live, asked: &[Asked<'_>]) -> Result<Vec<Vec<Row>>, 
 fn read(query: &Query, rows: &[Row]) -> Rows {
     let read = match query {
         Query::Record { .. } => rows.first().map(record).transpose().map(Rows::Record),
-        Query::Records { .. } => rows.iter().map(record).collect::<Result<_, _>>().map(Rows::Records),
+        Query::Records { .. } | Query::RecordsBetween { .. } | Query::RecordsNamed { .. } => {
+            rows.iter().map(record).collect::<Result<_, _>>().map(Rows::Records)
+        }
         Query::LogAfter { .. }
         | Query::LogBefore { .. }
         | Query::LogBetween { .. }

@@ -176,6 +176,16 @@ fn check_answers(bench: &mut Bench, model: &Memory) -> Result<(), TestCaseError>
     for collection in COLLECTIONS {
         queries.extend([records(collection, None, 9), records(collection, Some("a"), 2)]);
         queries.extend(NAMES.map(|name| record(collection, name)));
+        queries.push(Query::RecordsNamed { collection, keys: NAMES.map(Into::into).into() });
+        for (after, before, is_backward, limit) in [
+            (None, None, true, 2),
+            (None, Some("aa"), true, 9),
+            (Some(""), Some("b"), false, 2),
+            (Some("b"), Some("a"), false, 9),
+        ] {
+            let (after, before) = (after.map(Into::into), before.map(Into::into));
+            queries.push(Query::RecordsBetween { collection, after, before, is_backward, limit });
+        }
     }
     let reader = bench.backend().reader();
     for owner in OWNERS.map(user) {
