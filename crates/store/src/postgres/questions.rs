@@ -59,7 +59,9 @@ fn attempt(
     questions: &[(Key, Vec<Query>)],
 ) -> Result<Vec<Vec<Rows>>, Trouble> {
     let select = Select::of(questions);
-    let Some(sql) = select.statement() else { return Ok(vec![Vec::new(); questions.len()]) };
+    let Some(sql) = select.statement() else {
+        return select.answers(&[]).map_err(|error| Trouble::from(&error));
+    };
     session.run(target.answer_time, async |live| {
         let statement = live.prepared(sql).await?;
         select.answers(&live.client.query(&statement, &select.parameters()).await?)

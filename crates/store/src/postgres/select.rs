@@ -1,20 +1,22 @@
 //! One statement for many queries, of any owners and kinds. A statement sees one state of the database, so it needs no
 //! transaction.
 //!
-//! The statement has a part for each kind of query that is asked. Each part gets its queries as arrays, and reads one
-//! range of an index for each. Parts without queries are left out, because they would cost the database time.
+//! A query is one *read*, or one for each record that it names. A read takes one range of an index. The statement has a
+//! part for each kind of read, which gets its reads as arrays. Parts without reads are left out, because they would
+//! cost the database time.
 
 use super::names;
 use bytes::Bytes;
 use std::sync::OnceLock;
-use stentor_engine::{Key, LogId, LogRow, Query, Record, Rows};
+use stentor_engine::{Collection, Key, LogId, LogRow, Query, Record, Rows};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Error, Row};
 
-/// A kind of query. Its number is its place in [`PARTS`].
+/// A kind of read. Its number is its place in [`PARTS`].
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Records,
+    RecordsBackward,
     Forward,
     Backward,
     ContactForward,
@@ -23,36 +25,42 @@ enum Kind {
     Tail,
 }
 
-/// A column of the queries of one kind.
+/// A column of the reads of one kind.
 #[derive(Clone, Copy, Debug)]
 enum Column {
-    /// The number of the query in the statement.
+    /// The number of the read in the statement.
     Ix,
     Owner,
     /// The most rows.
     Most,
     /// A collection, or a contact.
     Name,
-    /// The first and the last key.
+    /// The first key, and the first one after the range.
     First,
-    Last,
+    End,
     /// The ids before the first entry and after the last.
     After,
     Before,
 }
 
-use Column::{After, Before, First, Ix, Last, Most, Name, Owner};
+use Column::{After, Before, End, First, Ix, Most, Name, Owner};
 
 const ENTRY: &str = "NULL::bytea, NULL::bytea, id, value";
 
-/// For each kind: the columns of its queries `q`, those of its rows, and where the rows of one query are. All rows
+/// For each kind: the columns of its reads `q`, those of its rows, and where the rows of one read are. All rows
 /// have a key, a long key, a number and a value.
-const PARTS: [(&[Column], &str, &str); 7] = [
+const PARTS: [(&[Column], &str, &str); 8] = [
     (
-        &[Ix, Owner, Most, Name, First, Last],
+        &[Ix, Owner, Most, Name, First, End],
         "key, long_key, version, value",
-        "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key <= q.last \
+        "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key < q.stop \
          ORDER BY key LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, Name, First, End],
+        "key, long_key, version, value",
+        "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key < q.stop \
+         ORDER BY key DESC LIMIT q.most",
     ),
     (
         &[Ix, Owner, Most, After, Before],
@@ -106,14 +114,14 @@ impl Column {
             Most => ("most", "bigint"),
             Name => ("name", "bytea"),
             First => ("first", "bytea"),
-            Last => ("last", "bytea"),
+            End => ("stop", "bytea"),
             After => ("after", "bigint"),
             Before => ("before", "bigint"),
         }
     }
 }
 
-/// The queries of one kind. Only the columns of that kind are filled.
+/// The reads of one kind. Only the columns of that kind are filled.
 #[derive(Debug, Default)]
 struct Columns {
     ix: Vec<i32>,
@@ -121,12 +129,31 @@ struct Columns {
     most: Vec<i64>,
     name: Vec<Vec<u8>>,
     first: Vec<Vec<u8>>,
-    last: Vec<Vec<u8>>,
+    end: Vec<Vec<u8>>,
     after: Vec<i64>,
     before: Vec<i64>,
 }
 
 impl Columns {
+    fn push(&mut self, ix: i32, owner: &[u8], range: Range<'_>, limit: u32) {
+        self.ix.push(ix);
+        self.owner.push(owner.into());
+        self.most.push(limit.into());
+        match range {
+            Range::Keys(collection, first, end) => {
+                self.name.push(collection.into());
+                self.first.push(first);
+                self.end.push(end);
+            }
+            Range::Ids(contact, after, before) => {
+                self.name.extend(contact.map(Vec::from));
+                self.after.push(i64::try_from(after.0).unwrap_or(i64::MAX));
+                self.before.push(i64::try_from(before.0).unwrap_or(i64::MAX));
+            }
+            Range::Whole => {}
+        }
+    }
+
     fn get(&self, column: Column) -> &(dyn ToSql + Sync) {
         match column {
             Ix => &self.ix,
@@ -134,41 +161,55 @@ impl Columns {
             Most => &self.most,
             Name => &self.name,
             First => &self.first,
-            Last => &self.last,
+            End => &self.end,
             After => &self.after,
             Before => &self.before,
         }
     }
 }
 
-/// The rows that a query reads.
+/// The rows of a read.
 enum Range<'a> {
-    /// Records of a collection, from the first key to the last.
+    /// Records of a collection, from the first key to before the second.
     Keys(&'a str, Vec<u8>, Vec<u8>),
     /// Entries between two ids, of one contact or of all.
     Ids(Option<&'a str>, LogId, LogId),
     Whole,
 }
 
-/// The kind of a query, its range, and its limit.
-fn described(query: &Query) -> (Kind, Range<'_>, u32) {
+impl Range<'_> {
+    fn of_key(collection: Collection, key: &str) -> Self {
+        Self::Keys(collection.0, names::key(key).into_owned(), following(key))
+    }
+
+    fn between_keys(collection: Collection, after: Option<&str>, before: Option<&str>) -> Self {
+        let end = before.map_or_else(|| vec![AFTER_ALL_KEYS], |before| names::key(before).into_owned());
+        Self::Keys(collection.0, after.map(following).unwrap_or_default(), end)
+    }
+}
+
+/// The next key in order: the same with a zero byte.
+fn following(key: &str) -> Vec<u8> {
+    [&*names::key(key), &[0]].concat()
+}
+
+/// Passes each read of a query to `read`, with its kind and its limit.
+fn reads<'a>(query: &'a Query, mut read: impl FnMut(Kind, Range<'a>, u32)) {
     match query {
-        Query::Record { collection, key } => {
-            let key = names::key(key).into_owned();
-            (Kind::Records, Range::Keys(collection.0, key.clone(), key), 1)
+        Query::Record { collection, key } => read(Kind::Records, Range::of_key(*collection, key), 1),
+        Query::RecordsNamed { collection, keys } => {
+            keys.iter().for_each(|key| read(Kind::Records, Range::of_key(*collection, key), 1));
         }
         Query::Records { collection, after, limit } => {
-            // Appending a zero byte gives the next string in order.
-            let first = after.as_ref().map(|after| [&*names::key(after), &[0]].concat());
-            (
-                Kind::Records,
-                Range::Keys(collection.0, first.unwrap_or_default(), vec![AFTER_ALL_KEYS]),
-                *limit,
-            )
+            read(Kind::Records, Range::between_keys(*collection, after.as_deref(), None), *limit);
         }
-        Query::LogAfter { after, limit } => (Kind::Forward, Range::Ids(None, *after, LogId::END), *limit),
+        Query::RecordsBetween { collection, after, before, is_backward, limit } => {
+            let kind = if *is_backward { Kind::RecordsBackward } else { Kind::Records };
+            read(kind, Range::between_keys(*collection, after.as_deref(), before.as_deref()), *limit);
+        }
+        Query::LogAfter { after, limit } => read(Kind::Forward, Range::Ids(None, *after, LogId::END), *limit),
         Query::LogBefore { before, limit } => {
-            (Kind::Backward, Range::Ids(None, LogId(0), before.unwrap_or(LogId::END)), *limit)
+            read(Kind::Backward, Range::Ids(None, LogId(0), before.unwrap_or(LogId::END)), *limit);
         }
         Query::LogBetween { contact, after, before, is_backward, limit } => {
             let kind = match (contact.is_some(), is_backward) {
@@ -177,10 +218,10 @@ fn described(query: &Query) -> (Kind, Range<'_>, u32) {
                 (true, false) => Kind::ContactForward,
                 (true, true) => Kind::ContactBackward,
             };
-            (kind, Range::Ids(contact.as_deref(), *after, *before), *limit)
+            read(kind, Range::Ids(contact.as_deref(), *after, *before), *limit);
         }
-        Query::LogOpen { limit } => (Kind::Open, Range::Whole, *limit),
-        Query::Tail => (Kind::Tail, Range::Whole, 1),
+        Query::LogOpen { limit } => read(Kind::Open, Range::Whole, *limit),
+        Query::Tail => read(Kind::Tail, Range::Whole, 1),
     }
 }
 
@@ -193,36 +234,24 @@ pub(super) struct Select<'a> {
 impl<'a> Select<'a> {
     pub(super) fn of(questions: &'a [(Key, Vec<Query>)]) -> Self {
         let mut parts: [Columns; PARTS.len()] = Default::default();
-        let mut numbers = 0..;
+        let mut ix = 0;
         for (owner, queries) in questions {
             let (kind, address) = owner.parts();
             let name = names::name(kind, address);
             let owner = names::owner(&name);
-            for (query, ix) in queries.iter().zip(&mut numbers) {
-                let (kind, range, limit) = described(query);
-                let Some(columns) = parts.get_mut(kind as usize) else { continue };
-                columns.ix.push(ix);
-                columns.owner.push(owner.to_vec());
-                columns.most.push(limit.into());
-                match range {
-                    Range::Keys(collection, first, last) => {
-                        columns.name.push(collection.into());
-                        columns.first.push(first);
-                        columns.last.push(last);
+            for query in queries {
+                reads(query, |kind, range, limit| {
+                    if let Some(columns) = parts.get_mut(kind as usize) {
+                        columns.push(ix, &owner, range, limit);
                     }
-                    Range::Ids(contact, after, before) => {
-                        columns.name.extend(contact.map(Vec::from));
-                        columns.after.push(i64::try_from(after.0).unwrap_or(i64::MAX));
-                        columns.before.push(i64::try_from(before.0).unwrap_or(i64::MAX));
-                    }
-                    Range::Whole => {}
-                }
+                    ix += 1;
+                });
             }
         }
         Self { questions, parts }
     }
 
-    /// The statement. `None` if there is no query.
+    /// The statement. `None` if nothing is to be read.
     pub(super) fn statement(&self) -> Option<&'static str> {
         let kinds = self.parts.iter().rev().fold(0, |bits, part| bits * 2 + usize::from(!part.ix.is_empty()));
         let statement = STATEMENTS.get(kinds).filter(|_| kinds > 0)?;
@@ -247,7 +276,7 @@ impl<'a> Select<'a> {
         }
         let mut found = found.into_iter();
         let answers = |(_, queries): &(Key, Vec<Query>)| {
-            queries.iter().zip(&mut found).map(|(query, rows)| answer(query, rows)).collect()
+            queries.iter().map(|query| answer(query, &mut found)).collect()
         };
         self.questions.iter().map(answers).collect()
     }
@@ -270,27 +299,36 @@ fn render(kinds: usize) -> String {
     asked.map(part).collect::<Vec<_>>().join(" UNION ALL ")
 }
 
-/// The answer to a query. The statement promises no order of its rows, so they are sorted here.
-fn answer(query: &Query, mut rows: Vec<&Row>) -> Result<Rows, Error> {
-    let (kind, ..) = described(query);
-    Ok(match kind {
-        Kind::Records if matches!(query, Query::Record { .. }) => {
-            Rows::Record(rows.pop().map(record).transpose()?)
-        }
-        Kind::Records => {
+/// The answer to a query, from the rows of the next reads. The statement promises no order, so they are sorted here.
+fn answer<'a>(query: &Query, found: &mut impl Iterator<Item = Vec<&'a Row>>) -> Result<Rows, Error> {
+    let count = if let Query::RecordsNamed { keys, .. } = query { keys.len() } else { 1 };
+    let mut rows: Vec<&Row> = found.take(count).flatten().collect();
+    match query {
+        Query::Record { .. } => return rows.pop().map(record).transpose().map(Rows::Record),
+        Query::Tail => return rows.pop().map_or(Ok(0), number).map(|tail| Rows::Tail(LogId(tail))),
+        Query::RecordsNamed { .. } => {}
+        Query::Records { .. } | Query::RecordsBetween { .. } => {
             rows.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
-            Rows::Records(rows.into_iter().map(record).collect::<Result<_, _>>()?)
         }
-        Kind::Tail => Rows::Tail(LogId(rows.pop().map_or(Ok(0), number)?)),
-        Kind::Forward | Kind::ContactForward | Kind::Open | Kind::Backward | Kind::ContactBackward => {
-            let mut entries = rows.into_iter().map(entry).collect::<Result<Vec<_>, _>>()?;
-            entries.sort_unstable_by_key(|entry| entry.id);
-            if matches!(kind, Kind::Backward | Kind::ContactBackward) {
-                entries.reverse();
-            }
-            Rows::Log(entries)
+        Query::LogAfter { .. }
+        | Query::LogBefore { .. }
+        | Query::LogBetween { .. }
+        | Query::LogOpen { .. } => {
+            rows.sort_by_key(|row| number(row).unwrap_or_default());
         }
-    })
+    }
+    if let Query::LogBefore { .. }
+    | Query::LogBetween { is_backward: true, .. }
+    | Query::RecordsBetween { is_backward: true, .. } = query
+    {
+        rows.reverse();
+    }
+    match query {
+        Query::Records { .. } | Query::RecordsBetween { .. } | Query::RecordsNamed { .. } => {
+            rows.into_iter().map(record).collect::<Result<_, _>>().map(Rows::Records)
+        }
+        _ => rows.into_iter().map(entry).collect::<Result<_, _>>().map(Rows::Log),
+    }
 }
 
 fn record(row: &Row) -> Result<Record, Error> {
