@@ -26,6 +26,10 @@ pub(super) const PAUSES: [u64; 6] = [2_000, 5_000, 15_000, 60_000, 150_000, 300_
 pub(super) const HOPELESS_FOR: u64 = 60_000;
 /// A peer that acknowledges nothing for this time is treated as lost.
 pub(super) const ANSWER_TIME: u64 = 60_000;
+/// A ping without an answer is repeated after this time. The ping or its answer can be lost inside a cluster.
+pub(super) const PING_AGAIN: u64 = 3_000;
+/// Rooms keep their occupants of another server through an outage of this length.
+pub(super) const SHORT_OUTAGE: u64 = 120_000;
 /// A component that has connected twice must answer on its older connection in this time. Otherwise it loses that one.
 pub(super) const RIVAL_TIME: u64 = 5_000;
 /// A message that has waited longer is stamped with the time at which it was sent.

@@ -2,9 +2,11 @@
 //! the state of the connection.
 
 use super::limits::{
-    HOPELESS_FOR, OFFENCES_MAX, PAUSES, PRESENCE_MAX, UNDER_WAY_MAX, WAITING_BYTES_MAX, WAITING_MAX,
+    HOPELESS_FOR, OFFENCES_MAX, PAUSES, PRESENCE_MAX, SHORT_OUTAGE, UNDER_WAY_MAX, WAITING_BYTES_MAX,
+    WAITING_MAX,
 };
 use super::watchers::Watchers;
+use crate::stanza::xep_0334_hints;
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{ForwardName, Now, PeerLink, SessionKey};
 use stentor_xmpp::{Kind, MessageType, PresenceType, Stanza, StanzaError};
@@ -20,20 +22,30 @@ pub(super) struct Item {
     /// How often a stream ended because of this stanza, as far as can be known. With 1 or more it is a suspect: it is
     /// sent alone, so that the next end of a stream proves which stanza is the cause.
     pub(super) offences: u8,
+    /// Its place among the stanzas of its link.
+    number: u64,
 }
 
 impl Item {
     /// True if the peer has to confirm the stanza. This holds for messages that their senders keep, for messages in
-    /// rooms, for errors, and for presence. If a message in a room does not arrive, the occupant is no longer in the
-    /// room. If presence does not arrive, a contact sees an old state until the next change.
+    /// rooms, for errors, and for presence. If presence does not arrive, a contact sees an old state until the next change.
     pub(super) fn is_followed(&self) -> bool {
         match self.stanza.kind() {
             Kind::Presence => true,
-            Kind::Message => {
-                self.is_error() || self.name.is_some() || self.stanza.message_type() == MessageType::Groupchat
-            }
+            Kind::Message => self.is_error() || self.name.is_some() || self.is_groupchat(),
             Kind::Iq => self.name.is_some(),
         }
+    }
+
+    /// True for a message in a room.
+    pub(super) fn is_groupchat(&self) -> bool {
+        self.stanza.kind() == Kind::Message && self.stanza.message_type() == MessageType::Groupchat
+    }
+
+    /// True for a typing notice in a room, or the like. If there is no room for it, it is dropped without an error,
+    /// because the error would remove the occupant.
+    pub(super) fn is_passing(&self) -> bool {
+        self.is_groupchat() && !xep_0334_hints::is_lasting(&self.stanza)
     }
 
     fn is_suspect(&self) -> bool {
@@ -56,12 +68,16 @@ pub(super) struct Link {
     /// Stanzas that wait, in order.
     pub(super) waiting: VecDeque<Item>,
     bytes: usize,
+    /// The number of the last stanza.
+    last: u64,
     /// Presence that waits. Only the last one from a sender to a recipient is kept, and the last probe.
     presence: BTreeMap<Way, Item>,
     /// Available presence that was sent to a component. It is sent again when the component reconnects.
     told: BTreeMap<Way, Item>,
     /// Failed attempts to connect since the last success.
     failures: usize,
+    /// The time of the first of these failures, on the monotonic clock.
+    failed_at: u64,
     /// A connection has ended since the peer last confirmed a stanza.
     was_ended: bool,
     /// The last connection was opened by the other server, and ended before all messages on it were acknowledged.
@@ -106,8 +122,17 @@ pub(super) struct Open {
     pub(super) progress: u64,
     /// When a stanza was last sent.
     pub(super) used: u64,
-    /// The number of stanzas before the ping that is under way, if there is one.
-    pub(super) pinged: Option<u64>,
+    /// The last ping, unless it was answered.
+    pub(super) pinged: Option<Ping>,
+}
+
+/// A ping that asks the peer to confirm stanzas.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ping {
+    /// The number of stanzas before it.
+    pub(super) behind: u64,
+    /// When it was sent, on the monotonic clock.
+    pub(super) at: u64,
 }
 
 impl Open {
@@ -128,6 +153,12 @@ impl Open {
 }
 
 impl Link {
+    /// The next stanza of this link, which was sent at this time. It is not queued yet.
+    pub(super) fn item(&mut self, stanza: Stanza, name: Option<ForwardName>, at: u64) -> Item {
+        self.last += 1;
+        Item { stanza, name, at, offences: 0, number: self.last }
+    }
+
     /// True if the link can be removed without any loss.
     pub(super) fn is_idle(&self) -> bool {
         let is_forgotten = self.told.is_empty() && self.watchers.is_empty();
@@ -154,11 +185,14 @@ impl Link {
             // The account passes this presence on to all its clients. What waits for one of them alone is older.
             let clients: Way = (from.clone(), format!("{to}/").into(), false);
             let is_of = |(key, _): &(&Way, &Item)| key.0 == clients.0 && key.1.starts_with(&*clients.1);
-            let older: Vec<Way> =
-                self.presence.range(&clients..).take_while(is_of).map(|(key, _)| key.clone()).collect();
+            let older = self.presence.range(&clients..).take_while(is_of);
+            let older = older.filter(|(_, kept)| kept.number < item.number);
+            let older: Vec<Way> = older.map(|(key, _)| key.clone()).collect();
             older.iter().for_each(|key| drop(self.presence.remove(key)));
         }
-        self.presence.insert(key, item);
+        if self.presence.get(&key).is_none_or(|kept| kept.number < item.number) {
+            self.presence.insert(key, item);
+        }
         None
     }
 
@@ -195,17 +229,28 @@ impl Link {
         taken.into_values().collect()
     }
 
-    /// The domain is reached. Presence is sent after the other stanzas that wait.
+    /// The domain is reached.
     pub(super) fn open(&mut self, open: Open) {
         self.state = State::Open(open);
         self.watchers.reach();
+        self.line_up_presence();
+    }
+
+    /// Puts the presence that waits into the line, each at the place at which it was sent. Newer presence may be in the
+    /// line already.
+    fn line_up_presence(&mut self) {
         for (_, item) in std::mem::take(&mut self.presence) {
             self.push(item);
         }
+        self.waiting.make_contiguous().sort_by_key(|item| item.number);
     }
 
     pub(super) fn is_full(&self) -> bool {
         self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX
+    }
+
+    pub(super) fn is_half_full(&self) -> bool {
+        self.waiting.len() >= WAITING_MAX / 2 || self.bytes >= WAITING_BYTES_MAX / 2
     }
 
     pub(super) fn push(&mut self, item: Item) {
@@ -298,16 +343,19 @@ impl Link {
     /// them. The oldest comes first.
     pub(super) fn into_unrepeated(mut self) -> impl Iterator<Item = Stanza> {
         self.give_up();
-        let waiting = self.waiting.into_iter().chain(self.presence.into_values());
+        self.line_up_presence();
         let is_lost =
             |item: &Item| item.name.is_none() && (item.is_error() || item.stanza.kind() == Kind::Presence);
-        waiting.filter(is_lost).map(|item| item.stanza).chain(self.watchers.into_stanzas())
+        self.waiting.into_iter().filter(is_lost).map(|item| item.stanza).chain(self.watchers.into_stanzas())
     }
 
     /// Makes no connection for a while. The pause grows with each failure. `spread` gives different pauses to domains
     /// that failed at the same time.
     pub(super) fn pause(&mut self, now: u64, why: StanzaError, is_hopeless: bool, spread: u64) {
         let pause = PAUSES.get(self.failures).or(PAUSES.last()).copied().unwrap_or_default();
+        if !self.has_failed() {
+            self.failed_at = now;
+        }
         self.failures = (self.failures + 1).min(PAUSES.len());
         let pause = if is_hopeless { HOPELESS_FOR } else { pause + pause * (spread % 100) / 400 };
         self.state = State::Pausing { until: now + pause, why, is_hopeless };
@@ -322,6 +370,12 @@ impl Link {
     /// True if attempts to connect have failed since the peer last confirmed a stanza.
     pub(super) fn has_failed(&self) -> bool {
         self.failures > 0
+    }
+
+    /// True during a pause, if the domain was reached a short time ago and may return.
+    pub(super) fn is_briefly_away(&self, now: Now) -> bool {
+        matches!(self.state, State::Pausing { is_hopeless: false, .. })
+            && now.monotonic < self.failed_at + SHORT_OUTAGE
     }
 
     /// The peer has confirmed a stanza, so the next failure counts as the first.

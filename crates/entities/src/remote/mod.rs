@@ -6,7 +6,7 @@
 //! are sent in the same way.
 //!
 //! Errors of messages, and other presence, are also sent again until the peer has handled them. While presence waits,
-//! only the last state is kept.
+//! only the last state is kept. The stanzas of rooms wait only through a short outage ([`outage`]).
 //!
 //! Requests wait while a connection is being made. During a pause between attempts, they fail at once.
 //!
@@ -20,6 +20,7 @@ mod component;
 mod guests;
 mod limits;
 mod link;
+mod outage;
 mod outcome;
 mod readers;
 mod rival;
@@ -29,7 +30,8 @@ mod xep_0288_offers;
 
 use crate::{Hosts, Watched};
 use limits::LOOK_EVERY;
-use link::{Item, Link, Open, State};
+use link::{Link, Open, State};
+use outage::Outage;
 use outcome::Taken;
 use readers::Readers;
 use rival::Rival;
@@ -209,7 +211,8 @@ impl RemoteDomain {
         }
         self.taken.note(&name);
         let at = outcome::sent_at(&stanza).unwrap_or(now.unix);
-        link.push(Item { stanza, name: Some(name.clone()), at, offences: 0 });
+        let item = link.item(stanza, Some(name.clone()), at);
+        link.push(item);
         if is_pausing {
             self.confirm(name, Outcome::Waiting, effects);
         }
@@ -229,20 +232,20 @@ impl RemoteDomain {
         self.note_guest(&stanza);
         let component = self.hosts.components.get(self.domain.as_str());
         // Several users can have the same contact. Other presence is sent again, since a user may log in with it.
+        let is_component = component.is_some();
         let has_contacts = component.is_some_and(|it| it.rights.presence == Watched::Contacts);
         self.links.entry(from.clone()).or_default();
         self.note_watcher(&from, &stanza);
         let link = self.links.entry(from).or_default();
-        let item = Item { stanza, name: None, at: now.unix, offences: 0 };
+        let item = link.item(stanza, None, now.unix);
         let (refused, why) = match &link.state {
             State::Pausing { why, is_hopeless: true, .. } => (Some(item), why.clone()),
-            State::Pausing { .. } if item.is_error() && !link.is_full() => return link.push(item),
             State::Pausing { why, .. } => {
                 let why = why.clone();
-                (link.keep_presence(item), why)
+                (Outage::of(link, now, is_component).admit(link, item), why)
             }
             _ if has_contacts && link.is_told(&item.stanza) => return,
-            _ if link.is_full() => (Some(item), outcome::full()),
+            _ if link.is_full() => (Some(item).filter(|item| !item.is_passing()), outcome::full()),
             _ => return link.push(item),
         };
         if let Some(item) = refused {

@@ -1,9 +1,13 @@
 //! The remote domain as a reader of this server's rooms. A room sends each message once, with the clients here that are
 //! to get it. The domain accepts it only behind the one before, and reports to the room how far the peer has handled
 //! them. The room stores that position. So if this entity is lost, the room sends the rest again from its log.
+//!
+//! The same happens if the peer is slow, or away for a short time: the domain accepts no more messages, and asks for
+//! them when there is room again.
 
 use super::RemoteDomain;
 use super::link::{Item, Link, State};
+use super::outage::Outage;
 use crate::stay::{Advance, Progress, plain};
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Event, Key, LogId, Now};
@@ -11,8 +15,6 @@ use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};
 
 /// Rooms whose position is remembered. For others, the position that the room has stored counts.
 const ROOMS_MAX: usize = 100_000;
-/// Copies of a message after which the connection gets its turn. Otherwise they could fill the queue.
-const COPIES_AT_ONCE: usize = 100;
 
 /// The position in each room.
 #[derive(Debug, Default)]
@@ -36,11 +38,20 @@ impl RemoteDomain {
         if self.readers.0.len() >= ROOMS_MAX && !self.readers.0.contains_key(&room) {
             self.readers.0.clear();
         }
+        let from = self.served(stanza);
+        let link = from.as_ref().and_then(|from| self.links.get(from));
+        // The other half of the queue is for stanzas that cannot be sent again from a log.
+        let must_wait = link.is_some_and(|it| it.is_half_full() && !refuses(it, now, self.is_component()));
         let reader = self.readers.0.entry(room.clone()).or_default();
         if reader.founded != advance.founded {
             *reader = Reader { founded: advance.founded, ..Reader::default() };
         }
         reader.position = reader.position.max(advance.settled);
+        if must_wait {
+            // No report is sent, because the room would answer it with more messages. It asks again by itself.
+            reader.is_behind |= advance.id > reader.position || advance.has_more;
+            return true;
+        }
         let (is_next, is_new) = (advance.after <= reader.position, advance.id > reader.position);
         let is_first_gap = !is_next && !reader.is_behind;
         if is_next {
@@ -54,21 +65,31 @@ impl RemoteDomain {
         reader.is_behind |= !is_next;
         if is_next && is_new {
             let mut copy = plain(stanza);
-            for clients in others.chunks(COPIES_AT_ONCE) {
-                for client in clients {
-                    copy.set_to(Some(client.to_jid()));
-                    self.relayed(now, copy.clone(), effects);
-                }
-                self.look(now, false, effects);
+            for client in others {
+                copy.set_to(Some(client.to_jid()));
+                self.queue_copy(now, from.as_deref(), copy.clone(), effects);
             }
             // The peer handles stanzas in order, so the last copy stands for all. The mark is not sent.
             copy.set_to(Some(last.to_jid()));
             Progress { handled: advance.id, is_behind: false }.add_to(&mut copy);
-            self.relayed(now, copy, effects);
+            self.queue_copy(now, from.as_deref(), copy, effects);
         } else if is_first_gap {
             self.report_if_handled(&room, effects);
         }
         true
+    }
+
+    /// Queues one copy of an accepted message. The queue may exceed its limit by the copies of one message, so that no
+    /// occupant is left out.
+    fn queue_copy(&mut self, now: Now, from: Option<&str>, copy: Stanza, effects: &mut Effects) {
+        let is_component = self.is_component();
+        match from.and_then(|from| self.links.get_mut(from)).filter(|it| !refuses(it, now, is_component)) {
+            Some(link) => {
+                let item = link.item(copy, None, now.unix);
+                link.push(item);
+            }
+            None => self.relayed(now, copy, effects),
+        }
     }
 
     /// The peer has handled these stanzas. Reports that to the rooms whose messages are among them.
@@ -110,4 +131,9 @@ impl RemoteDomain {
         progress.add_to(&mut report);
         effects.send(Key::Room(room), Event::Relay(report));
     }
+}
+
+/// True if the messages of rooms are refused, which removes their recipients from the rooms.
+fn refuses(link: &Link, now: Now, is_component: bool) -> bool {
+    matches!(link.state, State::Pausing { .. }) && Outage::of(link, now, is_component) == Outage::Long
 }

@@ -44,7 +44,7 @@ impl RemoteDomain {
         let domain = self.domain.clone();
         for (from, link) in &mut self.links {
             if let State::Open(open) = &mut link.state {
-                open.ping(from, domain.as_str(), effects);
+                open.ping(now, from, domain.as_str(), effects);
             }
         }
         true

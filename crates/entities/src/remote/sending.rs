@@ -1,8 +1,9 @@
 //! Does what is due. It makes connections, sends stanzas, asks for acknowledgements, and returns stanzas that have
 //! waited too long.
 
-use super::limits::{ANSWER_TIME, DELAYED_AFTER, IDLE_TIME, LOOK_EVERY};
-use super::link::{Item, Link, Open, State};
+use super::limits::{ANSWER_TIME, DELAYED_AFTER, IDLE_TIME, LOOK_EVERY, PING_AGAIN};
+use super::link::{Item, Link, Open, Ping, State};
+use super::outage::Outage;
 use super::{RemoteDomain, component};
 use stentor_engine::{Effects, Lost, Now, Outcome, PeerLink, PeerNews, PeerOrder};
 use stentor_xml::ElementBuilder;
@@ -64,9 +65,9 @@ impl RemoteDomain {
         for it in self.links.values_mut() {
             if let State::Open(open) = &mut it.state
                 && open.link == PeerLink(link)
-                && open.pinged == Some(count)
+                && open.pinged.is_some_and(|last| count <= last.behind)
             {
-                open.pinged = None;
+                open.pinged.take_if(|last| last.behind == count);
                 self.refuse_rival(effects);
                 return self.handled(now, PeerLink(link), count, effects);
             }
@@ -138,18 +139,20 @@ impl RemoteDomain {
         spread: u64,
         effects: &mut Effects,
     ) {
-        let is_offered = self.offers.contains_key(from);
+        let (is_offered, is_component) = (self.offers.contains_key(from), self.is_component());
         let Some(it) = self.links.get_mut(from) else { return };
         if is_offered && !is_hopeless && !it.was_cut {
             // The messages use the connection that the other server opened.
             return;
         }
         it.pause(now.monotonic, why.clone(), is_hopeless, spread);
-        // Messages, their errors and presence wait, unless waiting is hopeless. All other stanzas are refused.
-        let taken = it.take_waiting(|item| is_hopeless || !(item.name.is_some() || item.is_error()));
+        let taken = it.take_waiting(|_| true).into_iter();
         let refused: Vec<Item> = match is_hopeless {
-            true => taken.into_iter().chain(it.take_presence(|_| true)).collect(),
-            false => taken.into_iter().filter_map(|item| it.keep_presence(item)).collect(),
+            true => taken.chain(it.take_presence(|_| true)).collect(),
+            false => {
+                let outage = Outage::of(it, now, is_component);
+                taken.filter_map(|item| outage.keep(it, item)).collect()
+            }
         };
         refused.into_iter().for_each(|item| self.refuse(item, why.clone(), effects));
     }
@@ -273,9 +276,10 @@ impl RemoteDomain {
         let State::Open(open) = &mut link.state else { return None };
         let waits = !open.under_way.is_empty();
         if waits && !open.is_managed {
-            open.ping(from, self.domain.as_str(), effects);
+            open.ping(now, from, self.domain.as_str(), effects);
         }
         let is_theirs = open.session.is_some();
+        let until_ping = open.pinged.map(|last| (last.at + PING_AGAIN).saturating_sub(now.monotonic));
         let (number, used, silent) = (open.link, open.used, now.monotonic.saturating_sub(open.progress));
         if waits && silent >= ANSWER_TIME {
             open.close(effects);
@@ -291,7 +295,7 @@ impl RemoteDomain {
             return Some(LOOK_EVERY.0);
         }
         if waits {
-            return Some(ANSWER_TIME - silent);
+            return Some((ANSWER_TIME - silent).min(until_ping.unwrap_or(ANSWER_TIME)));
         }
         if is_theirs {
             return None;
@@ -310,11 +314,11 @@ impl RemoteDomain {
 }
 
 impl Open {
-    /// Sends a ping, unless one is under way.
-    pub(super) fn ping(&mut self, from: &str, to: &str, effects: &mut Effects) {
-        if self.pinged.is_none() {
+    /// Sends a ping, unless a recent one is under way.
+    pub(super) fn ping(&mut self, now: Now, from: &str, to: &str, effects: &mut Effects) {
+        if self.pinged.is_none_or(|last| last.at + PING_AGAIN <= now.monotonic) {
             let ping = ping(from, to, self.link, self.sent);
-            self.pinged = Some(self.sent);
+            self.pinged = Some(Ping { behind: self.sent, at: now.monotonic });
             self.sent += 1;
             self.send(ping, effects);
         }

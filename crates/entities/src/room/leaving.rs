@@ -62,8 +62,8 @@ impl Room {
     pub(super) fn undeliverable(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
         let Some((client, error)) = stanza.from().and_then(|from| from.to_full()).zip(error) else { return };
-        // If the queue to another server is full, the client there has missed a message. It is removed, and gets the
-        // message from the history when it enters again.
+        // A client of another server has missed a message that has no position, or that its server refused. It is
+        // removed, and gets the history when it enters again.
         let has_no_room = error.condition == Condition::ResourceConstraint;
         let is_behind = has_no_room && self.is_foreign(&client) && stanza.kind() == Kind::Message;
         if GONE.contains(&error.condition) || is_behind {

@@ -39,7 +39,7 @@ fn newer_component_connection_gets_unanswered_stanzas() {
     scene.binds(1);
     assert_eq!(scene.message(1, None), ["send 1", "send ping"]);
     assert!(scene.binds(2).is_empty(), "the older one may still answer");
-    assert!(scene.after(4_900).is_empty());
+    assert_eq!(scene.after(4_900), ["send ping"]);
     assert_eq!(scene.after(100), ["end conflict", "bound", "send 1", "send ping"]);
     assert!(scene.says(1, FromSession::Gone).is_empty(), "the older one is no matter any more");
     assert_eq!(scene.message(2, Some(1)), ["send 2"]);

@@ -39,6 +39,19 @@ fn messages_go_by_the_other_servers_connection() {
     assert!(scene.is_idle());
 }
 
+/// A cluster loses a ping, or its answer, when a member dies.
+#[test]
+fn unanswered_ping_is_repeated() {
+    let mut scene = Scene::new();
+    scene.offers(1);
+    assert_eq!(scene.message(1, None), ["send 1", "send ping"]);
+    assert_eq!(scene.message(2, Some(1)), ["send 2"]);
+    assert_eq!(scene.after(3_000), ["send ping"]);
+    assert_eq!(scene.pong(FIRST, 1), ["juliet@capulet.example 1: accepted"]);
+    assert_eq!(scene.pong(FIRST, 3), ["juliet@capulet.example 2: accepted"]);
+    assert!(scene.after(60_000).is_empty());
+}
+
 /// After a loss, the server opens a connection of its own: only there does the other server say what it refuses.
 #[test]
 fn nothing_is_lost_with_the_other_servers_connection() {

@@ -48,15 +48,36 @@ fn probe_and_presence_wait_together() {
 /// A client there has asked for presence, and got an answer of its own. After that, everybody there is told.
 #[test]
 fn newer_presence_replaces_the_answer_to_a_probe() {
+    // In a short outage the answer stays in line, like presence for a room.
+    for (outage, sent) in
+        [(3_000, &["send 1", "send old", "send new"][..]), (130_000, &["send 1", "send new"])]
+    {
+        let mut scene = Scene::new();
+        scene.message(1, None);
+        scene.lost(Lost::Failed);
+        scene.after(outage);
+        scene.lost(Lost::Failed);
+        scene.relay(&presence("old", "/orchard"));
+        scene.relay(&presence("new", ""));
+        scene.after(7_000);
+        assert_eq!(scene.ready(true), sent);
+    }
+}
+
+#[test]
+fn presence_during_an_attempt_stays_the_newest() {
     let mut scene = Scene::new();
     scene.message(1, None);
     scene.lost(Lost::Failed);
-    for (id, to) in [("old", "/orchard"), ("new", "")] {
-        let from = "juliet@capulet.example/x";
-        scene.relay(&format!("<presence id='{id}' from='{from}' to='romeo@montague.example{to}'/>"));
-    }
+    scene.relay(&presence("old", ""));
     scene.after(3_000);
-    assert_eq!(scene.ready(true), ["send 1", "send new"]);
+    scene.relay(&presence("new", ""));
+    assert_eq!(scene.ready(true), ["send 1", "send old", "send new"]);
+}
+
+/// Juliet's presence for Romeo, or for one of his clients.
+fn presence(id: &str, resource: &str) -> String {
+    format!("<presence id='{id}' from='juliet@capulet.example/x' to='romeo@montague.example{resource}'/>")
 }
 
 #[test]

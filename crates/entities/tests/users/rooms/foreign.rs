@@ -44,35 +44,61 @@ fn remote_user_enters_and_talks() {
     assert!(got.len() == 2 && got[1].contains("<body>2<") && got[1].contains(ROMEO), "{got:#?}");
 }
 
-/// R1: a message may have been lost when the connection broke, so he is removed. The same happens if his server
-/// cannot be reached.
+/// Lets attempts to connect fail for this many seconds.
+fn stays_away(scene: &mut Scene, seconds: u64) {
+    for _ in 0..seconds {
+        scene.passes(1);
+        scene.fails_to_reach(THERE);
+    }
+}
+
+#[test]
+fn remote_occupant_stays_through_a_short_outage() {
+    let (mut scene, link) = room();
+    scene.clear();
+    scene.sends(A, &says("0"));
+    scene.hears(THERE, lost(link));
+    // More than may wait in memory.
+    let said: Vec<String> = (0..700).map(|number| number.to_string()).collect();
+    said.iter().skip(1).for_each(|body| scene.sends(A, &says(body)));
+    stays_away(&mut scene, 10);
+    scene.passes(30);
+    scene.reaches(THERE);
+    let sent = all_sent(&mut scene);
+    assert!(sent[1].contains("code='110'") && sent[2].contains("<subject/>"), "{:#?}", &sent[..3]);
+    assert_eq!(texts(&sent), said);
+    assert!(!is_out(&mut scene));
+}
+
+/// R1: the occupants of a server that is gone must not stay for ever.
 #[test]
 fn unreachable_remote_occupant_is_removed() {
     let (mut scene, link) = room();
     scene.clear();
     scene.sends(A, &says("1"));
     scene.hears(THERE, lost(link));
-    assert!(is_out(&mut scene), "it was not acknowledged");
+    stays_away(&mut scene, 100);
+    assert!(!is_out(&mut scene));
+    stays_away(&mut scene, 200);
+    assert!(is_out(&mut scene));
 
     let (mut scene, link) = room();
     scene.clear();
-    scene.hears(THERE, PeerNews::Handled(link, 3));
-    scene.hears(THERE, lost(link));
-    assert!(!is_out(&mut scene), "nothing was under way");
     scene.sends(A, &says("1"));
-    assert!(is_out(&mut scene));
+    scene.hears(THERE, PeerNews::Lost(link, Lost::Hopeless(Condition::RemoteServerNotFound.into())));
+    assert!(is_out(&mut scene), "the domain does not exist any more");
 }
 
-/// Otherwise he would miss some of the messages without knowing it.
 #[test]
-fn slow_remote_occupant_is_removed() {
+fn slow_remote_occupant_catches_up() {
     let (mut scene, _) = room();
-    scene.clear();
-    let count = (1..).find(|number| {
-        scene.sends(A, &says(&number.to_string()));
-        *number > 3_000 || is_out(&mut scene)
-    });
-    assert!(count.is_some_and(|count| (1_000..3_000).contains(&count)), "{count:?}");
+    let said: Vec<String> = (0..2_300).map(|number| number.to_string()).collect();
+    for body in &said {
+        scene.sends(A, &says(body));
+        assert!(!is_out(&mut scene));
+    }
+    assert_eq!(texts(&all_sent(&mut scene)), said);
+    assert!(!is_out(&mut scene));
 }
 
 /// R1: the room checks whether an occupant who has been silent for long is still there. It also does so after its
@@ -121,7 +147,19 @@ fn a_restart_takes_nobody_out() {
 
 /// The texts that were sent to the other server, which acknowledges them.
 fn texts_sent(scene: &mut Scene) -> Vec<String> {
-    let sent = scene.sent_away();
+    texts(&scene.sent_away())
+}
+
+/// Everything that is sent to the other server until the room has no more.
+fn all_sent(scene: &mut Scene) -> Vec<String> {
+    let next = || {
+        scene.passes(3);
+        Some(scene.sent_away()).filter(|sent| !sent.is_empty())
+    };
+    std::iter::from_fn(next).flatten().collect()
+}
+
+fn texts(sent: &[String]) -> Vec<String> {
     assert!(!sent.concat().contains("urn:stentor"), "{sent:#?}");
     sent.iter().filter_map(|sent| Some(sent.split_once("<body>")?.1.split_once('<')?.0.to_owned())).collect()
 }

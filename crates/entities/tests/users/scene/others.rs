@@ -1,9 +1,11 @@
 //! Other servers, all reached by one connection.
 
 use super::Scene;
-use stentor_engine::{Ask, Command, Delivery, Event, Key, PeerLink, PeerNews, PeerOrder, Reply, ToSession};
+use stentor_engine::{
+    Ask, Command, Delivery, Event, Key, Lost, PeerLink, PeerNews, PeerOrder, Reply, ToSession,
+};
 use stentor_entities::{Dispatch, Federation, Hosts, Incoming};
-use stentor_xmpp::{BareJid, Stanza};
+use stentor_xmpp::{BareJid, Condition, Stanza};
 
 impl Scene {
     /// Like [`Scene::online`], with connections to other servers.
@@ -30,6 +32,13 @@ impl Scene {
         self.peer = Some((Key::Domain(BareJid::parse(domain).unwrap()), link, 0));
         self.hears(domain, PeerNews::Ready { link, is_managed: true, stanza_bytes_max: None });
         link
+    }
+
+    /// Lets the connection to this domain fail, if an entity has asked for one.
+    pub(crate) fn fails_to_reach(&mut self, domain: &str) {
+        if let [PeerOrder::Connect(link, _)] = *std::mem::take(&mut self.orders) {
+            self.hears(domain, PeerNews::Lost(link, Lost::Failed(Condition::RemoteServerTimeout.into())));
+        }
     }
 
     /// Reports an event of the connection to this domain.
