@@ -79,8 +79,10 @@ impl Pair {
 
 impl Group for Pair {
     async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
+        // One turn for both. Otherwise the first client would answer nothing while thousands of others log in.
+        let _turn = run.logins.acquire().await.map_err(|_| LinkError::Closed)?;
         for account in self.accounts {
-            let mut link = run.log_in(account, Some(RESOURCE)).await?;
+            let mut link = run.log_in_now(account, Some(RESOURCE)).await?;
             if !link.is_resumable() {
                 let answer = "it does not let streams be resumed".to_owned();
                 return Err(LinkError::Refused { stage: "stream management", answer });

@@ -67,6 +67,11 @@ impl Run {
     /// Logs one client in and counts it. Waits first if too many other logins are in progress.
     pub(crate) async fn log_in(&self, account: u32, resource: Option<&str>) -> Result<Link, LinkError> {
         let _turn = self.logins.acquire().await.map_err(|_| LinkError::Closed)?;
+        self.log_in_now(account, resource).await
+    }
+
+    /// The same for a caller that holds a turn of `logins`.
+    pub(crate) async fn log_in_now(&self, account: u32, resource: Option<&str>) -> Result<Link, LinkError> {
         let link = self.target.log_in(account, resource).await.inspect_err(|_| {
             Tally::add(&self.tally.failed_logins, 1);
         })?;

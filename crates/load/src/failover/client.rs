@@ -14,6 +14,10 @@ use crate::tally::Tally;
 
 /// The pause between two attempts to come back.
 const BACKOFF: Duration = Duration::from_millis(100);
+/// How often a client looks whether the run is over, which no event signals. The clients of a large run look less
+/// often: together, one of them in each `LOOK_OF_ANY`.
+const LOOK: Duration = Duration::from_millis(200);
+const LOOK_OF_ANY: Duration = Duration::from_micros(250);
 
 /// One client of a pair.
 pub(super) struct Client<'a> {
@@ -46,6 +50,12 @@ pub(super) fn send_presence(link: &mut Link) {
     link.ask_for_the_rest();
 }
 
+/// How long a client has waited for an acknowledgement without reading anything. The time before it asked does not
+/// count: a client that seldom gets a message reads nothing for minutes.
+fn silence(asked: Option<Instant>, last_read: Instant, now: Instant) -> Duration {
+    asked.map_or(Duration::ZERO, |asked| now.saturating_duration_since(asked.max(last_read)))
+}
+
 impl Client<'_> {
     /// Chats until the quota is reached and all messages have arrived. After each loss of its connection the client
     /// comes back.
@@ -75,18 +85,15 @@ impl Client<'_> {
                 self.quota = 0;
             }
             self.send_due(now);
+            let is_done = self.check_done();
             self.note_acknowledgement(now);
-            if self.check_done() || now > last_progress + self.run.patience {
+            if is_done || now > last_progress + self.run.patience {
                 return Ok(());
             }
-            if self.link.is_ack_awaited() && now > last_read + self.field.plan.silence {
+            if silence(self.asked, last_read, now) > self.field.plan.silence {
                 return Err(LinkError::Silent(self.field.plan.silence.as_secs()));
             }
-            // The client need not wake up for its partner's messages. But it must notice that the partner has
-            // finished, and no event signals that.
-            let wake =
-                self.next_due.max(now + Duration::from_millis(1)).min(now + Duration::from_millis(200));
-            match tokio::time::timeout_at(wake.into(), self.link.progress()).await {
+            match tokio::time::timeout_at(self.wake(now).into(), self.link.progress()).await {
                 Ok(result) => {
                     result?;
                     last_read = Instant::now();
@@ -98,6 +105,12 @@ impl Client<'_> {
                 Err(_) => {}
             }
         }
+    }
+
+    /// When the client must go on if it reads nothing. A message that is overdue waits for an acknowledgement.
+    fn wake(&self, now: Instant) -> Instant {
+        let look = now + LOOK.max(LOOK_OF_ANY * self.style.clients);
+        if self.next_due > now { look.min(self.next_due) } else { look }
     }
 
     /// Measures the time between a request for an acknowledgement and the answer on the same connection.
@@ -256,5 +269,25 @@ impl Client<'_> {
             self.link.stanza_done();
         }
         self.link.ask_for_the_rest();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_begins_with_the_request() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for (asked, last_read, expected) in
+            [(None, 0, 0), (Some(59), 0, 1), (Some(10), 0, 50), (Some(10), 40, 20)]
+        {
+            assert_eq!(
+                silence(asked.map(at), at(last_read), at(60)).as_secs(),
+                expected,
+                "{asked:?} {last_read}"
+            );
+        }
     }
 }

@@ -265,9 +265,9 @@ impl Field {
             return false;
         }
         state.busy.remove(&jid);
-        let returns: usize = state.returns.values().map(Vec::len).sum();
+        let returns = state.resumed + state.failed_with_h + state.failed_without_h + state.impossible_h;
         state.is_settled |=
-            state.busy.is_empty() && state.gone.is_empty() && returns as u64 >= state.connections_lost;
+            state.busy.is_empty() && state.gone.is_empty() && returns >= state.connections_lost;
         state.is_settled
     }
 
