@@ -31,6 +31,8 @@ struct Stat {
     name: String,
     parent: u32,
     ticks: u64,
+    /// The CPU time of the children that have ended.
+    ended_ticks: u64,
 }
 
 impl Usage {
@@ -58,16 +60,13 @@ pub(crate) fn usage(roots: &[u32]) -> io::Result<Vec<Process>> {
             stats.insert(pid, stat);
         }
     }
-    let per_second = ticks_per_second();
     let of_root = |root: &u32| {
         let mut usage = Usage::default();
-        let mut ticks: u64 = 0;
         for (pid, stat) in stats.iter().filter(|(pid, _)| root_of(**pid, roots, &stats) == Some(*root)) {
-            ticks += stat.ticks;
+            usage.cpu += exact_cpu(*pid).unwrap_or_else(|| duration(stat.ticks)) + duration(stat.ended_ticks);
             usage.processes += 1;
             usage.resident_bytes += resident_bytes(*pid);
         }
-        usage.cpu = Duration::from_micros(ticks.saturating_mul(1_000_000) / per_second);
         let name = stats.get(root).map(|stat| stat.name.clone()).unwrap_or_default();
         Process { pid: *root, name, usage }
     };
@@ -76,8 +75,22 @@ pub(crate) fn usage(roots: &[u32]) -> io::Result<Vec<Process>> {
 
 /// The CPU time of this process.
 pub(crate) fn own_cpu() -> Duration {
-    let line = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let ticks = parse_stat(&line).map_or(0, |stat| stat.ticks);
+    exact_cpu(std::process::id()).unwrap_or_default()
+}
+
+/// The CPU time of a process without its children. /proc counts in steps of 10 ms, which is a tenth of a short run.
+#[allow(unsafe_code, reason = "the clock of another process has no safe wrapper in libc")]
+fn exact_cpu(pid: u32) -> Option<Duration> {
+    let (pid, mut clock) = (pid.try_into().ok()?, 0);
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: both calls get a pointer to a valid variable of this function, and do not keep the pointer.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(pid, &raw mut clock) == 0 && libc::clock_gettime(clock, &raw mut time) == 0
+    };
+    is_read.then_some(Duration::new(time.tv_sec.try_into().ok()?, time.tv_nsec.try_into().ok()?))
+}
+
+fn duration(ticks: u64) -> Duration {
     Duration::from_micros(ticks.saturating_mul(1_000_000) / ticks_per_second())
 }
 
@@ -102,8 +115,8 @@ fn parse_stat(line: &str) -> Option<Stat> {
     let name = line.get(line.find('(')? + 1..end)?.to_owned();
     let fields: Vec<&str> = line.get(end + 1..)?.split_ascii_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-    let ticks = [14, 15, 16, 17].iter().try_fold(0_u64, |sum, number| Some(sum + field(*number)?))?;
-    Some(Stat { name, parent: u32::try_from(field(4)?).ok()?, ticks })
+    let (ticks, ended_ticks) = (field(14)? + field(15)?, field(16)? + field(17)?);
+    Some(Stat { name, parent: u32::try_from(field(4)?).ok()?, ticks, ended_ticks })
 }
 
 /// Reads the memory from smaps_rollup, which is exact. The counters in `status` may be wrong by some pages for each
@@ -148,7 +161,10 @@ mod tests {
     #[test]
     fn reads_a_stat_line() {
         let line = "12 (a ) b) S 7 1 1 0 -1 4 9 9 9 9 100 20 3 4 20 0 1 0 5 6 7";
-        assert_eq!(parse_stat(line), Some(Stat { name: "a ) b".to_owned(), parent: 7, ticks: 127 }));
+        assert_eq!(
+            parse_stat(line),
+            Some(Stat { name: "a ) b".to_owned(), parent: 7, ticks: 120, ended_ticks: 7 })
+        );
         for line in ["", "12 (a", "12 (a) S 7 1", "12 (a) S x 1 1 0 -1 4 9 9 9 9 100 20 3 4"] {
             assert_eq!(parse_stat(line), None, "{line}");
         }
@@ -156,7 +172,7 @@ mod tests {
 
     #[test]
     fn descendants_are_found_in_any_tree() {
-        let stat = |parent| Stat { name: String::new(), parent, ticks: 0 };
+        let stat = |parent| Stat { name: String::new(), parent, ticks: 0, ended_ticks: 0 };
         let stats =
             HashMap::from([(10, stat(1)), (11, stat(10)), (12, stat(11)), (20, stat(1)), (30, stat(30))]);
         let found = |pid| root_of(pid, &[10, 12], &stats);
@@ -171,5 +187,6 @@ mod tests {
         assert!(total.processes >= 1 && total.resident_bytes > 0, "{processes:?}");
         assert_eq!(processes.iter().map(|process| process.pid).collect::<Vec<_>>(), [own, u32::MAX]);
         assert_eq!(processes[1].usage, Usage::default());
+        assert!(exact_cpu(own).is_some_and(|cpu| !cpu.is_zero()));
     }
 }
