@@ -72,6 +72,17 @@ impl Stentor {
         process::run(Command::new(&self.program).arg("--config").arg(&self.configuration).args(arguments))
     }
 
+    /// Replaces all data by a backup, and starts the server again.
+    ///
+    /// # Errors
+    /// The backup was refused, or the server does not start.
+    pub fn restore(&mut self, backup: &Path) -> Result<(), String> {
+        self.process.kill();
+        fs::remove_dir_all(self.configuration.with_file_name("data")).map_err(|e| e.to_string())?;
+        self.operate(&["restore", &backup.to_string_lossy()])?;
+        self.restart()
+    }
+
     fn start_with(mechanisms: Mechanisms, more: &str) -> Result<Self, String> {
         Self::start_as(mechanisms, more, "")
     }

@@ -17,6 +17,7 @@ mod proxies;
 mod rfc_6121;
 mod rooms;
 mod rotation;
+mod seed;
 mod sensors;
 mod standby;
 mod turn;

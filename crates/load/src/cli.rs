@@ -6,7 +6,9 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::common::{Common, Seconds, interval};
 use crate::target::Resumption;
-use crate::{archive, chaos, failover, joins, letters, nodes, occupants, reconnect, rooms};
+use crate::{
+    archive, chaos, delay, directory, failover, joins, letters, nodes, occupants, reconnect, rooms, seed,
+};
 
 /// Puts an XMPP server under load and checks that it loses nothing.
 ///
@@ -48,6 +50,17 @@ pub(crate) enum Task {
     /// The exit code is 0 if the promise held, 1 if it did not or the run proves nothing, and 2 if the run could not
     /// be made.
     Chaos(Box<chaos::Options>),
+    /// Writes accounts, contacts, archives, rooms and nodes as a backup of Stentor
+    ///
+    /// `stentor restore` makes a store of it, with any engine. No server is needed for that:
+    ///
+    ///   stentor-load seed --domain example.org --accounts 1000000 --active 10000 --rooms 1000 - | stentor restore -
+    ///
+    /// All accounts have the same password, so use the store only for tests.
+    Seed(seed::Options),
+    /// The proxy before the database in `scripts/scale`
+    #[command(hide = true)]
+    Delay(delay::Options),
     /// The proxies of `scripts/cluster partition`
     #[command(hide = true)]
     Partitions(chaos::Partitions),
@@ -108,6 +121,10 @@ pub(crate) enum Command {
         /// Logins a second, of all clients together [default: as fast as possible]
         #[arg(long)]
         rate: Option<f64>,
+        /// Number of accounts that the clients use in turn. With more accounts than logins, the server must load each
+        /// one from its store [default: one for each client]
+        #[arg(long)]
+        accounts: Option<u32>,
     },
     /// Clients log in, send presence and stay silent, for --seconds
     ///
@@ -142,6 +159,10 @@ pub(crate) enum Command {
     ///
     /// Pairs of clients fill the archives first: one of them writes to the other. An operation is a page.
     Archive(archive::Options),
+    /// Clients read the list of a service's rooms or nodes (XEP-0030), page by page
+    ///
+    /// At the end of the list they begin again. An operation is a full page.
+    Directory(directory::Options),
     /// Clients lose their connection and resume their stream, again and again
     ///
     /// They use a single request (XEP-0388, XEP-0484) if the server offers that, or else a login and XEP-0198. The

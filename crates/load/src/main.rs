@@ -8,6 +8,8 @@ mod chat;
 mod check;
 mod cli;
 mod common;
+mod delay;
+mod directory;
 mod due;
 mod element;
 mod failover;
@@ -29,6 +31,7 @@ mod rooms;
 mod run;
 mod scan;
 mod scram;
+mod seed;
 mod served;
 mod sessions;
 mod spread;
@@ -60,6 +63,8 @@ fn main() -> ExitCode {
     let result = match cli.command {
         Task::Chaos(options) => chaos::run(&options),
         Task::Partitions(partitions) => partitions.run(),
+        Task::Seed(options) => options.run(),
+        Task::Delay(options) => options.run(),
         Task::Scenario(command) => start(*command),
     };
     match result {
@@ -84,6 +89,7 @@ fn start(command: Command) -> Result<bool, String> {
     | Command::Occupants(occupants::Options { common, .. })
     | Command::Nodes(nodes::Options { common, .. })
     | Command::Archive(archive::Options { common, .. })
+    | Command::Directory(directory::Options { common, .. })
     | Command::Reconnect(reconnect::Options { common, .. })
     | Command::Letters(letters::Options { common, .. })
     | Command::Prepare { common }
@@ -138,9 +144,14 @@ async fn perform(command: Command) -> Result<bool, String> {
             let report = conducted(run, (0..pairs).map(pair).collect(), "message").await;
             print(&report.with_outcome(Outcome::new(&field)), &common)
         }
-        Command::Login { common, rate } => {
+        Command::Login { common, rate, accounts } => {
+            let accounts = accounts.unwrap_or(common.clients);
+            if accounts < common.clients {
+                return Err("--accounts must not be less than --clients".to_owned());
+            }
             let logins = |number: u32| Logins {
-                account: common.first + number,
+                first: common.first,
+                accounts: accounts.into(),
                 number: number.into(),
                 workers: common.clients.into(),
                 interval: common::interval(rate, common.clients),
@@ -157,6 +168,7 @@ async fn perform(command: Command) -> Result<bool, String> {
         Command::Occupants(options) => options.play().await,
         Command::Nodes(options) => options.play().await,
         Command::Archive(options) => options.play().await,
+        Command::Directory(options) => options.play().await,
         Command::Reconnect(options) => options.play().await,
         Command::Letters(options) => options.play().await,
         Command::PrepareRosters { common, rosters } => {

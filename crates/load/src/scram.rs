@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use hmac::digest::KeyInit;
 use hmac::{Hmac, Mac};
 use sha1::Sha1;
-use sha2::{Digest, Sha256};
+use sha2::{Digest, Sha256, Sha512};
 
 /// The most iterations. If the server asks for more, the login fails, because it would take seconds.
 const ITERATIONS_MAX: u32 = 1_000_000;
@@ -19,6 +19,7 @@ const ITERATIONS_MAX: u32 = 1_000_000;
 pub(crate) enum HashFunction {
     Sha1,
     Sha256,
+    Sha512,
 }
 
 /// Why the exchange failed.
@@ -39,6 +40,7 @@ impl HashFunction {
         match self {
             Self::Sha1 => mac::<Hmac<Sha1>>(key, data),
             Self::Sha256 => mac::<Hmac<Sha256>>(key, data),
+            Self::Sha512 => mac::<Hmac<Sha512>>(key, data),
         }
     }
 
@@ -46,6 +48,7 @@ impl HashFunction {
         match self {
             Self::Sha1 => Sha1::digest(data).to_vec(),
             Self::Sha256 => Sha256::digest(data).to_vec(),
+            Self::Sha512 => Sha512::digest(data).to_vec(),
         }
     }
 
@@ -61,6 +64,11 @@ impl HashFunction {
                 pbkdf2::pbkdf2_hmac::<Sha256>(password.as_bytes(), salt, iterations, &mut salted);
                 salted
             }
+            Self::Sha512 => {
+                let mut salted = vec![0; 64];
+                pbkdf2::pbkdf2_hmac::<Sha512>(password.as_bytes(), salt, iterations, &mut salted);
+                salted
+            }
         }
     }
 }
@@ -73,10 +81,19 @@ fn mac<M: Mac + KeyInit>(key: &[u8], data: &[u8]) -> Vec<u8> {
 
 /// The keys that are derived from a password. Further logins of the account need only these.
 #[derive(Debug)]
-struct Keys {
+pub(crate) struct Keys {
     client_key: Vec<u8>,
-    stored_key: Vec<u8>,
-    server_key: Vec<u8>,
+    pub(crate) stored_key: Vec<u8>,
+    pub(crate) server_key: Vec<u8>,
+}
+
+impl Keys {
+    /// Derives the keys (RFC 5802 3). This takes milliseconds.
+    pub(crate) fn derive(hash: HashFunction, password: &str, salt: &[u8], iterations: u32) -> Self {
+        let salted = hash.salted_password(password, salt, iterations);
+        let client_key = hash.hmac(&salted, b"Client Key");
+        Self { stored_key: hash.hash(&client_key), server_key: hash.hmac(&salted, b"Server Key"), client_key }
+    }
 }
 
 /// The keys of accounts that have logged in before. So a run does not measure the derivation of keys from passwords.
@@ -99,13 +116,7 @@ impl KeyCache {
             return Ok(keys.clone());
         }
         let salt = BASE64.decode(salt).map_err(|_| ScramError::Malformed)?;
-        let salted = hash.salted_password(password, &salt, iterations);
-        let client_key = hash.hmac(&salted, b"Client Key");
-        let keys = Arc::new(Keys {
-            stored_key: hash.hash(&client_key),
-            server_key: hash.hmac(&salted, b"Server Key"),
-            client_key,
-        });
+        let keys = Arc::new(Keys::derive(hash, password, &salt, iterations));
         self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(name, keys.clone());
         Ok(keys)
     }

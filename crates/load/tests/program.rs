@@ -15,6 +15,13 @@ fn invalid_arguments_are_reported() {
         (&[&["chat", "--insecure", "--clients", "3"], &connect[..]].concat(), "--clients must be even"),
         (&[&["failover", "--insecure", "--rate", "0"], &connect[..]].concat(), "--rate must be above 0"),
         (&[&["chat", "--ca", "/none.pem"], &connect[..]].concat(), "/none.pem"),
+        (
+            &[&["login", "--insecure", "--accounts", "3"], &connect[..]].concat(),
+            "--accounts must not be less",
+        ),
+        (&["seed", "--domain", "it's", "-"], "only ASCII letters"),
+        (&["seed", "--domain", "example.org", "--password", "secret{}", "-"], "the same password"),
+        (&["seed", "--domain", "example.org", "Cargo.toml"], "Cargo.toml: File exists"),
         (&["chaos", "--clients", "9"], "--clients must be even"),
         (&["chaos", "--fault", "fire"], "rolling-restart"),
         (&["chaos", "--fault", "all,kill"], "--fault all must stand alone"),
