@@ -63,6 +63,25 @@ pub trait Backend: Send {
     /// # Errors
     /// The engine failed. Some of the rows may have been written.
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault>;
+
+    /// The sweeper, for a thread of its own. `None` if [`Write::Erase`] deletes everything at once.
+    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+        None
+    }
+}
+
+/// Deletes the entries of erased logs.
+///
+/// [`Write::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *mark*: the id
+/// below which all entries are erased. No reader and no export sees those. An entry that is appended below the mark
+/// lowers it, and its commit deletes the erased entries in between.
+pub trait Sweeper: Send {
+    /// Deletes one portion of one log, whichever member has erased it. Returns the number of entries, or `None` if
+    /// there is no mark.
+    ///
+    /// # Errors
+    /// The engine failed. The call may be repeated.
+    fn sweep(&mut self) -> Result<Option<usize>, Fault>;
 }
 
 /// The reading side of an engine. It sees all committed batches, and nothing of a failed one.

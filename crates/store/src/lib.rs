@@ -55,10 +55,11 @@ mod register;
 mod restore;
 mod row;
 mod store;
+mod sweeper;
 mod unsynced;
 mod writer;
 
-pub use backend::{Backend, Failure, Fault, Having, Reader, Refusal};
+pub use backend::{Backend, Failure, Fault, Having, Reader, Refusal, Sweeper};
 pub use directory::DirectoryError;
 pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;

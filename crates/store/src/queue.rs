@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 /// A queue with a limit for the number of items, and one for their weight in bytes. Producers never wait.
 #[derive(Debug)]
@@ -19,6 +20,10 @@ struct State<T> {
     is_closed: bool,
     /// The numbers of producers that were refused because the queue was full.
     refused: Vec<u16>,
+    /// The number of items for which a consumer waits. Fewer do not wake it.
+    wanted: usize,
+    /// True if the next [`Queue::wait`] returns at once.
+    is_interrupted: bool,
 }
 
 /// Why an item was refused.
@@ -31,7 +36,14 @@ pub(crate) enum NotTaken {
 impl<T> Queue<T> {
     pub(crate) fn new(items_max: usize, weight_max: usize) -> Self {
         let (items, refused) = (VecDeque::new(), Vec::new());
-        let state = Mutex::new(State { items, weight: 0, is_closed: false, refused });
+        let state = Mutex::new(State {
+            items,
+            weight: 0,
+            is_closed: false,
+            refused,
+            wanted: 1,
+            is_interrupted: false,
+        });
         Self { state, filled: Condvar::new(), items_max, weight_max }
     }
 
@@ -51,9 +63,34 @@ impl<T> Queue<T> {
         }
         state.weight += weight;
         state.items.push_back((weight, item));
+        if state.items.len() < state.wanted {
+            return Ok(());
+        }
         drop(state);
         self.filled.notify_one();
         Ok(())
+    }
+
+    /// Waits for `count` items, at most `until` then, or until [`Queue::interrupt`] or [`Queue::close`] is called.
+    /// Only for a queue with one consumer. Returns false if the queue is closed.
+    pub(crate) fn wait(&self, count: usize, until: Option<Instant>) -> bool {
+        let mut state = self.lock();
+        state.wanted = count;
+        while state.items.len() < count && !state.is_interrupted {
+            state = match until.map(|until| until.saturating_duration_since(Instant::now())) {
+                None => self.filled.wait(state).unwrap_or_else(PoisonError::into_inner),
+                Some(left) if left.is_zero() => break,
+                Some(left) => self.filled.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0,
+            };
+        }
+        (state.wanted, state.is_interrupted) = (1, false);
+        !state.is_closed
+    }
+
+    /// Ends the current or the next [`Queue::wait`].
+    pub(crate) fn interrupt(&self) {
+        self.lock().is_interrupted = true;
+        self.filled.notify_all();
     }
 
     /// Moves up to `most` items to the end of `into`. If `waits` is set, waits for the first item. Returns the
@@ -77,7 +114,7 @@ impl<T> Queue<T> {
     /// Closes the queue for producers. Waiting items can still be taken.
     pub(crate) fn close(&self) {
         self.lock().is_closed = true;
-        self.filled.notify_all();
+        self.interrupt();
     }
 
     pub(crate) fn len(&self) -> usize {

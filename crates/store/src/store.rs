@@ -7,7 +7,7 @@ use crate::limits::{QUESTIONS_WAITING_MAX, READERS, SETS_WAITING_BYTES_MAX, SETS
 use crate::memory::MemoryBackend;
 use crate::queue::{NotTaken, Queue};
 use crate::row::Owner;
-use crate::{readers, writer};
+use crate::{readers, sweeper, writer};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
@@ -171,6 +171,8 @@ pub struct Store {
 struct Inner {
     sets: Arc<Queue<(u16, WriteSet)>>,
     questions: Arc<Queue<Question>>,
+    /// Wakes the sweeper.
+    erasures: Arc<Queue<()>>,
     arbiters: Arc<Arbiters>,
     /// Reads for exports, one at a time.
     exporter: Mutex<Box<dyn Reader>>,
@@ -233,9 +235,15 @@ impl Store {
         let [exporter, lister] = [backend.reader(), backend.reader()].map(Mutex::new);
         let readers: Vec<_> = (0..READERS).map(|_| backend.reader()).collect();
         let threads = Mutex::new(Vec::new());
-        let inner = Inner { sets, questions, arbiters, exporter, lister, threads };
+        let erasures = Arc::new(Queue::new(1, 0));
+        let inner =
+            Inner { sets, questions, erasures: Arc::clone(&erasures), arbiters, exporter, lister, threads };
         let (sets, arbiters) = (Arc::clone(&inner.sets), Arc::clone(&inner.arbiters));
-        inner.start("store-writer", move || writer::run(backend, &sets, &arbiters))?;
+        if let Some(sweeper) = backend.sweeper() {
+            let erasures = Arc::clone(&erasures);
+            inner.start("store-sweeper", move || sweeper::run(sweeper, &erasures))?;
+        }
+        inner.start("store-writer", move || writer::run(backend, &sets, &erasures, &arbiters))?;
         for reader in readers {
             let (questions, arbiters) = (Arc::clone(&inner.questions), Arc::clone(&inner.arbiters));
             inner.start("store-reader", move || readers::run(&*reader, &questions, &arbiters))?;
@@ -351,6 +359,7 @@ impl Inner {
     fn close(&self) {
         self.sets.close();
         self.questions.close();
+        self.erasures.close();
     }
 }
 

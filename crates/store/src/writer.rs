@@ -6,10 +6,15 @@ use crate::queue::Queue;
 use crate::store::{Arbiters, Committed, shielded};
 use std::collections::HashSet;
 use stentor_engine::limits::BATCH_SETS_MAX;
-use stentor_engine::{Batch, CommitError, Key, Lane, Settled, WriteSet};
+use stentor_engine::{Batch, CommitError, Key, Lane, Settled, Write, WriteSet};
 
 /// Runs until the queue is closed and empty.
-pub(crate) fn run(backend: Box<dyn Backend>, sets: &Queue<(u16, WriteSet)>, arbiters: &Arbiters) {
+pub(crate) fn run(
+    backend: Box<dyn Backend>,
+    sets: &Queue<(u16, WriteSet)>,
+    erasures: &Queue<()>,
+    arbiters: &Arbiters,
+) {
     let mut writer = Writer { backend, arbiters, is_broken: false };
     let mut lane = Lane::new();
     let mut taken = Vec::new();
@@ -26,6 +31,10 @@ pub(crate) fn run(backend: Box<dyn Backend>, sets: &Queue<(u16, WriteSet)>, arbi
             taken.drain(..).filter_map(|(tag, set)| lane.push_tagged(tag, set)).collect();
         if let Some(batch) = lane.next_batch() {
             let refused = writer.commit(&batch);
+            if batch.sets.iter().any(|set| set.writes.contains(&Write::Erase)) {
+                // If the queue is full, the sweeper is woken already.
+                let _ = erasures.push(0, 0, ());
+            }
             settled.extend(lane.finished(&refused));
         }
         report(settled, arbiters);

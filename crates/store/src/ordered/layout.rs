@@ -10,7 +10,7 @@
 //! | `t`, the tail | nothing | id, 8 bytes big-endian |
 //!
 //! Addresses have no NUL (RFC 7622 forbids control characters), and names of collections have none either. So the
-//! rows of different owners are never mixed.
+//! rows of different owners are never mixed. `erasure.rs` describes the marks of erased logs.
 
 use crate::backend::Fault;
 use crate::row::Owner;

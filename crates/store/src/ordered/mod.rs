@@ -1,5 +1,6 @@
 //! The store on any engine that has one ordered table of bytes, with atomic batches that are synced to disk.
 
+mod erasure;
 #[cfg(feature = "fjall")]
 pub(crate) mod fjall;
 #[cfg(feature = "fjall")]
@@ -12,13 +13,13 @@ mod staged;
 #[cfg(test)]
 mod tests;
 
-use crate::backend::{Backend, Failure, Fault, Having, Reader, Refusal, by_owner};
+use crate::backend::{Backend, Failure, Fault, Having, Reader, Refusal, Sweeper, by_owner};
 use crate::row::{OwnedRow, Owner, Row};
 use layout::{Keys, Place};
 use staged::Staged;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::{Bound, ControlFlow};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use stentor_engine::{Batch, CommitError, Key, Query, Rows};
 
 /// Changes by key. `None` removes the row.
@@ -64,11 +65,17 @@ pub(crate) struct Ordered<T> {
     table: T,
     /// The reason of the first failed commit.
     failure: Arc<OnceLock<String>>,
+    /// The writer and the sweeper take turns, because each changes what it has just read.
+    turn: Arc<Mutex<()>>,
 }
 
 impl<T: Table> Ordered<T> {
     pub(crate) fn new(table: T) -> Self {
-        Self { table, failure: Arc::new(OnceLock::new()) }
+        Self { table, failure: Arc::new(OnceLock::new()), turn: Arc::default() }
+    }
+
+    fn take_turn(&self) -> MutexGuard<'_, ()> {
+        self.turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
@@ -102,6 +109,7 @@ impl<T: Table> Ordered<T> {
 
 impl<T: Table> Backend for Ordered<T> {
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+        let _turn = self.take_turn();
         let (changes, refused) = self.stage(batch);
         match self.apply(changes) {
             Ok(()) => refused,
@@ -115,6 +123,10 @@ impl<T: Table> Backend for Ordered<T> {
 
     fn reader(&self) -> Box<dyn Reader> {
         Box::new(self.clone())
+    }
+
+    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+        Some(Box::new(self.clone()))
     }
 
     fn failure(&self) -> Option<Failure> {

@@ -1,7 +1,7 @@
 //! Answers questions and reads exports from one state of a table.
 
 use super::layout::{self, Keys, Place};
-use super::{Order, Span, View};
+use super::{Order, Span, View, erasure};
 use crate::backend::{Fault, Having, open_runs};
 use crate::row::{OwnedRow, Owner, Row};
 use bytes::Bytes;
@@ -10,6 +10,9 @@ use stentor_engine::{Collection, LOG, LogId, LogRow, OPEN, QUIET, Query, Record,
 
 /// The answer to one question.
 pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows, Fault> {
+    // The first id that is not erased, and the greater of an id and the last erased one.
+    let mark = || erasure::mark(view, keys);
+    let behind_mark = |after: &LogId| mark().map(|mark| LogId(mark.0.saturating_sub(1)).max(*after));
     match query {
         Query::Record { collection, key } => {
             let row = view.get(&keys.row(Place::Record(collection.0, key)))?;
@@ -24,31 +27,34 @@ pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows
             records(view, (start, Bound::Excluded(&end)), *limit).map(Rows::Records)
         }
         Query::LogAfter { after, limit } => {
-            let (first, last) = (keys.row(Place::Log(*after)), keys.row(Place::Log(LogId(u64::MAX))));
+            let (first, last) =
+                (keys.row(Place::Log(behind_mark(after)?)), keys.row(Place::Log(LogId(u64::MAX))));
             log(view, (Bound::Excluded(&first), Bound::Included(&last)), Order::Up, *limit).map(Rows::Log)
         }
         Query::LogBefore { before, limit } => {
-            let first = keys.row(Place::Log(LogId(0)));
+            let first = keys.row(Place::Log(mark()?));
             let last = keys.row(Place::Log(before.unwrap_or(LogId(u64::MAX))));
             let end = if before.is_some() { Bound::Excluded(&*last) } else { Bound::Included(&*last) };
             log(view, (Bound::Included(&first), end), Order::Down, *limit).map(Rows::Log)
         }
         Query::LogBetween { contact: None, after, before, is_backward, limit } => {
-            let (first, last) = (keys.row(Place::Log(*after)), keys.row(Place::Log(*before)));
+            let (first, last) = (keys.row(Place::Log(behind_mark(after)?)), keys.row(Place::Log(*before)));
             log(view, (Bound::Excluded(&first), Bound::Excluded(&last)), order(*is_backward), *limit)
                 .map(Rows::Log)
         }
         Query::LogBetween { contact: Some(contact), after, before, is_backward, limit } => {
-            let [first, last] = [after, before].map(|id| keys.row(Place::Contact(contact, *id)));
+            let [first, last] =
+                [behind_mark(after)?, *before].map(|id| keys.row(Place::Contact(contact, id)));
             let span = (Bound::Excluded(&*first), Bound::Excluded(&*last));
             log_of(view, keys, span, order(*is_backward), *limit).map(Rows::Log)
         }
         Query::LogOpen { limit } => {
             let row = view.get(&keys.row(Place::Record(LOG.0, OPEN)))?;
             let record = row.map(|row| layout::read_record(&row)).transpose()?;
-            let mut found = Vec::new();
+            let (mut found, mark) = (Vec::new(), mark()?);
             for (first, last) in open_runs(record.as_ref().map(|(_, value)| &**value))? {
-                let (first, last) = (keys.row(Place::Log(LogId(first))), keys.row(Place::Log(LogId(last))));
+                let (first, last) =
+                    (keys.row(Place::Log(LogId(first).max(mark))), keys.row(Place::Log(LogId(last))));
                 let left = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
                 let span = (Bound::Included(&*first), Bound::Included(&*last));
                 found.extend(log(view, span, Order::Up, left)?);
@@ -155,7 +161,12 @@ fn at_most(
 
 /// Passes every row to `each`, in the order of keys, until `each` returns false.
 pub(super) fn rows(view: &impl View, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
+    // The owner of the last entry, and its mark.
+    let mut last: Option<(Owner, LogId)> = None;
     view.scan((Bound::Unbounded, Bound::Unbounded), Order::Up, &mut |key, value| {
+        if erasure::is_mark(key) {
+            return Ok(ControlFlow::Continue(()));
+        }
         let (owner, place) = layout::parse(key)?;
         let row = match place {
             Place::Record(collection, key) => {
@@ -163,6 +174,13 @@ pub(super) fn rows(view: &impl View, each: &mut dyn FnMut(OwnedRow) -> bool) -> 
                 Row::Record { collection: collection.into(), key: key.into(), version, value }
             }
             Place::Log(id) => {
+                let mark = match &last {
+                    Some((known, mark)) if *known == owner => *mark,
+                    _ => last.insert((owner.clone(), erasure::mark(view, &Keys::from(&owner))?)).1,
+                };
+                if id < mark {
+                    return Ok(ControlFlow::Continue(()));
+                }
                 let (contact, value) = layout::read_entry(value)?;
                 Row::Entry { id, contact: contact.map(Into::into), value: Bytes::copy_from_slice(value) }
             }
@@ -193,7 +211,9 @@ pub(super) fn owners(
                 let first = keys.row(Place::Record(name, ""));
                 (first.clone(), layout::after_prefix(first))
             }
-            Having::Sending => (keys.row(Place::Log(LogId(0))), keys.row(Place::Log(LogId(u64::MAX)))),
+            Having::Sending => {
+                (keys.row(Place::Log(erasure::mark(view, &keys)?)), keys.row(Place::Log(LogId(u64::MAX))))
+            }
         };
         let is_quiet =
             having == Having::Sending && view.get(&keys.row(Place::Record(LOG.0, QUIET)))?.is_some();

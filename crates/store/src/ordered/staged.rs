@@ -1,8 +1,9 @@
 //! The writes of one owner before they are committed. Later ones see earlier ones, and all are dropped together.
 
 use super::layout::{self, Keys, Place};
-use super::{Changes, Order, View};
+use super::{Changes, Order, View, erasure};
 use crate::backend::{Fault, check};
+use crate::limits::ERASED_AT_ONCE;
 use std::ops::{Bound, ControlFlow};
 use stentor_engine::{Append, CommitError, Expect, Key, LogId, Write};
 
@@ -65,6 +66,10 @@ impl<'a, V: View> Staged<'a, V> {
             return Err(CommitError::Conflict);
         }
         let Append { id, contact, value } = append;
+        // Each later entry has a greater id, so only the first one can be below a mark.
+        if tail == LogId(0) {
+            self.lower_mark(*id)?;
+        }
         self.put(Place::Log(*id), layout::entry_value(contact.as_deref(), value));
         if let Some(contact) = contact {
             self.put(Place::Contact(contact, *id), layout::contact_value());
@@ -88,16 +93,31 @@ impl<'a, V: View> Staged<'a, V> {
         Ok(())
     }
 
-    /// Removes all rows of the owner in one commit. The memory for this depends on the number of rows, not on their
-    /// values.
+    /// Removes the owner's records and newest entries, and marks the other entries as erased.
     fn erase(&mut self) -> Result<(), Fault> {
         self.changes.values_mut().for_each(|value| *value = None);
-        let end = self.keys.end();
-        let changes = &mut self.changes;
-        self.view.scan((Bound::Included(self.keys.all()), Bound::Excluded(&end)), Order::Up, &mut |key, _| {
+        let (changes, mut room) = (&mut self.changes, 0..ERASED_AT_ONCE);
+        let log = (LogId(0), LogId(u64::MAX));
+        let below = erasure::delete_entries(self.view, &self.keys, log, changes, |_| room.next().is_some())?;
+        erasure::set_mark(&self.keys, below, changes);
+        let (behind_log, end) = (self.keys.row(Place::Log(log.1)), self.keys.end());
+        self.view.scan((Bound::Excluded(&behind_log), Bound::Excluded(&end)), Order::Up, &mut |key, _| {
             changes.insert(key.to_vec(), None);
             Ok(ControlFlow::Continue(()))
         })
+    }
+
+    /// Deletes the erased entries from `id` on, so that the mark does not hide a new entry with this id.
+    fn lower_mark(&mut self, id: LogId) -> Result<(), Fault> {
+        let below = match self.changes.get(&erasure::mark_key(&self.keys)) {
+            Some(staged) => staged.as_deref().map_or(Ok(LogId(0)), layout::read_id)?,
+            None => erasure::mark(self.view, &self.keys)?,
+        };
+        if id < below {
+            erasure::delete_entries(self.view, &self.keys, (id, below), &mut self.changes, |_| true)?;
+            erasure::set_mark(&self.keys, id, &mut self.changes);
+        }
+        Ok(())
     }
 
     fn get(&self, place: Place<'_>) -> Result<Option<Vec<u8>>, Fault> {

@@ -1,4 +1,5 @@
-//! Reads all rows of one state, by cursors of one transaction. Each cursor is ordered by owner.
+//! Reads all rows of one state, as the answer to one statement. The database sends them as fast as they are taken,
+//! without a round trip in between.
 
 use super::config::Target;
 use super::names;
@@ -6,98 +7,81 @@ use super::session::{Purpose, Session, Trouble, outside};
 use crate::backend::Fault;
 use crate::row::{OwnedRow, Row};
 use bytes::Bytes;
-use std::collections::VecDeque;
+use futures_util::TryStreamExt;
+use std::pin::Pin;
 use std::sync::Arc;
 use stentor_engine::LogId;
 use tokio_postgres::types::FromSql;
+use tokio_postgres::{Error, RowStream};
 
-/// Rows that are fetched in one go. They are few, because a value can be long.
-const FETCHED: &str = "64";
+/// Rows that are taken from the connection in one go.
+const PORTION_ROWS_MAX: usize = 4_096;
+/// Their bytes, above which a portion gets no further row.
+const PORTION_BYTES_MAX: usize = 1024 * 1024;
 
-const OWNERS: &str = "SELECT owner, name, tail FROM owners ORDER BY owner";
-const ENTRIES: &str = "SELECT owner, id, value, contact FROM log ORDER BY owner, id";
-const RECORDS: &str = "SELECT owner, collection, coalesce(long_key, key), version, value FROM records \
-                       ORDER BY owner, collection, key";
+/// The statement lasts as long as the export. Only each portion has a time limit. Without sorting, the only plan walks
+/// along the indexes, so the first row comes at once.
+const SETTINGS: &str =
+    "SET statement_timeout = 0; SET enable_sort = off; SET max_parallel_workers_per_gather = 0";
 
-struct Cursor {
-    name: &'static str,
-    waiting: VecDeque<tokio_postgres::Row>,
-    is_ended: bool,
-}
+/// Each owner's entries, records and tail. The columns are the owner's name, the id or version, the value, the contact
+/// or key, and the collection. A tail has no value, and only a record has a collection.
+const ROWS: &str = "SELECT o.name, r.* FROM owners o CROSS JOIN LATERAL (
+        (SELECT id, value, contact, NULL::bytea FROM log_of(o.owner) ORDER BY id)
+        UNION ALL (
+            SELECT version, value, coalesce(long_key, key), collection FROM records
+            WHERE owner = o.owner ORDER BY collection, key
+        )
+        UNION ALL SELECT o.tail, NULL, NULL, NULL WHERE o.tail > 0
+    ) AS r ORDER BY o.owner";
 
 /// See [`crate::Reader::rows`].
 pub(super) fn rows(target: &Arc<Target>, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
-    let io = |error: std::io::Error| Fault::Engine(error.to_string());
-    let mut session = Session::new(Arc::clone(target), Purpose::Reader).map_err(io)?;
-    let begin = format!(
-        "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; \
-         DECLARE owners_all CURSOR FOR {OWNERS}; DECLARE entries_all CURSOR FOR {ENTRIES}; \
-         DECLARE records_all CURSOR FOR {RECORDS}"
-    );
-    outside(|| session.retry(target.patience, async |live| live.client.batch_execute(&begin).await))
-        .map_err(fault)?;
-    let [mut owners, mut entries, mut records] =
-        ["owners_all", "entries_all", "records_all"].map(Cursor::new);
-    while let Some(row) = owners.next(&mut session, target)? {
-        let stored: Vec<u8> = get(&row, 0)?;
-        let owner = names::parsed(get(&row, 1)?).ok_or(Fault::Corrupt("the name of an owner"))?;
-        let mut give = |row: Row| each(OwnedRow { owner: owner.clone(), row });
-        while let Some(row) = entries.next_of(&stored, &mut session, target)? {
-            let contact = get::<Option<&[u8]>>(&row, 3)?.map(text);
-            if !give(Row::Entry { id: id(&row, 1)?, contact, value: value(&row, 2)? }) {
+    let mut session = Session::new(Arc::clone(target), Purpose::Reader)?;
+    let begun = outside(|| {
+        session.retry(target.patience, async |live| {
+            live.client.batch_execute(SETTINGS).await?;
+            live.client.query_raw(ROWS, [0_i32; 0]).await
+        })
+    });
+    let (mut stream, mut is_ended) = (Box::pin(begun.map_err(fault)?), false);
+    while !is_ended {
+        // Not repeated: the statement ends with the connection.
+        let taken = outside(|| session.run(target.answer_time, async |_| portion(stream.as_mut()).await));
+        let rows;
+        (rows, is_ended) = taken.map_err(fault)?;
+        for row in &rows {
+            if !each(read(row)?) {
                 return Ok(());
             }
-        }
-        while let Some(row) = records.next_of(&stored, &mut session, target)? {
-            let (collection, key) = (text(get(&row, 1)?), text(get(&row, 2)?));
-            let version = get::<i64>(&row, 3)?.unsigned_abs();
-            if !give(Row::Record { collection, key, version, value: value(&row, 4)? }) {
-                return Ok(());
-            }
-        }
-        let tail = id(&row, 2)?;
-        if tail > LogId(0) && !give(Row::Tail(tail)) {
-            return Ok(());
         }
     }
     Ok(())
 }
 
-impl Cursor {
-    fn new(name: &'static str) -> Self {
-        Self { name, waiting: VecDeque::new(), is_ended: false }
+/// The next rows, and whether they are the last.
+async fn portion(mut stream: Pin<&mut RowStream>) -> Result<(Vec<tokio_postgres::Row>, bool), Error> {
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    while rows.len() < PORTION_ROWS_MAX && bytes < PORTION_BYTES_MAX {
+        let Some(row) = stream.try_next().await? else { return Ok((rows, true)) };
+        bytes += row.raw_size_bytes();
+        rows.push(row);
     }
+    Ok((rows, false))
+}
 
-    fn fill(&mut self, session: &mut Session, target: &Target) -> Result<(), Fault> {
-        if !self.waiting.is_empty() || self.is_ended {
-            return Ok(());
+fn read(row: &tokio_postgres::Row) -> Result<OwnedRow, Fault> {
+    let owner = names::parsed(get(row, 0)?).ok_or(Fault::Corrupt("the name of an owner"))?;
+    let number = get::<i64>(row, 1)?.unsigned_abs();
+    let value = get::<Option<&[u8]>>(row, 2)?.map(Bytes::copy_from_slice);
+    let row = match (value, text(row, 3)?, text(row, 4)?) {
+        (None, ..) => Row::Tail(LogId(number)),
+        (Some(value), contact, None) => Row::Entry { id: LogId(number), contact, value },
+        (Some(value), key, Some(collection)) => {
+            Row::Record { collection, key: key.unwrap_or_default(), version: number, value }
         }
-        let sql = format!("FETCH {FETCHED} FROM {}", self.name);
-        // Not repeated: the transaction ends with the connection.
-        let fetch = || session.run(target.answer_time, async |live| live.client.query(&sql, &[]).await);
-        self.waiting.extend(outside(fetch).map_err(fault)?);
-        self.is_ended = self.waiting.is_empty();
-        Ok(())
-    }
-
-    fn next(&mut self, session: &mut Session, target: &Target) -> Result<Option<tokio_postgres::Row>, Fault> {
-        self.fill(session, target)?;
-        Ok(self.waiting.pop_front())
-    }
-
-    /// The next row, if it belongs to this owner.
-    fn next_of(
-        &mut self,
-        owner: &[u8],
-        session: &mut Session,
-        target: &Target,
-    ) -> Result<Option<tokio_postgres::Row>, Fault> {
-        self.fill(session, target)?;
-        match self.waiting.front() {
-            Some(row) if get::<&[u8]>(row, 0)? == owner => Ok(self.waiting.pop_front()),
-            _ => Ok(None),
-        }
-    }
+    };
+    Ok(OwnedRow { owner, row })
 }
 
 fn fault(trouble: Trouble) -> Fault {
@@ -108,14 +92,6 @@ fn get<'a, T: FromSql<'a>>(row: &'a tokio_postgres::Row, at: usize) -> Result<T,
     row.try_get(at).map_err(|error| Fault::Engine(error.to_string()))
 }
 
-fn id(row: &tokio_postgres::Row, at: usize) -> Result<LogId, Fault> {
-    Ok(LogId(get::<i64>(row, at)?.unsigned_abs()))
-}
-
-fn value(row: &tokio_postgres::Row, at: usize) -> Result<Bytes, Fault> {
-    Ok(Bytes::copy_from_slice(get(row, at)?))
-}
-
-fn text(bytes: &[u8]) -> Box<str> {
-    String::from_utf8_lossy(bytes).into()
+fn text(row: &tokio_postgres::Row, at: usize) -> Result<Option<Box<str>>, Fault> {
+    Ok(get::<Option<&[u8]>>(row, at)?.map(|bytes| String::from_utf8_lossy(bytes).into()))
 }

@@ -7,11 +7,12 @@ use super::reader::PostgresReader;
 use super::restore;
 use super::rows::{Rows, number};
 use super::session::{Live, Pause, Purpose, Session, Trouble, outside};
-use crate::backend::{Backend, Failure, Fault, Reader, Refusal};
+use super::statement::Shape;
+use super::sweeper::PostgresSweeper;
+use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper};
 use crate::register::LaneId;
 use crate::row::OwnedRow;
 use std::sync::Arc;
-use std::time::Duration;
 use stentor_engine::{Batch, CommitError};
 use tokio_postgres::Error;
 
@@ -52,7 +53,7 @@ enum Outcome {
     WentBack(i64),
     /// The lane's row has later batches, which another server has written. Nothing was changed.
     Overtaken,
-    /// The member has lost slots since the last batch. Nothing was changed.
+    /// The member has lost slots since the last batch, or the batch needs the whole statement. Nothing was changed.
     Moved,
 }
 
@@ -70,12 +71,15 @@ impl PostgresLane {
     fn settle(&mut self, batch: &Batch, rows: &Rows<'_>) -> Result<Verdict, CommitError> {
         let n = self.alone.map_or_else(|| number(batch.number), |last| last + 1);
         let mut pause = Pause::until(self.target.patience);
+        let mut shape = rows.shape();
         loop {
-            match self.attempt(n, rows) {
+            let is_sent = self.moves.is_some();
+            match self.attempt(n, rows, shape) {
                 Ok(Outcome::Done(verdict)) => {
                     self.alone = self.alone.map(|_| n);
                     return Ok(verdict);
                 }
+                Ok(Outcome::Moved) if is_sent => shape = Shape { has_rare: true, ..Shape::default() },
                 Ok(Outcome::Moved) => {}
                 Ok(Outcome::Fenced) => {
                     self.failure = Some(if self.alone.is_some() { REPLACED } else { FENCED });
@@ -106,28 +110,14 @@ impl PostgresLane {
         CommitError::Store(self.failure.insert(failure).to_string())
     }
 
-    fn attempt(&mut self, n: i64, rows: &Rows<'_>) -> Result<Outcome, Trouble> {
+    fn attempt(&mut self, n: i64, rows: &Rows<'_>, shape: Shape) -> Result<Outcome, Trouble> {
         let (member, lane) = (number(self.lane.member.0), i32::from(self.lane.lane));
         let is_alone = self.alone.is_some();
         if let Some(moves) = self.moves {
-            let session = &mut self.session;
-            let shape = rows.shape();
             let parameters = rows.parameters(shape, vec![&member, &lane, &n, &moves, &is_alone]);
-            // A single statement removes an account. With years of messages it takes long, and it starts from the
-            // beginning each time it is tried. So it gets more time.
-            let usual = self.target.answer_time;
-            let time = if rows.erases() { usual.max(self.target.patience / 2) } else { usual };
-            let limit = |time: Duration| format!("SET statement_timeout = {}", time.as_millis());
-            let answer = session.run(time, async |live| {
-                if time > usual {
-                    live.client.batch_execute(&limit(time)).await?;
-                }
+            let answer = self.session.run(self.target.answer_time, async |live| {
                 let statement = live.prepared(shape.statement()).await?;
-                let answer = live.client.query_opt(&statement, &parameters).await?;
-                if time > usual {
-                    live.client.batch_execute(&limit(usual)).await?;
-                }
-                Ok(answer)
+                live.client.query_opt(&statement, &parameters).await
             })?;
             if let Some(row) = answer.filter(|_| !self.session.was_warned()) {
                 return verdict(&row, 0).map(Outcome::Done);
@@ -193,6 +183,10 @@ impl Backend for PostgresLane {
 
     fn reader(&self) -> Box<dyn Reader> {
         Box::new(PostgresReader::new(Arc::clone(&self.target)))
+    }
+
+    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+        Some(Box::new(PostgresSweeper::new(Arc::clone(&self.target))))
     }
 
     fn failure(&self) -> Option<Failure> {

@@ -5,7 +5,8 @@
 //!   `docs/decisions/0012-postgresql.md` explains why this is safe.
 //! - `statement.rs`: the parts of that statement that a batch needs. `fold.rs`, `rows.rs`: turn a batch into
 //!   parameters.
-//! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`: the backend. `register.rs`: leases and the routing table.
+//! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`, `sweeper.rs`: the backend. `register.rs`: leases and the
+//!   routing table.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
 //!   `config.rs`: the address and TLS settings. `trouble.rs`: the errors after which a retry makes sense.
 //!
@@ -24,6 +25,7 @@ mod restore;
 mod rows;
 mod session;
 mod statement;
+mod sweeper;
 mod trouble;
 
 pub use config::{PostgresConfig, PostgresError};

@@ -18,16 +18,15 @@ const RECORD: &str =
     "SELECT key, long_key, version, value FROM records WHERE owner = $1 AND collection = $2 AND key = $3";
 const RECORDS: &str = "SELECT key, long_key, version, value FROM records \
                        WHERE owner = $1 AND collection = $2 AND key >= $3 ORDER BY key LIMIT $4";
-const LOG_AFTER: &str = "SELECT id, value FROM log WHERE owner = $1 AND id > $2 ORDER BY id LIMIT $3";
-const LOG_BEFORE: &str = "SELECT id, value FROM log WHERE owner = $1 AND id < $2 ORDER BY id DESC LIMIT $3";
-const BETWEEN: &str =
-    "SELECT id, value FROM log WHERE owner = $1 AND id > $2 AND id < $3 ORDER BY id LIMIT $4";
+const LOG_AFTER: &str = "SELECT id, value FROM log_of($1) WHERE id > $2 ORDER BY id LIMIT $3";
+const LOG_BEFORE: &str = "SELECT id, value FROM log_of($1) WHERE id < $2 ORDER BY id DESC LIMIT $3";
+const BETWEEN: &str = "SELECT id, value FROM log_of($1) WHERE id > $2 AND id < $3 ORDER BY id LIMIT $4";
 const BETWEEN_BACK: &str =
-    "SELECT id, value FROM log WHERE owner = $1 AND id > $2 AND id < $3 ORDER BY id DESC LIMIT $4";
-const OF_CONTACT: &str = "SELECT id, value FROM log \
-    WHERE owner = $1 AND id > $2 AND id < $3 AND contact = $5 ORDER BY contact, id LIMIT $4";
-const OF_CONTACT_BACK: &str = "SELECT id, value FROM log \
-    WHERE owner = $1 AND id > $2 AND id < $3 AND contact = $5 ORDER BY contact DESC, id DESC LIMIT $4";
+    "SELECT id, value FROM log_of($1) WHERE id > $2 AND id < $3 ORDER BY id DESC LIMIT $4";
+const OF_CONTACT: &str = "SELECT id, value FROM log_of($1) \
+    WHERE id > $2 AND id < $3 AND contact = $5 ORDER BY contact, id LIMIT $4";
+const OF_CONTACT_BACK: &str = "SELECT id, value FROM log_of($1) \
+    WHERE id > $2 AND id < $3 AND contact = $5 ORDER BY contact DESC, id DESC LIMIT $4";
 /// A record has the ranges of open entries, in the format of [`stentor_engine::OpenRuns`].
 const LOG_OPEN: &str = "WITH open AS (\
         SELECT convert_from(value, 'UTF8')::jsonb AS said FROM records \
@@ -38,18 +37,18 @@ const LOG_OPEN: &str = "WITH open AS (\
         UNION ALL SELECT 0, 9223372036854775807 WHERE NOT EXISTS (SELECT 1 FROM open) \
     ) \
     SELECT entries.id, entries.value FROM runs CROSS JOIN LATERAL (\
-        SELECT id, value FROM log WHERE owner = $1 AND id >= first AND id <= last ORDER BY id LIMIT $2\
+        SELECT id, value FROM log_of($1) WHERE id >= first AND id <= last ORDER BY id LIMIT $2\
     ) AS entries ORDER BY entries.id LIMIT $2";
 const TAIL: &str = "SELECT tail FROM owners WHERE owner = $1";
 
 const OWNERS_SENDING: &str = "SELECT name FROM owners o WHERE owner > $1 \
-    AND EXISTS (SELECT 1 FROM log l WHERE l.owner = o.owner) \
+    AND EXISTS (SELECT 1 FROM log_of(o.owner)) \
     AND NOT EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = 'log' AND r.key = 'quiet') \
     ORDER BY owner LIMIT $2";
 const OWNERS_WITH_RECORD: &str = "SELECT name FROM owners o WHERE owner > $1 \
     AND EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = $3) ORDER BY owner LIMIT $2";
 const OWNERS_OF_SENDING: &str = "SELECT name FROM owners o WHERE owner > $1 AND slot = ANY ($3) \
-    AND EXISTS (SELECT 1 FROM log l WHERE l.owner = o.owner) \
+    AND EXISTS (SELECT 1 FROM log_of(o.owner)) \
     AND NOT EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = 'log' AND r.key = 'quiet') \
     ORDER BY owner LIMIT $2";
 const OWNERS_OF_WITH_RECORD: &str = "SELECT name FROM owners o WHERE owner > $1 AND slot = ANY ($3) \

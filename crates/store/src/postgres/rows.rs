@@ -183,11 +183,6 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// True if it removes all data of an owner.
-    pub(super) fn erases(&self) -> bool {
-        !self.erased.first.is_empty()
-    }
-
     /// The kind of statement that the batch needs.
     pub(super) fn shape(&self) -> Shape {
         let is_rare = !self.amended.numbered.id.is_empty()

@@ -2,6 +2,7 @@
 //! database time, even without rows. With little load, a batch is mostly one message, and then the parameters need no
 //! arrays either.
 
+use crate::limits::ERASED_AT_ONCE;
 use std::fmt::Write;
 use std::sync::LazyLock;
 
@@ -114,6 +115,7 @@ impl Shape {
             "named" => self.has(Group::Named),
             "put" => self.has(Group::Put),
             "removed" => self.has(Group::Removed),
+            "usual" => !self.has_rare,
             _ => self.has_rare,
         }
     }
@@ -140,7 +142,7 @@ impl Shape {
             let names: Vec<&str> = columns.iter().map(|(name, _)| *name).collect();
             sql = sql.replace(&format!("{{{name}}}"), &format!("{rows} AS {alias}({})", names.join(", ")));
         }
-        sql
+        sql.replace("{erased_at_once}", &ERASED_AT_ONCE.to_string())
     }
 
     fn rows(self, group: Group, columns: &[(&str, &str)], parameters: &mut usize) -> String {

@@ -9,6 +9,7 @@
 mod conformance;
 mod directory;
 mod engines;
+mod erasure;
 mod export;
 mod faults;
 mod golden;

@@ -3,7 +3,7 @@
 --
 -- `statement.rs` makes what a batch needs of it. What stands between `--[ group` and `--]` is only for batches that have
 -- such rows. A part's name in braces is its rows: of arrays that are unnested together, or the only one; `ix` is the
--- owner's place in the batch.
+-- owner's place in the batch. `usual` is for statements without the group `rare`.
 WITH lane AS (
     UPDATE lanes
     SET number = $3::bigint,
@@ -31,6 +31,12 @@ WITH lane AS (
 --]
         )
     WHERE member = $1::bigint AND lane = $2::integer AND number = $3::bigint - 1 AND moves = $4::bigint
+--[ appended
+--[ usual
+        -- An entry below the mark of an erased log needs the whole statement, with which the batch is sent again.
+        AND NOT EXISTS (SELECT 1 FROM {tails} JOIN erasures z ON z.owner = t.owner WHERE z.below > t.first_id)
+--]
+--]
     RETURNING fenced, conflict, fenced || conflict AS refused
 )
 --[ appended
@@ -71,12 +77,17 @@ WITH lane AS (
 , entries_removed AS (
     DELETE FROM log l USING {removed}
     WHERE l.owner = a.owner AND l.id = a.id AND a.ix <> ALL ((SELECT refused FROM lane)::integer[])
+--[ rare
+        -- Erased entries are left to `entries_erased`: a statement can change a row only once.
+        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = a.owner AND z.below > a.id)
+--]
 )
 --]
 --[ rare
 , entries_amended AS (
     UPDATE log l SET value = m.value FROM {amended}
     WHERE l.owner = m.owner AND l.id = m.id AND m.ix <> ALL ((SELECT refused FROM lane)::integer[])
+        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = m.owner AND z.below > m.id)
 )
 -- Deleted before in the same batch, so that the version is known.
 , records_replaced AS (
@@ -96,10 +107,31 @@ WITH lane AS (
         SELECT 1 FROM {replaced} WHERE q.owner = r.owner AND q.collection = r.collection AND q.key = r.key
     )
 )
+-- The new marks of erased logs: below the newest entries, and not above any new one. Zero if no entry is left.
+, floors AS (
+    SELECT f.owner, min(f.below) AS below FROM (
+        SELECT x.ix, x.owner, coalesce(
+            (SELECT l.id + 1 FROM log l WHERE l.owner = x.owner ORDER BY l.id DESC OFFSET {erased_at_once} LIMIT 1), 0
+        ) AS below FROM {erased}
+        UNION ALL
+        SELECT e.ix, e.owner, e.id FROM {entries}
+        WHERE e.ix = ANY (ARRAY(SELECT x.ix FROM {erased}))
+            OR e.id < (SELECT z.below FROM erasures z WHERE z.owner = e.owner)
+    ) AS f
+    WHERE f.ix <> ALL ((SELECT refused FROM lane)::integer[])
+    GROUP BY f.owner
+)
 , entries_erased AS (
-    DELETE FROM log l USING {erased}
-    WHERE l.owner = x.owner AND x.ix <> ALL ((SELECT refused FROM lane)::integer[])
+    DELETE FROM log l USING floors f
+    WHERE l.owner = f.owner AND l.id >= f.below
         AND NOT EXISTS (SELECT 1 FROM {entries} WHERE e.owner = l.owner AND e.id = l.id)
+)
+, erasures_marked AS (
+    INSERT INTO erasures (owner, below) SELECT f.owner, f.below FROM floors f WHERE f.below > 0
+    ON CONFLICT (owner) DO UPDATE SET below = excluded.below
+)
+, erasures_ended AS (
+    DELETE FROM erasures z USING floors f WHERE z.owner = f.owner AND f.below = 0
 )
 , owners_gone AS (
     DELETE FROM owners w USING {erased}

@@ -1,0 +1,40 @@
+//! The sweeper's thread: deletes the entries of erased logs in portions, and rests between them. See [`Sweeper`].
+
+use crate::backend::{Fault, Sweeper};
+use crate::queue::Queue;
+use crate::store::shielded;
+use std::time::{Duration, Instant};
+
+/// The rest after a portion, as a multiple of the portion's time. So a busy store is swept more slowly.
+const REST_FACTOR: u32 = 7;
+/// The longest rest. It also follows a failure, and the end of the work.
+const REST_MAX: Duration = Duration::from_secs(5);
+/// How often the sweeper looks for marks unasked. A member that died may have left some.
+const LOOK_INTERVAL: Duration = Duration::from_secs(300);
+/// Failures in a row after which one is logged. Fewer are normal while a database restarts.
+const FAILURES_LOGGED: u32 = 24;
+
+/// Runs until `erasures` is closed. The writer puts an item there when it has committed an erasure.
+pub(crate) fn run(mut sweeper: Box<dyn Sweeper>, erasures: &Queue<()>) {
+    let mut failures = 0;
+    while erasures.take(usize::MAX, false, &mut Vec::new()).is_some() {
+        let began = Instant::now();
+        let swept =
+            shielded(|| sweeper.sweep()).unwrap_or_else(|| Err(Fault::Engine("it panicked".to_owned())));
+        failures = if swept.is_ok() { 0 } else { (failures + 1) % FAILURES_LOGGED };
+        let rest = match &swept {
+            Ok(Some(_)) => (began.elapsed() * REST_FACTOR).min(REST_MAX),
+            Ok(None) => REST_MAX,
+            Err(fault) => {
+                if failures == 0 {
+                    tracing::warn!(%fault, "could not delete the messages of a removed account or room; trying again");
+                }
+                REST_MAX
+            }
+        };
+        let is_open = erasures.wait(usize::MAX, Some(Instant::now() + rest));
+        if is_open && swept == Ok(None) {
+            erasures.wait(1, Some(Instant::now() + LOOK_INTERVAL));
+        }
+    }
+}

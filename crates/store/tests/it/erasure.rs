@@ -1,0 +1,173 @@
+//! An erased log disappears at once, and its entries are deleted in portions.
+
+use crate::engines::*;
+use crate::members::{self, entry, romeo};
+use crate::postgres::{Server, Sql, until};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::test_runner::TestRunner;
+use stentor_engine::{Batch, Expect, Query, Rows, Slot, TableChange, Write};
+use stentor_store::limits::{ERASED_AT_ONCE, LOG_ID_MAX, SWEPT_ENTRIES_MAX};
+use stentor_store::postgres::Postgres;
+use stentor_store::{Backend, Engine, Memory, OwnedRow, Store};
+
+const NURSE: Option<&str> = Some("nurse@example.org");
+
+/// The engines that have a sweeper.
+fn benches() -> Vec<Bench> {
+    let embedded = [Engine::Fjall, Engine::Sled].map(Bench::new);
+    embedded.into_iter().chain(Server::shared().map(Bench::postgres)).collect()
+}
+
+fn entries(ids: impl Iterator<Item = u64>) -> Vec<Write> {
+    ids.map(|id| append_of(id, NURSE, "old")).collect()
+}
+
+fn exported(backend: &dyn Backend) -> Vec<OwnedRow> {
+    let mut rows = Vec::new();
+    let read = backend.reader().rows(&mut |row| {
+        rows.push(row);
+        true
+    });
+    assert_eq!(read, Ok(()));
+    rows
+}
+
+/// Every kind of query and the export agree with the model.
+fn check(bench: &mut Bench, model: &Memory) {
+    let mut queries = vec![Query::Tail, Query::LogOpen { limit: 9 }, records(ROSTER, None, 9)];
+    queries.extend([after(0, 9), before(None, 999), before(Some(50), 9)]);
+    for contact in [None, NURSE] {
+        queries.extend([false, true].map(|is_backward| between(contact, (0, LOG_ID_MAX), is_backward, 999)));
+    }
+    let expected: Vec<Rows> = queries.iter().map(|query| model.query(&romeo(), query)).collect();
+    assert_eq!(bench.backend().reader().query(&romeo(), &queries), expected, "{}", bench.name);
+    assert_eq!(exported(bench.backend()), model.rows().collect::<Vec<_>>(), "{}", bench.name);
+}
+
+fn write(bench: &mut Bench, model: &mut Memory, writes: Vec<Write>) {
+    let sets = vec![set(&romeo(), writes)];
+    assert_eq!(bench.commit(sets.clone()), model.commit(&Batch { number: 0, sets }), "{}", bench.name);
+}
+
+/// The sizes of the portions, until nothing is left.
+fn sweep(backend: &dyn Backend) -> Vec<usize> {
+    let mut sweeper = backend.sweeper().unwrap();
+    std::iter::from_fn(|| sweeper.sweep().unwrap()).collect()
+}
+
+/// The commit deletes the same few entries at each size. The rest survives a restart, unseen.
+#[test]
+fn erased_log_is_hidden_and_deleted_in_portions() {
+    for mut bench in benches() {
+        for portions in [1, 6] {
+            let (mut model, size) =
+                (Memory::new(), (ERASED_AT_ONCE + portions * SWEPT_ENTRIES_MAX + 7) as u64);
+            write(&mut bench, &mut model, vec![Write::Erase, put(ROSTER, "old", "old", Expect::Any)]);
+            write(&mut bench, &mut model, entries(1..=size));
+            write(&mut bench, &mut model, vec![Write::Erase]);
+            check(&mut bench, &model);
+            let again = vec![put(ROSTER, "new", "new", Expect::Absent), append_of(size + 1, NURSE, "new")];
+            write(&mut bench, &mut model, again);
+            bench.reopen();
+            check(&mut bench, &model);
+            let mut expected = vec![SWEPT_ENTRIES_MAX; portions];
+            expected.push(7);
+            assert_eq!(sweep(bench.backend()), expected, "{}", bench.name);
+            check(&mut bench, &model);
+        }
+    }
+}
+
+#[test]
+fn short_log_needs_no_sweeper() {
+    for mut bench in benches() {
+        bench.write(&romeo(), entries(1..=ERASED_AT_ONCE as u64));
+        bench.write(&romeo(), vec![Write::Erase]);
+        assert_eq!(sweep(bench.backend()), [0; 0], "{}", bench.name);
+    }
+}
+
+/// A room that ends appends its undelivered mail again, with the old ids.
+#[test]
+fn new_entries_may_reuse_erased_ids() {
+    let id = || 1..400_u64;
+    let change = prop_oneof![
+        1 => Just(Write::Erase),
+        3 => id().prop_map(|id| append_of(id, NURSE, "new")),
+        1 => id().prop_map(|id| append(id, "new")),
+        1 => id().prop_map(|id| amend(id, "amended")),
+        1 => id().prop_map(remove),
+    ];
+    let steps = vec(proptest::option::weighted(0.8, vec(change, 1..4)), 1..5);
+    for bench in benches() {
+        let bench = std::cell::RefCell::new(bench);
+        let config = ProptestConfig { cases: 6, failure_persistence: None, ..ProptestConfig::default() };
+        let run = TestRunner::new(config).run(&steps, |steps| {
+            let (bench, mut model) = (&mut *bench.borrow_mut(), Memory::new());
+            write(bench, &mut model, [vec![Write::Erase], entries(1..400)].concat());
+            write(bench, &mut model, vec![Write::Erase]);
+            for step in steps {
+                match step {
+                    Some(writes) => write(bench, &mut model, writes),
+                    None => drop(bench.backend().sweeper().unwrap().sweep().unwrap()),
+                }
+                check(bench, &model);
+            }
+            sweep(bench.backend());
+            check(bench, &model);
+            Ok(())
+        });
+        run.unwrap();
+    }
+}
+
+#[test]
+fn changing_an_erased_entry_does_not_revive_it() {
+    for mut bench in benches() {
+        let mut model = Memory::new();
+        write(&mut bench, &mut model, entries(1..200));
+        write(&mut bench, &mut model, vec![Write::Erase]);
+        for writes in [
+            vec![
+                amend(90, "amended"),
+                remove(80),
+                amend(70, "amended"),
+                append(70, "new"),
+                append(80, "new"),
+            ],
+            vec![Write::Erase],
+            vec![append(3, "new"), remove(3)],
+            vec![append(4, "new")],
+        ] {
+            write(&mut bench, &mut model, writes);
+            check(&mut bench, &model);
+        }
+    }
+}
+
+#[test]
+fn another_member_finishes_the_sweep() {
+    let Some(server) = Server::shared() else { return };
+    let config = server.config();
+    let postgres = Postgres::open(&config).unwrap();
+    let (shared, other) = (Box::new(postgres.clone()), Box::new(postgres));
+    let mut bench = members::Bench { name: "postgres", shared, other };
+    let (one, mut lane) = bench.only_member();
+    assert_eq!(lane.commit(vec![set(&romeo(), entries(1..=1_000))]), []);
+    assert_eq!(lane.commit(vec![set(&romeo(), vec![Write::Erase])]), []);
+    assert_eq!(lane.backend.sweeper().unwrap().sweep(), Ok(Some(SWEPT_ENTRIES_MAX)));
+    let two = bench.join("two");
+    let moves = Slot::all().map(|slot| (slot, two)).collect();
+    bench.change(TableChange { moves, removed: vec![one], ..TableChange::default() });
+    assert_eq!(bench.lane(two).commit(vec![entry(&romeo(), 2, 2_000)]), []);
+
+    let sql = Sql::new(&server.url);
+    let rows = |table: &str| sql.number(&format!("SELECT count(*) FROM \"{}\".{table}", config.schema));
+    assert_eq!(rows("log"), (1_001 - ERASED_AT_ONCE - SWEPT_ENTRIES_MAX) as i64);
+    assert_eq!(rows("shown_log"), 1);
+    let store = Store::over(bench.lane(two).backend).unwrap();
+    until("the mark is gone", || rows("erasures") == 0);
+    assert_eq!(rows("log"), 1);
+    store.close();
+}
