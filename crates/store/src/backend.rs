@@ -72,12 +72,12 @@ pub trait Backend: Send {
 
 /// Deletes the entries of erased logs.
 ///
-/// [`Write::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *mark*: the id
-/// below which all entries are erased. No reader and no export sees those. An entry that is appended below the mark
+/// [`Write::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *floor*: the id
+/// below which all entries are erased. No reader and no export sees those. An entry that is appended below the floor
 /// lowers it, and its commit deletes the erased entries in between.
 pub trait Sweeper: Send {
     /// Deletes one portion of one log, whichever member has erased it. Returns the number of entries, or `None` if
-    /// there is no mark.
+    /// there is no floor.
     ///
     /// # Errors
     /// The engine failed. The call may be repeated.

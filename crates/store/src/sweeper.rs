@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 const REST_FACTOR: u32 = 7;
 /// The longest rest. It also follows a failure, and the end of the work.
 const REST_MAX: Duration = Duration::from_secs(5);
-/// How often the sweeper looks for marks unasked. A member that died may have left some.
+/// How often the sweeper looks for floors unasked. A member that died may have left some.
 const LOOK_INTERVAL: Duration = Duration::from_secs(300);
 /// Failures in a row after which one is logged. Fewer are normal while a database restarts.
 const FAILURES_LOGGED: u32 = 24;

@@ -66,9 +66,9 @@ impl<'a, V: View> Staged<'a, V> {
             return Err(CommitError::Conflict);
         }
         let Append { id, contact, value } = append;
-        // Each later entry has a greater id, so only the first one can be below a mark.
+        // Each later entry has a greater id, so only the first one can be below a floor.
         if tail == LogId(0) {
-            self.lower_mark(*id)?;
+            self.lower_floor(*id)?;
         }
         self.put(Place::Log(*id), layout::entry_value(contact.as_deref(), value));
         if let Some(contact) = contact {
@@ -93,13 +93,13 @@ impl<'a, V: View> Staged<'a, V> {
         Ok(())
     }
 
-    /// Removes the owner's records and newest entries, and marks the other entries as erased.
+    /// Removes the owner's records and newest entries, and puts the floor above the other entries.
     fn erase(&mut self) -> Result<(), Fault> {
         self.changes.values_mut().for_each(|value| *value = None);
         let (changes, mut room) = (&mut self.changes, 0..ERASED_AT_ONCE);
         let log = (LogId(0), LogId(u64::MAX));
         let below = erasure::delete_entries(self.view, &self.keys, log, changes, |_| room.next().is_some())?;
-        erasure::set_mark(&self.keys, below, changes);
+        erasure::set_floor(&self.keys, below, changes);
         let (behind_log, end) = (self.keys.row(Place::Log(log.1)), self.keys.end());
         self.view.scan((Bound::Excluded(&behind_log), Bound::Excluded(&end)), Order::Up, &mut |key, _| {
             changes.insert(key.to_vec(), None);
@@ -107,15 +107,15 @@ impl<'a, V: View> Staged<'a, V> {
         })
     }
 
-    /// Deletes the erased entries from `id` on, so that the mark does not hide a new entry with this id.
-    fn lower_mark(&mut self, id: LogId) -> Result<(), Fault> {
-        let below = match self.changes.get(&erasure::mark_key(&self.keys)) {
+    /// Deletes the erased entries from `id` on, so that the floor does not hide a new entry with this id.
+    fn lower_floor(&mut self, id: LogId) -> Result<(), Fault> {
+        let below = match self.changes.get(&erasure::floor_key(&self.keys)) {
             Some(staged) => staged.as_deref().map_or(Ok(LogId(0)), layout::read_id)?,
-            None => erasure::mark(self.view, &self.keys)?,
+            None => erasure::floor(self.view, &self.keys)?,
         };
         if id < below {
             erasure::delete_entries(self.view, &self.keys, (id, below), &mut self.changes, |_| true)?;
-            erasure::set_mark(&self.keys, id, &mut self.changes);
+            erasure::set_floor(&self.keys, id, &mut self.changes);
         }
         Ok(())
     }

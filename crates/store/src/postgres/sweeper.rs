@@ -7,16 +7,16 @@ use crate::backend::{Fault, Sweeper};
 use crate::limits::SWEPT_ENTRIES_MAX;
 use std::sync::Arc;
 
-/// A portion fails if a batch has changed the mark since the statement began, because the batch may have put new
+/// A portion fails if a batch has changed the floor since the statement began, because the batch may have put new
 /// entries where erased ones were. It also gives way to a batch that holds one of its rows.
 const SETTINGS: &str = "SET default_transaction_isolation = 'repeatable read'; SET lock_timeout = 50";
 
-/// Deletes the newest entries below a mark that no other sweeper has locked. The mark stays above them, so the next
+/// Deletes the newest entries below a floor that no other sweeper has locked. The floor stays above them, so the next
 /// portion passes them once more. That tells the index that they are dead, which would otherwise be left to a reader.
-const SWEEP: &str = "WITH mark AS (
+const SWEEP: &str = "WITH floor AS (
         SELECT owner, below FROM erasures ORDER BY owner LIMIT 1 FOR UPDATE SKIP LOCKED
     ), portion AS (
-        SELECT m.owner, p.* FROM mark m CROSS JOIN LATERAL (
+        SELECT m.owner, p.* FROM floor m CROSS JOIN LATERAL (
             SELECT min(id) AS first, max(id) AS last, count(*) AS entries FROM (
                 SELECT id FROM log WHERE owner = m.owner AND id < m.below ORDER BY id DESC LIMIT $1
             ) AS ids

@@ -167,7 +167,7 @@ fn another_member_finishes_the_sweep() {
     assert_eq!(rows("log"), (1_001 - ERASED_AT_ONCE - SWEPT_ENTRIES_MAX) as i64);
     assert_eq!(rows("shown_log"), 1);
     let store = Store::over(bench.lane(two).backend).unwrap();
-    until("the mark is gone", || rows("erasures") == 0);
+    until("the floor is gone", || rows("erasures") == 0);
     assert_eq!(rows("log"), 1);
     store.close();
 }

@@ -1,4 +1,4 @@
--- The marks of erased logs. An owner's entries with an id below `below` are erased, and are deleted in portions.
+-- The floors of erased logs. An owner's entries with an id below `below` are erased, and are deleted in portions.
 CREATE TABLE erasures (
     owner bytea PRIMARY KEY,
     below bigint NOT NULL

@@ -33,7 +33,7 @@ WITH lane AS (
     WHERE member = $1::bigint AND lane = $2::integer AND number = $3::bigint - 1 AND moves = $4::bigint
 --[ appended
 --[ usual
-        -- An entry below the mark of an erased log needs the whole statement, with which the batch is sent again.
+        -- An entry below the floor of an erased log needs the whole statement, with which the batch is sent again.
         AND NOT EXISTS (SELECT 1 FROM {tails} JOIN erasures z ON z.owner = t.owner WHERE z.below > t.first_id)
 --]
 --]
@@ -107,7 +107,7 @@ WITH lane AS (
         SELECT 1 FROM {replaced} WHERE q.owner = r.owner AND q.collection = r.collection AND q.key = r.key
     )
 )
--- The new marks of erased logs: below the newest entries, and not above any new one. Zero if no entry is left.
+-- The new floors of erased logs: below the newest entries, and not above any new one. Zero if no entry is left.
 , floors AS (
     SELECT f.owner, min(f.below) AS below FROM (
         SELECT x.ix, x.owner, coalesce(
