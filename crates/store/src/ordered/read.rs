@@ -1,7 +1,7 @@
 //! Answers questions and reads exports from one state of a table.
 
 use super::layout::{self, Keys, Place};
-use super::{Order, Span, View};
+use super::{Order, Span, View, erasure};
 use crate::backend::{Fault, Having, open_runs};
 use crate::row::{OwnedRow, Owner, Row};
 use bytes::Bytes;
@@ -10,6 +10,9 @@ use stentor_engine::{Collection, LOG, LogId, LogRow, OPEN, QUIET, Query, Record,
 
 /// The answer to one question.
 pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows, Fault> {
+    // The first id that is not erased, and the greater of an id and the last erased one.
+    let floor = || erasure::floor(view, keys);
+    let behind_floor = |after: &LogId| floor().map(|floor| LogId(floor.0.saturating_sub(1)).max(*after));
     match query {
         Query::Record { collection, key } => record(view, keys, *collection, key).map(Rows::Record),
         Query::Records { collection, after, limit } => {
@@ -24,31 +27,34 @@ pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows
             found.collect::<Result<_, _>>().map(Rows::Records)
         }
         Query::LogAfter { after, limit } => {
-            let (first, last) = (keys.row(Place::Log(*after)), keys.row(Place::Log(LogId(u64::MAX))));
+            let (first, last) =
+                (keys.row(Place::Log(behind_floor(after)?)), keys.row(Place::Log(LogId(u64::MAX))));
             log(view, (Bound::Excluded(&first), Bound::Included(&last)), Order::Up, *limit).map(Rows::Log)
         }
         Query::LogBefore { before, limit } => {
-            let first = keys.row(Place::Log(LogId(0)));
+            let first = keys.row(Place::Log(floor()?));
             let last = keys.row(Place::Log(before.unwrap_or(LogId(u64::MAX))));
             let end = if before.is_some() { Bound::Excluded(&*last) } else { Bound::Included(&*last) };
             log(view, (Bound::Included(&first), end), Order::Down, *limit).map(Rows::Log)
         }
         Query::LogBetween { contact: None, after, before, is_backward, limit } => {
-            let (first, last) = (keys.row(Place::Log(*after)), keys.row(Place::Log(*before)));
+            let (first, last) = (keys.row(Place::Log(behind_floor(after)?)), keys.row(Place::Log(*before)));
             log(view, (Bound::Excluded(&first), Bound::Excluded(&last)), order(*is_backward), *limit)
                 .map(Rows::Log)
         }
         Query::LogBetween { contact: Some(contact), after, before, is_backward, limit } => {
-            let [first, last] = [after, before].map(|id| keys.row(Place::Contact(contact, *id)));
+            let [first, last] =
+                [behind_floor(after)?, *before].map(|id| keys.row(Place::Contact(contact, id)));
             let span = (Bound::Excluded(&*first), Bound::Excluded(&*last));
             log_of(view, keys, span, order(*is_backward), *limit).map(Rows::Log)
         }
         Query::LogOpen { limit } => {
             let row = view.get(&keys.row(Place::Record(LOG.0, OPEN)))?;
             let record = row.map(|row| layout::read_record(&row)).transpose()?;
-            let mut found = Vec::new();
+            let (mut found, floor) = (Vec::new(), floor()?);
             for (first, last) in open_runs(record.as_ref().map(|(_, value)| &**value))? {
-                let (first, last) = (keys.row(Place::Log(LogId(first))), keys.row(Place::Log(LogId(last))));
+                let (first, last) =
+                    (keys.row(Place::Log(LogId(first).max(floor))), keys.row(Place::Log(LogId(last))));
                 let left = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
                 let span = (Bound::Included(&*first), Bound::Included(&*last));
                 found.extend(log(view, span, Order::Up, left)?);
@@ -176,7 +182,12 @@ fn at_most(
 
 /// Passes every row to `each`, in the order of keys, until `each` returns false.
 pub(super) fn rows(view: &impl View, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
+    // The owner of the last entry, and its floor.
+    let mut last: Option<(Owner, LogId)> = None;
     view.scan((Bound::Unbounded, Bound::Unbounded), Order::Up, &mut |key, value| {
+        if erasure::is_floor(key) {
+            return Ok(ControlFlow::Continue(()));
+        }
         let (owner, place) = layout::parse(key)?;
         let row = match place {
             Place::Record(collection, key) => {
@@ -184,6 +195,13 @@ pub(super) fn rows(view: &impl View, each: &mut dyn FnMut(OwnedRow) -> bool) -> 
                 Row::Record { collection: collection.into(), key: key.into(), version, value }
             }
             Place::Log(id) => {
+                let floor = match &last {
+                    Some((known, floor)) if *known == owner => *floor,
+                    _ => last.insert((owner.clone(), erasure::floor(view, &Keys::from(&owner))?)).1,
+                };
+                if id < floor {
+                    return Ok(ControlFlow::Continue(()));
+                }
                 let (contact, value) = layout::read_entry(value)?;
                 Row::Entry { id, contact: contact.map(Into::into), value: Bytes::copy_from_slice(value) }
             }
@@ -214,7 +232,9 @@ pub(super) fn owners(
                 let first = keys.row(Place::Record(name, ""));
                 (first.clone(), layout::after_prefix(first))
             }
-            Having::Sending => (keys.row(Place::Log(LogId(0))), keys.row(Place::Log(LogId(u64::MAX)))),
+            Having::Sending => {
+                (keys.row(Place::Log(erasure::floor(view, &keys)?)), keys.row(Place::Log(LogId(u64::MAX))))
+            }
         };
         let is_quiet =
             having == Having::Sending && view.get(&keys.row(Place::Record(LOG.0, QUIET)))?.is_some();
