@@ -8,7 +8,7 @@ use crate::memory::MemoryBackend;
 use crate::queue::{NotTaken, Queue};
 use crate::readers::Readers;
 use crate::row::Owner;
-use crate::writer;
+use crate::{sweeper, writer};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -174,6 +174,8 @@ struct Inner {
     sets: Arc<Queue<(u16, WriteSet)>>,
     questions: Readers,
     statements: Arc<AtomicU64>,
+    /// Wakes the sweeper.
+    erasures: Arc<Queue<()>>,
     arbiters: Arc<Arbiters>,
     /// Reads for exports, one at a time.
     exporter: Mutex<Box<dyn Reader>>,
@@ -236,9 +238,23 @@ impl Store {
         let arbiters = Arc::new(Arbiters::default());
         let [exporter, lister] = [backend.reader(), backend.reader()].map(Mutex::new);
         let threads = Mutex::new(Vec::new());
-        let inner = Inner { sets, questions, statements, arbiters, exporter, lister, threads };
+        let erasures = Arc::new(Queue::new(1, 0));
+        let inner = Inner {
+            sets,
+            questions,
+            statements,
+            erasures: Arc::clone(&erasures),
+            arbiters,
+            exporter,
+            lister,
+            threads,
+        };
         let (sets, arbiters) = (Arc::clone(&inner.sets), Arc::clone(&inner.arbiters));
-        inner.start("store-writer", move || writer::run(backend, &sets, &arbiters))?;
+        if let Some(sweeper) = backend.sweeper() {
+            let erasures = Arc::clone(&erasures);
+            inner.start("store-sweeper", move || sweeper::run(sweeper, &erasures))?;
+        }
+        inner.start("store-writer", move || writer::run(backend, &sets, &erasures, &arbiters))?;
         for pool in inner.questions.threads() {
             let arbiters = Arc::clone(&inner.arbiters);
             inner.start("store-reader", move || pool.run(&arbiters))?;
@@ -360,6 +376,7 @@ impl Inner {
     fn close(&self) {
         self.sets.close();
         self.questions.close();
+        self.erasures.close();
     }
 }
 

@@ -15,13 +15,13 @@ use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;
 
 const OWNERS_SENDING: &str = "SELECT name FROM owners o WHERE owner > $1 \
-    AND EXISTS (SELECT 1 FROM log l WHERE l.owner = o.owner) \
+    AND EXISTS (SELECT 1 FROM log_of(o.owner)) \
     AND NOT EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = 'log' AND r.key = 'quiet') \
     ORDER BY owner LIMIT $2";
 const OWNERS_WITH_RECORD: &str = "SELECT name FROM owners o WHERE owner > $1 \
     AND EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = $3) ORDER BY owner LIMIT $2";
 const OWNERS_OF_SENDING: &str = "SELECT name FROM owners o WHERE owner > $1 AND slot = ANY ($3) \
-    AND EXISTS (SELECT 1 FROM log l WHERE l.owner = o.owner) \
+    AND EXISTS (SELECT 1 FROM log_of(o.owner)) \
     AND NOT EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = 'log' AND r.key = 'quiet') \
     ORDER BY owner LIMIT $2";
 const OWNERS_OF_WITH_RECORD: &str = "SELECT name FROM owners o WHERE owner > $1 AND slot = ANY ($3) \

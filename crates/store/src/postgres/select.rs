@@ -65,23 +65,23 @@ const PARTS: [(&[Column], &str, &str); 8] = [
     (
         &[Ix, Owner, Most, After, Before],
         ENTRY,
-        "log WHERE owner = q.owner AND id > q.after AND id < q.before ORDER BY id LIMIT q.most",
+        "log_of(q.owner) WHERE id > q.after AND id < q.before ORDER BY id LIMIT q.most",
     ),
     (
         &[Ix, Owner, Most, After, Before],
         ENTRY,
-        "log WHERE owner = q.owner AND id > q.after AND id < q.before ORDER BY id DESC LIMIT q.most",
+        "log_of(q.owner) WHERE id > q.after AND id < q.before ORDER BY id DESC LIMIT q.most",
     ),
     (
         &[Ix, Owner, Most, Name, After, Before],
         ENTRY,
-        "log WHERE owner = q.owner AND contact = q.name AND id > q.after AND id < q.before \
+        "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
          ORDER BY contact, id LIMIT q.most",
     ),
     (
         &[Ix, Owner, Most, Name, After, Before],
         ENTRY,
-        "log WHERE owner = q.owner AND contact = q.name AND id > q.after AND id < q.before \
+        "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
          ORDER BY contact DESC, id DESC LIMIT q.most",
     ),
     // A record has the ranges of open entries, in the format of `stentor_engine::OpenRuns`.
@@ -92,8 +92,8 @@ const PARTS: [(&[Column], &str, &str); 8] = [
              SELECT convert_from(value, 'UTF8')::jsonb -> 'runs' FROM records \
              WHERE owner = q.owner AND collection = 'log' AND key = 'open'\
          ), '[[0, 9223372036854775807]]')) AS runs(run) CROSS JOIN LATERAL (\
-             SELECT id, value FROM log \
-             WHERE owner = q.owner AND id >= (run ->> 0)::bigint AND id <= (run ->> 1)::bigint \
+             SELECT id, value FROM log_of(q.owner) \
+             WHERE id >= (run ->> 0)::bigint AND id <= (run ->> 1)::bigint \
              ORDER BY id LIMIT q.most\
          ) AS entries ORDER BY id LIMIT q.most",
     ),
