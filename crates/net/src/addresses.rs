@@ -4,17 +4,21 @@ use crate::limits::{
     ACCOUNT_DELAY, ACCOUNT_FAILURES_MAX, ADDRESSES_MAX, FAILURES_FORGOTTEN, FAILURES_MAX, FRUITLESS_WINDOW,
     KNOWN_FOR, PAIR_FAILURES_COUNTED, PAIR_FAILURES_MAX, REGISTRATIONS_WINDOW, TAKEN_NAMES_MAX,
 };
+use crate::places::Places;
 use crate::tally::Tallies;
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 use stentor_xmpp::BareJid;
+use tokio::sync::oneshot;
 
 /// The limits for each address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AddressLimits {
-    /// Connections of one address without authentication, at the same time.
+    /// Connections of one address without authentication that are served at the same time.
     pub unauthenticated_max: usize,
     /// Connections of one address that end without authentication, in a minute.
     pub fruitless_per_minute_max: u32,
@@ -44,7 +48,9 @@ pub struct Addresses(Mutex<Counts>);
 struct Counts {
     limits: AddressLimits,
     streams: usize,
-    unauthenticated: HashMap<IpAddr, usize>,
+    unauthenticated: HashMap<IpAddr, Places>,
+    /// The connections of all addresses that wait for a place.
+    waiting: usize,
     /// Connections that have ended without authentication.
     fruitless: Tallies<IpAddr>,
     failures: Tallies<IpAddr>,
@@ -69,7 +75,21 @@ pub(crate) struct Unauthenticated {
     address: IpAddr,
     /// The account whose password is being tried.
     trying: Option<Box<BareJid>>,
-    has_succeeded: bool,
+    /// True if it has succeeded, or if the server has kept it waiting.
+    is_excused: bool,
+    place: Place,
+    /// If it had to wait for its place: [`Places::served`] when it began to.
+    served_before: Option<u64>,
+}
+
+/// A connection's place among those of its address.
+#[derive(Debug)]
+enum Place {
+    Awaited(oneshot::Receiver<()>),
+    Refused,
+    Held,
+    /// Held by a connection that is slow to log in.
+    Slow,
 }
 
 /// The decision about a connection that wants to authenticate.
@@ -94,6 +114,7 @@ impl Addresses {
             limits,
             streams: 0,
             unauthenticated: HashMap::new(),
+            waiting: 0,
             fruitless: Tallies::new(FRUITLESS_WINDOW, ADDRESSES_MAX),
             failures: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
             pairs: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
@@ -124,28 +145,84 @@ impl Addresses {
         address: IpAddr,
         now: Instant,
     ) -> Option<(Entered, Unauthenticated)> {
+        self.add(address, false, now)
+    }
+
+    /// The same for a connection that can [wait for a place](Unauthenticated::poll_place) of its address.
+    pub(crate) fn enter_or_wait(
+        self: &Arc<Self>,
+        address: IpAddr,
+        now: Instant,
+    ) -> Option<(Entered, Unauthenticated)> {
+        self.add(address, true, now)
+    }
+
+    fn add(
+        self: &Arc<Self>,
+        address: IpAddr,
+        can_wait: bool,
+        now: Instant,
+    ) -> Option<(Entered, Unauthenticated)> {
         let address = network(address);
         let mut counts = self.counts();
         let limits = counts.limits;
-        let here = counts.unauthenticated.get(&address).copied().unwrap_or(0);
-        if counts.streams >= limits.streams_max
-            || here >= limits.unauthenticated_max
-            || counts.fruitless.count(&address, now) >= limits.fruitless_per_minute_max
-        {
+        if counts.streams >= limits.streams_max || counts.is_restless(address, now) {
             return None;
         }
+        // Half of all streams stay free for those who need not wait.
+        let may_wait = can_wait && counts.waiting < limits.streams_max / 2;
+        let places = counts.unauthenticated.entry(address).or_default();
+        let (place, served_before) = match places.take(limits.unauthenticated_max) {
+            true => (Place::Held, None),
+            false if may_wait => (Place::Awaited(places.wait()?), Some(places.served)),
+            false => return None,
+        };
         counts.streams += 1;
-        counts.unauthenticated.insert(address, here + 1);
+        counts.waiting += usize::from(served_before.is_some());
         drop(counts);
         let addresses = Arc::clone(self);
         Some((
             Entered(Arc::clone(self)),
-            Unauthenticated { addresses, address, trying: None, has_succeeded: false },
+            Unauthenticated { addresses, address, trying: None, is_excused: false, place, served_before },
         ))
     }
 }
 
+impl Counts {
+    /// True if too many connections of this address have ended without authentication.
+    fn is_restless(&self, address: IpAddr, now: Instant) -> bool {
+        self.fruitless.count(&address, now) >= self.limits.fruitless_per_minute_max
+    }
+}
+
 impl Unauthenticated {
+    /// Resolves to true when the connection has a place, and to false if it is refused.
+    pub(crate) fn poll_place(&mut self, context: &mut Context<'_>) -> Poll<bool> {
+        if let Place::Awaited(given) = &mut self.place {
+            self.place = ready!(Pin::new(given).poll(context)).map_or(Place::Refused, |()| Place::Held);
+            self.addresses.counts().waiting -= 1;
+        }
+        Poll::Ready(!matches!(self.place, Place::Refused))
+    }
+
+    /// The connection holds its place for long, by its own fault.
+    pub(crate) fn note_slow(&mut self) {
+        if let Place::Held = self.place {
+            self.place = Place::Slow;
+            self.addresses
+                .counts()
+                .unauthenticated
+                .get_mut(&self.address)
+                .into_iter()
+                .for_each(Places::note_slow);
+        }
+    }
+
+    /// The server has kept the connection waiting, so its end does not count against its address.
+    pub(crate) fn excuse(&mut self) {
+        self.is_excused = true;
+    }
+
     /// Decides if this connection may try to authenticate as `account`.
     ///
     /// A stranger can never lock an account. Only a pair of account and address can be barred, or an address for
@@ -198,7 +275,7 @@ impl Unauthenticated {
 
     /// The authentication succeeded.
     pub(crate) fn succeeded(mut self, account: &BareJid, now: Instant) {
-        self.has_succeeded = true;
+        self.is_excused = true;
         self.addresses.counts().known.add((account.clone(), self.address), now);
     }
 
@@ -233,13 +310,32 @@ impl Drop for Entered {
 impl Drop for Unauthenticated {
     fn drop(&mut self) {
         let mut counts = self.addresses.counts();
-        match counts.unauthenticated.get_mut(&self.address) {
-            Some(count) if *count > 1 => *count -= 1,
-            _ => drop(counts.unauthenticated.remove(&self.address)),
+        let (now, most) = (Instant::now(), counts.limits.unauthenticated_max);
+        // Under the lock, so that no place is passed to this connection after it has looked.
+        let place = match std::mem::replace(&mut self.place, Place::Refused) {
+            Place::Awaited(mut given) => {
+                counts.waiting -= 1;
+                given.try_recv().map_or(Place::Refused, |()| Place::Held)
+            }
+            place => place,
+        };
+        // A client that logs in may connect as often as it likes. Many clients can share an address. One that has
+        // waited behind such clients may give up.
+        let served = counts.unauthenticated.get(&self.address).map(|places| places.served);
+        let has_waited = self.served_before.zip(served).is_some_and(|(before, served)| served > before);
+        if !self.is_excused && !has_waited {
+            counts.fruitless.add(self.address, now);
         }
-        // A client that logs in may connect as often as it likes. Many clients can share an address.
-        if !self.has_succeeded {
-            counts.fruitless.add(self.address, Instant::now());
+        let is_restless = counts.is_restless(self.address, now);
+        let places = counts.unauthenticated.get_mut(&self.address);
+        let Some(places) = places.filter(|_| !matches!(place, Place::Refused)) else { return };
+        places.served += u64::from(self.is_excused);
+        if is_restless {
+            places.refuse_waiting();
+        }
+        places.give_back(matches!(place, Place::Slow), most);
+        if places.is_unused() {
+            counts.unauthenticated.remove(&self.address);
         }
     }
 }
@@ -277,6 +373,35 @@ mod tests {
         drop(held);
         assert!(enter(&addresses, "2001:db8::3").is_some());
         assert_eq!((addresses.streams(), addresses.counts().unauthenticated.len()), (0, 0));
+    }
+
+    #[test]
+    fn clients_that_give_up_waiting_bar_no_address() {
+        let limits =
+            AddressLimits { unauthenticated_max: 1, fruitless_per_minute_max: 3, ..AddressLimits::default() };
+        let juliet = BareJid::parse("juliet@example.org").unwrap();
+        for has_logged_in in [true, false] {
+            let addresses = Arc::new(Addresses::new(limits));
+            let come = || addresses.enter_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
+            let (first, crowd) = (come().unwrap(), [(); 10].map(|()| come().unwrap()));
+            match has_logged_in {
+                true => first.1.succeeded(&juliet, Instant::now()),
+                false => drop(first.1),
+            }
+            drop(crowd);
+            assert_eq!(come().is_some(), has_logged_in);
+            let counts = addresses.counts();
+            assert_eq!((counts.waiting, counts.unauthenticated.len()), (0, 0));
+        }
+    }
+
+    #[test]
+    fn waiting_connections_leave_room_for_others() {
+        let addresses = addresses(1, 10);
+        let come = || addresses.enter_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
+        let crowd: Vec<_> = std::iter::from_fn(come).collect();
+        assert_eq!(crowd.len(), 1 + 5);
+        assert!(enter(&addresses, "192.0.2.2").is_some());
     }
 
     #[test]

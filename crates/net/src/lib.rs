@@ -9,6 +9,7 @@ mod bosh;
 pub mod federation;
 pub mod limits;
 mod listener;
+mod places;
 mod session;
 mod tally;
 mod tls;

@@ -51,8 +51,31 @@ pub const REGISTRATIONS_WINDOW: Duration = Duration::from_secs(3_600);
 pub const FAILURES_FORGOTTEN: Duration = Duration::from_secs(60);
 /// How long an address from which an account authenticated stays known for it.
 pub const KNOWN_FOR: Duration = Duration::from_secs(30 * 24 * 3_600);
-/// Password checks at the same time. Each uses a thread for some 10 ms.
-pub const CHECKS_MAX: usize = 2;
+/// The time of its own after which a client is slow to log in. If all places of an address are held by such clients,
+/// its further connections are refused.
+pub const SLOW_LOGIN: Duration = Duration::from_secs(3);
+/// How long the server may keep a login waiting. Further time counts towards the client's time limits.
+pub const EXCUSED_MAX: Duration = Duration::from_secs(300);
+/// If the server kept a client waiting for this long, the end of its connection does not count against its address.
+pub const GAVE_UP_AFTER: Duration = Duration::from_secs(1);
+/// The shortest time until a time limit of a login is checked again.
+pub const TIMER_AGAIN_MIN: Duration = Duration::from_millis(100);
+/// Steps of logins in one round of an arbiter's tasks. A login has about 15, and takes about a millisecond in all.
+pub const LOGIN_TURNS: usize = 32;
+/// A long round has a step for each such time.
+pub const LOGIN_TURN_EVERY: Duration = Duration::from_millis(2);
+/// The most steps in a long round.
+pub const LOGIN_TURNS_MAX: usize = 128;
+/// Waiting sessions that hand over their stanzas in one round. Each may have a full window.
+pub const STANZA_TURNS: usize = 32;
+/// The bytes of input that count as one stanza in the order of turns.
+pub const TURN_BYTES: usize = 256;
+/// The most stanzas that a turn counts, which is a session's window.
+pub const TURN_COST_MAX: usize = stentor_engine::limits::INBOUND_STANZAS_MAX;
+/// The pause until an arbiter that is behind checks again.
+pub const BEHIND_PAUSE: Duration = Duration::from_millis(1);
+/// How long a session of a busy member waits for its user's next entity. To reconnect would only add to the work.
+pub const ATTACH_TIME_BUSY_MAX: Duration = Duration::from_secs(120);
 /// Addresses that are remembered. Beyond that, another one is forgotten.
 pub const ADDRESSES_MAX: usize = 100_000;
 /// Connections that wait to be accepted.

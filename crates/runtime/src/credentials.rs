@@ -1,11 +1,12 @@
 //! Reads credentials from the store, at the session's own member. No user entity is loaded for that.
 
+use crate::limits::STORE_ASKED_AGAIN;
 use crate::start::Shared;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use stentor_auth::{ClientLookup, Credential, Credentials, Fault, Found, KnownClient, Lookup};
-use stentor_engine::{Key, Query, Rows};
+use stentor_engine::{Key, Query, Refused, Rows};
 use stentor_entities::user::{CREDENTIALS, DISABLED, GUEST, collection};
 use stentor_store::Question;
 use stentor_xmpp::BareJid;
@@ -57,9 +58,14 @@ impl StoreCredentials {
             let _ = answer.send(read(rows));
         });
         let question = Question { arbiter: u16::MAX, owner: Key::User(account.clone()), queries, reply };
-        let asked = self.shared.store.query(question).map_err(|(why, _)| why);
+        let (shared, mut asked) = (Arc::clone(&self.shared), self.shared.store.query(question));
         Box::pin(async move {
-            asked.map_err(|why| Fault::new(why.to_string()))?;
+            // After a takeover the store may be full of loads for clients that are connected. A login waits for them.
+            while let Err((Refused::Full, question)) = asked {
+                tokio::time::sleep(STORE_ASKED_AGAIN).await;
+                asked = shared.store.query(question);
+            }
+            asked.map_err(|(why, _)| Fault::new(why.to_string()))?;
             answered.await.map_err(|_| Fault::new("the store gave no answer"))?
         })
     }

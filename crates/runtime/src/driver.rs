@@ -51,9 +51,12 @@ impl Driver for Local {
         let Some(handle) = handle.filter(|handle| handle.epoch == epoch && handle.address.connected()) else {
             return Handed::Absent(event);
         };
-        match handle.gate.admit(event.is_gated()) {
+        // A refusal would end the stream of a user to whom many others write. A session is limited by its window, and
+        // by the backlog.
+        let is_of_client = matches!((key, &event), (Key::User(_), Event::Session(..)));
+        match handle.gate.admit(event.is_gated() && !is_of_client) {
             Ok(is_counted) => {
-                post_entity(&handle.address, Post(Mail::Event(event, is_counted)));
+                post_entity(&handle.address, Post::new(Mail::Event(event, is_counted)));
                 Handed::Taken
             }
             Err(why) => Handed::Refused(why, event),
@@ -62,7 +65,7 @@ impl Driver for Local {
 
     fn post(&mut self, key: &Key, epoch: Epoch, mail: Mail) {
         if let Some(handle) = self.entities.get(key).filter(|handle| handle.epoch == epoch) {
-            post_entity(&handle.address, Post(mail));
+            post_entity(&handle.address, Post::new(mail));
         }
     }
 
@@ -76,9 +79,9 @@ impl Driver for Local {
         for (key, handle) in self.entities.iter() {
             match tell(key) {
                 Some(ToEntity::Event(event)) => {
-                    post_entity(&handle.address, Post(Mail::Event(event, handle.gate.enter().is_ok())));
+                    post_entity(&handle.address, Post::new(Mail::Event(event, handle.gate.enter().is_ok())));
                 }
-                Some(ToEntity::Retire) => post_entity(&handle.address, Post(Mail::Retire)),
+                Some(ToEntity::Retire) => post_entity(&handle.address, Post::new(Mail::Retire)),
                 None => {}
             }
         }

@@ -38,7 +38,7 @@ impl Entities {
     /// Sends a message to each entity.
     pub(crate) fn tell(&self, mail: impl Fn() -> Mail) {
         for handle in self.handles.values() {
-            post_entity(&handle.address, Post(mail()));
+            post_entity(&handle.address, Post::new(mail()));
         }
     }
 

@@ -1,5 +1,6 @@
 //! The actor of an entity. It passes mail to the entity's keeper, and carries out the results.
 
+use crate::backlog::Work;
 use crate::limits::{ENTITY_IDLE, VACANT_IDLE};
 use crate::local;
 use crate::start::Shared;
@@ -11,10 +12,17 @@ use stentor_cluster::arbiter::{self, Driver, NoRoom};
 use stentor_engine::{Epoch, Gate, Keeper, Key, Mail, Next, Output, Trouble};
 use stentor_entities::Resident;
 
-/// Mail for an entity.
+/// Mail for an entity. An event counts as work of the arbiter until it is handled.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Post(pub Mail);
+pub(crate) struct Post(Mail, Work);
+
+impl Post {
+    pub(crate) fn new(mail: Mail) -> Self {
+        let work = if let Mail::Event(event, _) = &mail { Work::of(event) } else { Work::default() };
+        Self(mail, work)
+    }
+}
 
 /// The entity's slot has moved. It ends at once, and its waiting effects are dropped.
 #[derive(Message)]
@@ -92,7 +100,7 @@ impl Actor for EntityActor {
 impl Handler<Post> for EntityActor {
     type Result = ();
 
-    fn handle(&mut self, Post(mail): Post, context: &mut Self::Context) {
+    fn handle(&mut self, Post(mail, _work): Post, context: &mut Self::Context) {
         let mut outputs = Vec::new();
         let hosts = || self.shared.hosts();
         if let Some(trouble) = self.keeper.take(mail, local::now, hosts, &mut outputs) {

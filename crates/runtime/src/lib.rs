@@ -9,6 +9,7 @@
 //! decides what happens to refused events. A panic in an entity ends that entity, and not its arbiter.
 
 mod asks;
+mod backlog;
 pub mod cluster;
 mod credentials;
 mod driver;
@@ -30,6 +31,7 @@ mod socket;
 mod start;
 mod timers;
 
+pub use backlog::is_behind;
 pub use credentials::StoreCredentials;
 pub use federation::{Dialler, Home};
 pub use local::{

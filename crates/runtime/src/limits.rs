@@ -10,8 +10,17 @@ pub const VACANT_IDLE: Duration = Duration::from_secs(1);
 /// next event loads it again. So more exist only while they answer, and the windows of sessions and links limit their
 /// number.
 pub const VACANT_MAX: usize = 1_024;
-/// Threads for password hashing. Each uses a core for some 10 ms, so more threads would only slow the arbiters down.
-pub const DERIVING_MAX: usize = 2;
+/// The work that an arbiter may have before its sessions wait. A stanza, an event and a write each count as one. It is
+/// enough for several full batches of the store, and is done long before a sender repeats a message.
+pub const BACKLOG_MAX: usize = 4_096;
+/// The bytes of a write set that count as one more write.
+pub const BACKLOG_BYTES_EACH: usize = 4 * 1024;
+/// The most that one write set counts, so that one account cannot stop all others.
+pub const BACKLOG_OF_SET_MAX: usize = 128;
+/// Messages of an arbiter to other members, after which it checks whether they keep up.
+pub const LINKS_CHECKED_AFTER: usize = 256;
+/// The pause before a login asks the store again, if that had no room for its question.
+pub const STORE_ASKED_AGAIN: Duration = Duration::from_millis(50);
 /// How long another member may take to answer a question to the member itself. It only has to read its memory.
 pub const MEMBER_ANSWER_TIME: Duration = Duration::from_secs(5);
 /// Questions to the member itself that it answers at the same time. Further ones get an empty answer.
@@ -38,3 +47,9 @@ pub const ASK_TIME: Duration = Duration::from_secs(30);
 /// The shortest time between two log messages about an event that can happen many times a second, such as a
 /// connection that cannot be accepted.
 pub const SAID_AGAIN: Duration = Duration::from_secs(60);
+
+/// Passwords that are hashed at the same time, for logins or for new credentials. Each takes a core for some 10 ms. So
+/// half of the cores do it, and the others stay free for the clients that are connected.
+pub fn hashing_max() -> usize {
+    std::thread::available_parallelism().map_or(0, |cores| cores.get() / 2).max(2)
+}

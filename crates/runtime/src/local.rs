@@ -1,6 +1,7 @@
 //! The state of one arbiter: its entities and sessions, its timers, and messages to send. Only the arbiter's own
 //! thread uses it.
 
+use crate::backlog;
 use crate::entities::Entities;
 use crate::entity_actor::EntityActor;
 use crate::limits::VACANT_MAX;
@@ -217,6 +218,7 @@ impl Local {
         let version = self.state.table().version();
         // A returned message can cause further ones. They wait for the next call.
         for (member, items) in std::mem::take(&mut self.outgoing_members) {
+            backlog::sent(items.len());
             for item in self.shared.send_to(member, version, items) {
                 self.decide().not_sent(item);
             }
@@ -258,6 +260,7 @@ impl Local {
     /// Passes a write set to the store, behind those that wait for room.
     pub(crate) fn commit(&mut self, set: WriteSet) {
         self.removals.note(&set);
+        backlog::writing(&set);
         if !self.waiting_sets.is_empty() {
             return self.waiting_sets.push_back(set);
         }
@@ -280,6 +283,7 @@ impl Local {
     /// Delivers the store's results for write sets.
     pub(crate) fn committed(&mut self, results: Vec<stentor_store::Committed>) {
         for committed in results {
+            backlog::written();
             self.tally(Figure::of_verdict(&committed.result), 1);
             self.removals.committed(&committed, &self.shared.removed);
             let stentor_store::Committed { owner, epoch, ticket, result, .. } = committed;

@@ -12,6 +12,11 @@ pub trait Peers: Send + Sync {
     /// they were routed. Returns the messages for which there is no room or no link.
     fn send(&self, member: MemberId, version: u64, items: Vec<ToMember>) -> Vec<ToMember>;
 
+    /// True if so many messages wait on a working link that clients should be slowed down, before it is full.
+    fn has_crowded_link(&self) -> bool {
+        false
+    }
+
     /// Receives a report.
     fn report(&self, report: Report);
 

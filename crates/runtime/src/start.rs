@@ -2,7 +2,7 @@
 
 use crate::asks::{Asker, Asks};
 use crate::federation::Dialler;
-use crate::limits::{ASK_TIME, DERIVING_MAX};
+use crate::limits::{ASK_TIME, hashing_max};
 use crate::members::Peers;
 use crate::metrics::{Figure, Figures};
 use crate::preload::{self, Waking};
@@ -117,6 +117,11 @@ impl Shared {
     /// True if effects may leave.
     pub(crate) fn may_release(&self) -> bool {
         self.peers.as_ref().is_none_or(|peers| peers.may_release())
+    }
+
+    /// True if another member takes messages more slowly than this one sends them.
+    pub(crate) fn has_crowded_link(&self) -> bool {
+        self.peers.as_ref().is_some_and(|peers| peers.has_crowded_link())
     }
 
     /// Sends messages to another member. Returns those that were not accepted.
@@ -312,7 +317,7 @@ impl Runtime {
             store,
             hosts: ArcSwap::new(hosts),
             derive: ArcSwap::from_pointee(derive),
-            deriving: Semaphore::new(DERIVING_MAX),
+            deriving: Semaphore::new(hashing_max()),
             failure: watch::Sender::new(None),
             asks: Asks::default(),
             answering: Answering::new(),

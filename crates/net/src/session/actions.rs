@@ -9,12 +9,24 @@ use std::time::{Duration, Instant};
 use stentor_auth::SaslFailure;
 use stentor_engine::{Asking, Key, StreamId};
 use stentor_runtime::{EndReason, Figure};
-use stentor_stream::{Action, Postponed, Progress, limits as stream_limits};
+use stentor_stream::{Action, Deadline, Postponed, Progress, limits as stream_limits};
 use stentor_xmpp::{Condition, Counter, Stanza};
 
 impl Session {
-    /// Passes `rest` to the stream, as far as that accepts it, and carries out its actions.
+    /// Passes `rest` to the stream, as far as that accepts it, and carries out its actions. Without a turn, the input
+    /// of a client that has logged in stays where it is.
     pub(super) fn step(&mut self, rest: &mut &[u8], actor: &mut Context<Self>) {
+        let serial = self.serial();
+        let needs_turn = self.attachment.is_some() && !rest.is_empty();
+        match self.waker.as_ref().filter(|_| needs_turn) {
+            Some(waker) if !self.turn.take_for_stanzas(serial, rest.len(), waker) => {
+                self.feed(&mut &[][..], actor)
+            }
+            _ => self.feed(rest, actor),
+        }
+    }
+
+    fn feed(&mut self, rest: &mut &[u8], actor: &mut Context<Self>) {
         loop {
             if !self.batch.is_empty() && self.batch.len() >= self.room() {
                 // The limit of unconfirmed stanzas is reached. The rest stays in `input` until some are confirmed.
@@ -25,7 +37,13 @@ impl Session {
             }
             self.end_if_barred();
             let Some(stream) = &mut self.stream else { break };
-            match stream.receive(rest, &mut self.output) {
+            let progress = stream.receive(rest, &mut self.output);
+            if let Some(login) = &mut self.login {
+                // In the other stages, the stream waits for the client's handshake or for its end.
+                login.is_answer_awaited =
+                    matches!(progress, Progress::Wait) && stream.deadline() == Deadline::Negotiation;
+            }
+            match progress {
                 Progress::Action(action) => self.act(action, rest, actor),
                 Progress::More | Progress::Wait => break,
                 Progress::Ended => {
@@ -169,6 +187,9 @@ impl Session {
             found.await
         };
         let answer = wrap_future::<_, Self>(found).map(|found, session, actor| {
+            if let Some(login) = &mut session.login {
+                login.found = found.as_ref().ok().map(|found| (account, found.clone()));
+            }
             if let Some(stream) = &mut session.stream {
                 stream.credentials(found, &mut session.output);
             }

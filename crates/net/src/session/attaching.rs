@@ -1,7 +1,9 @@
 //! Attaches a session to its user's next entity when the last one is lost. The client does not notice.
 
 use super::pump::uptime;
+use super::turns::was_busy_within;
 use super::{Session, token};
+use crate::limits::ATTACH_TIME_BUSY_MAX;
 use std::time::Duration;
 use stentor_engine::limits::ATTACH_TIME_MAX;
 
@@ -46,12 +48,15 @@ impl Session {
     }
 
     /// If no entity answers in time, the connection is closed, so that the client reconnects to the member that has
-    /// its stream.
+    /// its stream. In a storm the members are only slow, and the session waits longer.
     pub(super) fn check_attaching(&mut self) {
+        let waited = self.attaching.map(|since| uptime().saturating_sub(since));
         // The timer may belong to an earlier attempt.
-        if self.attaching.is_some_and(|since| uptime().saturating_sub(since) >= TIME_MAX) {
-            tracing::warn!(address = %self.address, "could not reach an account's actor; closed its client's connection");
-            self.lose();
+        let Some(waited) = waited.filter(|waited| *waited >= TIME_MAX) else { return };
+        if waited < ATTACH_TIME_BUSY_MAX && was_busy_within(TIME_MAX) {
+            return self.after(TIME_MAX, token::ATTACH);
         }
+        tracing::warn!(address = %self.address, "could not reach an account's actor; closed its client's connection");
+        self.lose();
     }
 }

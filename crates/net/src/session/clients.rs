@@ -41,12 +41,16 @@ impl Session {
             let credential = credential.into_account();
             Ok(client.zip(credential).map(|(client, credential)| FoundClient { client, credential, now }))
         };
-        let answer = wrap_future::<_, Self>(found).map(|found: Result<_, Fault>, session, actor| {
-            if let Some(stream) = &mut session.stream {
-                stream.client_found(found, &mut session.output);
-            }
-            session.answer_given(actor);
-        });
+        let answer =
+            wrap_future::<_, Self>(found).map(|found: Result<Option<FoundClient>, Fault>, session, actor| {
+                if let (Some(login), Ok(Some(found))) = (&mut session.login, &found) {
+                    login.found = Some((account, Found::Account(found.credential.clone())));
+                }
+                if let Some(stream) = &mut session.stream {
+                    stream.client_found(found, &mut session.output);
+                }
+                session.answer_given(actor);
+            });
         actor.spawn(answer);
     }
 
@@ -56,10 +60,14 @@ impl Session {
         self.installation =
             Some(Box::new(Installation { id: login.id.clone(), resource: login.resource.clone() }));
         let services = Arc::clone(&self.services);
+        let found = self.login.as_mut().and_then(|login| login.found.take_if(|(of, _)| *of == account));
         let noted = async move {
-            let credential = match login.token {
-                Some(_) => services.credentials.credential(&account).await.ok().and_then(Found::into_account),
-                None => None,
+            let credential = match (&login.token, found) {
+                (Some(_), Some((_, found))) => found.into_account(),
+                (Some(_), None) => {
+                    services.credentials.credential(&account).await.ok().and_then(Found::into_account)
+                }
+                (None, _) => None,
             };
             let mut request = Stanza::iq(IqType::Set, "login");
             request.push(&written(&login, credential.map(|credential| credential.digest())));
@@ -108,8 +116,8 @@ impl Session {
         let services = Arc::clone(&self.services);
         let begun = async move {
             let answer = services.administration.ask(Key::User(jid.to_bare()), Command::Request(request));
-            match tokio::time::timeout(NOTED_WITHIN, answer).await {
-                Ok(Some(Reply::Answer(answer))) => answer.child("begun", ns::STENTOR_CLIENTS),
+            match answer.await {
+                Some(Reply::Answer(answer)) => answer.child("begun", ns::STENTOR_CLIENTS),
                 _ => None,
             }
         };

@@ -178,6 +178,7 @@ impl Session {
 
     /// Closes the connection if the client did not react to an `<r/>` in time.
     pub(super) fn check_answer(&mut self) {
+        self.acks.was_heard |= self.is_held_up();
         // The timer may belong to an earlier `<r/>`.
         if self.acks.is_unanswered(uptime(), self.limits.answer) {
             tracing::debug!(address = %self.address, "a client does not acknowledge; its connection is given up");

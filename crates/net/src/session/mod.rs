@@ -1,6 +1,7 @@
 //! A client's session: the actor of one connection. After login, it lives on the arbiter of its user.
 
 mod actions;
+mod admission;
 mod attaching;
 mod clients;
 mod invitations;
@@ -10,6 +11,7 @@ mod pump;
 mod register;
 mod services;
 mod silence;
+mod turns;
 mod user;
 mod websocket;
 mod xep_0352;
@@ -29,7 +31,7 @@ use std::time::Duration;
 use stentor_engine::{Asking, Attachment, FromSession, Key, SessionKey};
 use stentor_runtime::{EndReason, SessionMessage};
 use stentor_stream::rfc_6455::WebSocket;
-use stentor_stream::{ClientStream, Connection, Deadline, RateLimit};
+use stentor_stream::{ClientStream, Connection, RateLimit};
 use stentor_xmpp::{BareJid, Stanza, StreamCondition};
 use tokio::net::TcpStream;
 
@@ -89,6 +91,10 @@ pub(crate) struct Session {
     /// Wakes the pump from another future.
     waker: Option<std::task::Waker>,
     silence: silence::Silence,
+    /// `None` once the client has a resource.
+    login: Option<Box<admission::Login>>,
+    /// The session's turn to hand over stanzas.
+    turn: turns::Turn,
     client_state: xep_0352::ClientState,
     phase: Phase,
     unauthenticated: Option<Unauthenticated>,
@@ -122,6 +128,7 @@ struct Parts {
     output: Vec<u8>,
     user: Option<Key>,
     rate: Option<Box<RateLimit>>,
+    login: Option<Box<admission::Login>>,
     unauthenticated: Option<Unauthenticated>,
     address: IpAddr,
     entered: Option<Entered>,
@@ -163,6 +170,8 @@ impl From<Parts> for Session {
             asking: None,
             waker: None,
             silence: silence::Silence::new(pump::uptime()),
+            login: parts.login,
+            turn: turns::Turn::default(),
             client_state: xep_0352::ClientState::default(),
             phase: Phase::Open,
             unauthenticated: parts.unauthenticated,
@@ -196,6 +205,7 @@ impl Parts {
             output: Vec::new(),
             user: None,
             rate,
+            login: Some(admission::Login::new()),
             unauthenticated: Some(unauthenticated),
             address,
             entered: Some(entered),
@@ -264,6 +274,11 @@ impl Session {
         }
     }
 
+    /// The session's number on its arbiter.
+    fn serial(&self) -> u64 {
+        self.key.map_or(0, |key| key.serial)
+    }
+
     fn tell_user(&self, event: FromSession) {
         if let (Some(session), Some(user)) = (self.key, &self.user) {
             stentor_runtime::send(user.clone(), stentor_engine::Event::Session(session, event));
@@ -317,12 +332,8 @@ impl Session {
     fn timer(&mut self, timer: u64) {
         let deadline = self.stream.as_ref().map(|stream| stream.deadline());
         match timer {
-            token::NEGOTIATION => match deadline {
-                Some(Deadline::Negotiation) => self.fail(StreamCondition::ConnectionTimeout),
-                Some(Deadline::Handshake) | None => self.phase = Phase::Over,
-                _ => {}
-            },
-            token::HANDSHAKE if matches!(self.transport, Transport::Handshake(_)) => self.phase = Phase::Over,
+            token::NEGOTIATION => self.check_login(deadline),
+            token::HANDSHAKE => self.check_handshake(),
             token::CLOSE => self.detach_and_end(),
             token::RATE => self.is_held = false,
             token::IDLE => self.check_idle(deadline),
@@ -363,14 +374,15 @@ impl Actor for Session {
 
     fn started(&mut self, context: &mut Self::Context) {
         self.key = stentor_runtime::new_session(context.address().recipient(), self.user.as_ref());
-        self.after(self.limits.login, token::NEGOTIATION);
+        self.time_login();
         if matches!(self.transport, Transport::Handshake(_)) {
-            self.after(self.limits.handshake, token::HANDSHAKE);
+            self.time_handshake();
         }
         context.spawn(pump::Pump);
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {
+        self.end_login();
         self.detach(EndReason::Lost);
         if let Some(key) = self.key {
             stentor_runtime::forget_session(key);

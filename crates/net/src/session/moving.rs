@@ -21,7 +21,7 @@ impl Session {
         let (services, limits) = (Arc::clone(&self.services), Arc::clone(&self.limits));
         let (stream, input, rate) = (self.stream.take(), std::mem::take(&mut self.input), self.rate.take());
         let (websocket, address, entered) = (self.websocket.take(), self.address, self.entered.take());
-        let key = user.clone();
+        let (key, login) = (user.clone(), self.login.take());
         stentor_runtime::place_at(&key, move |load| {
             let transport = match transport.arrive() {
                 Ok(transport) => transport,
@@ -40,6 +40,7 @@ impl Session {
                 output: Vec::new(),
                 user: Some(user),
                 rate,
+                login,
                 unauthenticated: None,
                 address,
                 entered,

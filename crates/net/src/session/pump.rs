@@ -46,8 +46,9 @@ impl ActorFuture<Session> for Pump {
             // If there is no room to write it, the client only sees the end of the connection.
             let _ = session.transport.poll_shutdown(context);
             session.phase = Phase::Over;
-        } else {
+        } else if session.try_admission(context) {
             session.run(actor, context);
+            session.follow_login();
         }
         if session.phase == Phase::Over {
             actor.stop();
@@ -123,7 +124,7 @@ impl Session {
             let handshake = self.services.certificates.starttls(&host);
             self.transport.start_tls(handshake.config());
             self.handshake = Some(Box::new(handshake));
-            self.after(self.limits.handshake, super::token::HANDSHAKE);
+            self.time_handshake();
         }
         match self.transport.poll_handshake(context) {
             Poll::Pending => return Poll::Pending,
@@ -147,7 +148,15 @@ impl Session {
     fn is_ready(&self) -> bool {
         let has_room = self.attachment.as_ref().is_none_or(|attachment| attachment.room() > 0);
         let is_stopped = self.is_held || self.is_moving || self.attaching.is_some();
+        let is_stopped = is_stopped || self.turn.is_awaited(self.serial());
         has_room && !is_stopped && self.output.len() - self.written < OUTPUT_BYTES_HOLD
+    }
+
+    /// True if the session does not read because of the server. Then the client's silence proves nothing.
+    pub(super) fn is_held_up(&self) -> bool {
+        let is_full = self.attachment.as_ref().is_some_and(|attachment| attachment.room() == 0);
+        let is_waiting = is_full || !self.input.is_empty() || self.attaching.is_some();
+        is_waiting && self.output.len() - self.written < OUTPUT_BYTES_HOLD
     }
 
     /// Reads once. Returns false if there is no input at this time.

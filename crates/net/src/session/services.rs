@@ -1,7 +1,6 @@
 //! The parts of the server that sessions use.
 
 use crate::addresses::Addresses;
-use crate::limits::CHECKS_MAX;
 use crate::tls::Certificates;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
@@ -87,7 +86,7 @@ impl Services {
             addresses: Arc::new(addresses),
             limits: ArcSwap::from_pointee(limits),
             administration,
-            checks: Semaphore::new(CHECKS_MAX),
+            checks: Semaphore::new(stentor_runtime::limits::hashing_max()),
             lookalikes: Semaphore::new(1),
         }
     }

@@ -70,6 +70,9 @@ impl Silence {
 impl Session {
     /// Checks a silent client. If it was checked before and is still silent, its connection counts as lost.
     pub(super) fn check_idle(&mut self, deadline: Option<Deadline>) {
+        if self.is_held_up() {
+            self.silence = Silence::new(uptime());
+        }
         // WebSocket clients are checked much more often, so an incomplete element is mostly still arriving.
         let is_within_element = deadline == Some(Deadline::Element) && self.websocket.is_none();
         let wait = match self.silence.check(uptime(), self.idle(), is_within_element) {

@@ -15,3 +15,6 @@ pub const WARNING_MS: u64 = 1_000;
 pub(super) const INPUTS: usize = 1_024;
 /// Datagrams that are handled in one go.
 pub(super) const DATAGRAMS: usize = 64;
+/// The frames, and the bytes, that wait on a link when clients are slowed down. It is several times what may be on the
+/// way, and far below what the link holds.
+pub(super) const CROWDED: (usize, usize) = (8_192, 4 * 1024 * 1024);

@@ -124,6 +124,14 @@ impl Peers for Ways {
         channel.send(items).unwrap_or_else(|items| self.nowhere(version, items, member))
     }
 
+    fn has_crowded_link(&self) -> bool {
+        self.channels
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .values()
+            .any(|channel| channel.is_crowded())
+    }
+
     fn report(&self, report: Report) {
         self.tell(Input::Report(report));
     }

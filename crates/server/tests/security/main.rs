@@ -41,6 +41,7 @@ mod secrets;
 mod server;
 mod spoofs;
 mod stores;
+mod storms;
 mod strangers;
 mod streams;
 #[path = "../../../xml/tests/support/mod.rs"]

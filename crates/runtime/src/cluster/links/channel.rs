@@ -2,6 +2,7 @@
 //! the cluster's thread creates and closes it.
 
 use super::super::clock::now_ms;
+use super::super::limits::CROWDED;
 use super::arrivals::Arrivals;
 use crate::socket::Socket;
 use bytes::{Bytes, BytesMut};
@@ -120,6 +121,13 @@ impl Channel {
     /// The number and the bytes of waiting events and answers.
     pub(crate) fn waiting(&self) -> (usize, usize) {
         self.wired().link.as_ref().map_or((0, 0), Link::waiting)
+    }
+
+    /// True if the link is up, and so much waits on it that clients should be slowed down. Without a connection that
+    /// would not help.
+    pub(crate) fn is_crowded(&self) -> bool {
+        let waiting = self.wired().link.as_ref().filter(|link| link.is_up()).map(Link::waiting);
+        waiting.is_some_and(|(frames, bytes)| frames >= CROWDED.0 || bytes >= CROWDED.1)
     }
 
     /// The member's frames that wait for a newer table here, and the number of those that could not be read.

@@ -1,0 +1,101 @@
+//! The places of one address for connections that have not authenticated. Many clients can share an address, and
+//! return at once. So further ones wait for a place, in order. They are only refused if all places are held by
+//! connections that are slow to log in.
+
+use std::collections::VecDeque;
+use tokio::sync::oneshot;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Places {
+    held: usize,
+    /// The places whose holders are slow.
+    slow: usize,
+    waiting: VecDeque<oneshot::Sender<()>>,
+    /// Counts the holders that have logged in, or that the server has kept waiting.
+    pub(crate) served: u64,
+}
+
+impl Places {
+    /// Takes a place, if fewer than `most` are held and nobody waits.
+    pub(crate) fn take(&mut self, most: usize) -> bool {
+        self.pass_on(most);
+        let is_free = self.held < most;
+        self.held += usize::from(is_free);
+        is_free
+    }
+
+    /// Waits for a place. The receiver fails if the connection is refused later. `None` if it is refused now.
+    pub(crate) fn wait(&mut self) -> Option<oneshot::Receiver<()>> {
+        let (given, place) = oneshot::channel();
+        (self.slow < self.held).then(|| self.waiting.push_back(given)).map(|()| place)
+    }
+
+    /// A holder turns out to be slow.
+    pub(crate) fn note_slow(&mut self) {
+        self.slow += 1;
+        if self.slow >= self.held {
+            self.refuse_waiting();
+        }
+    }
+
+    /// Refuses all connections that wait.
+    pub(crate) fn refuse_waiting(&mut self) {
+        self.waiting = VecDeque::new();
+    }
+
+    /// Returns a place. The next connection gets it.
+    pub(crate) fn give_back(&mut self, was_slow: bool, most: usize) {
+        self.held = self.held.saturating_sub(1);
+        self.slow = self.slow.saturating_sub(usize::from(was_slow));
+        self.pass_on(most);
+    }
+
+    fn pass_on(&mut self, most: usize) {
+        while self.held < most
+            && let Some(next) = self.waiting.pop_front()
+        {
+            // The connection may have ended.
+            self.held += usize::from(next.send(()).is_ok());
+        }
+    }
+
+    /// True if no place is held. Then nobody waits either.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.held == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oneshot::error::TryRecvError::{Closed, Empty};
+
+    #[test]
+    fn places_are_passed_on_in_order() {
+        let mut places = Places::default();
+        assert_eq!([(); 2].map(|()| places.take(1)), [true, false]);
+        let [ended, mut first, mut second] = [(); 3].map(|()| places.wait().unwrap());
+        drop(ended);
+        places.give_back(false, 1);
+        assert_eq!((first.try_recv(), second.try_recv()), (Ok(()), Err(Empty)));
+        assert!(!places.take(1));
+        places.give_back(false, 1);
+        assert_eq!(second.try_recv(), Ok(()));
+        places.give_back(false, 1);
+        assert!(places.is_unused());
+    }
+
+    #[test]
+    fn nobody_waits_behind_slow_holders_alone() {
+        let mut places = Places::default();
+        assert!(places.take(2) && places.take(2));
+        places.note_slow();
+        let mut waiting = places.wait().unwrap();
+        places.note_slow();
+        assert_eq!(waiting.try_recv(), Err(Closed));
+        assert!(places.wait().is_none());
+        places.give_back(true, 2);
+        assert!(places.take(2) && places.wait().is_some());
+    }
+}

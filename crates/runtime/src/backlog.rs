@@ -1,0 +1,106 @@
+//! The work that an arbiter has accepted and not finished: events in the mailboxes of its entities, and writes that the
+//! store has not answered. While there is too much, its sessions accept no further stanzas. So the time that a message
+//! waits inside the server does not grow with the number of clients that send.
+
+use crate::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX, BACKLOG_OF_SET_MAX, LINKS_CHECKED_AFTER};
+use crate::local;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use stentor_engine::{Event, FromSession, Write, WriteSet};
+
+thread_local! {
+    static BACKLOG: Cell<usize> = const { Cell::new(0) };
+    /// The write sets under way, oldest first.
+    static SETS: RefCell<VecDeque<Work>> = const { RefCell::new(VecDeque::new()) };
+    /// Messages to other members since the links last had room.
+    static SENT: Cell<usize> = const { Cell::new(0) };
+}
+
+/// A part of this arbiter's backlog. It counts until it is dropped, which must happen on the same thread.
+#[derive(Debug, Default)]
+pub(crate) struct Work(usize);
+
+impl Work {
+    fn new(weight: usize) -> Self {
+        BACKLOG.set(BACKLOG.get() + weight);
+        Self(weight)
+    }
+
+    /// An event in a mailbox.
+    pub(crate) fn of(event: &Event) -> Self {
+        match event {
+            Event::Session(_, FromSession::Inbound { stanzas, .. }) => Self::new(stanzas.len()),
+            _ => Self::new(1),
+        }
+    }
+}
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        BACKLOG.set(BACKLOG.get().saturating_sub(self.0));
+    }
+}
+
+/// A write set goes to the store.
+pub(crate) fn writing(set: &WriteSet) {
+    let bytes: usize = set.writes.iter().map(Write::bytes).sum();
+    let weight = (set.writes.len() + bytes / BACKLOG_BYTES_EACH).min(BACKLOG_OF_SET_MAX);
+    SETS.with_borrow_mut(|sets| sets.push_back(Work::new(weight)));
+}
+
+/// The store has answered a write set. It need not be the oldest, but each gets one answer, so the sum stays right.
+pub(crate) fn written() {
+    SETS.with_borrow_mut(VecDeque::pop_front);
+}
+
+/// Messages were put on the link to another member.
+pub(crate) fn sent(count: usize) {
+    SENT.set(SENT.get().saturating_add(count));
+}
+
+/// True if this arbiter has too much to do, or another member does not keep up with it.
+pub fn is_behind() -> bool {
+    BACKLOG.get() >= BACKLOG_MAX || has_crowded_link()
+}
+
+/// The links are behind locks, so they are only looked at after many messages.
+fn has_crowded_link() -> bool {
+    if SENT.get() < LINKS_CHECKED_AFTER {
+        return false;
+    }
+    let is_crowded = local::with(|local| local.shared.has_crowded_link()).unwrap_or(false);
+    if !is_crowded {
+        SENT.set(0);
+    }
+    is_crowded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_engine::{Epoch, Key};
+    use stentor_xmpp::BareJid;
+
+    fn set(writes: usize) -> WriteSet {
+        let owner = Key::User(BareJid::parse("juliet@example.org").unwrap());
+        WriteSet { owner, epoch: Epoch(1), ticket: 1, writes: vec![Write::Erase; writes] }
+    }
+
+    #[test]
+    fn unanswered_writes_and_events_add_up() {
+        (1..BACKLOG_MAX).for_each(|_| writing(&set(1)));
+        assert!(!is_behind());
+        let event = Work::of(&Event::Gathered);
+        assert!(is_behind());
+        drop(event);
+        assert!(!is_behind());
+        (1..BACKLOG_MAX).for_each(|_| written());
+        assert_eq!(BACKLOG.get(), 0);
+    }
+
+    #[test]
+    fn one_large_write_stops_nobody() {
+        writing(&set(2 * BACKLOG_MAX));
+        assert!(!is_behind());
+    }
+}

@@ -1,0 +1,173 @@
+//! Many clients at once, on a member with PostgreSQL: they all log in, or send more than the database takes.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use stentor_net::limits::STANZA_TURNS;
+use stentor_runtime::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX};
+
+use crate::client::Client;
+use crate::server::{PASSWORD, Server, address, wait_for};
+use crate::stores::database::{MEMBER, Postgres};
+use crate::told::{figures, get};
+
+const ACCOUNTS: usize = 48;
+
+/// A member with these settings, and with accounts of which none is loaded.
+fn member(postgres: &Postgres, more: &[(&'static str, &str)]) -> Server {
+    let server = Server::start(&[("STENTOR__AUTH__SCRAM_ITERATIONS", "4096"), ("STENTOR__RUNTIME__THREADS", "1")]);
+    (0..ACCOUNTS).for_each(|n| server.account(&format!("u{n}@example.org")));
+    let backup = server.folder().join("backup");
+    assert!(server.command(&["backup", backup.to_str().unwrap()]).status.success());
+    assert!(server.command(&["cluster", "init", "cluster", "--member", "a"]).status.success());
+    let more = MEMBER.iter().chain(more).map(|(name, value)| (*name, (*value).to_owned()));
+    let settings = postgres.settings(server.folder()).into_iter().chain(more).collect();
+    server.kill_and_move(settings, &backup)
+}
+
+fn stop(mut server: Server) {
+    assert!(server.command(&["stop", "--now"]).status.success());
+    assert_eq!(server.ended(), Some(0));
+}
+
+fn figure(server: &Server, name: &str) -> usize {
+    figures(server.http.unwrap())[name] as usize
+}
+
+/// Statements that use this table wait until this is dropped.
+struct Locked(Child);
+
+impl Locked {
+    fn table(postgres: &Postgres, table: &str) -> Self {
+        let mut psql = Command::new("psql");
+        psql.args([&*postgres.url, "-qtA"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut psql = psql.spawn().unwrap();
+        writeln!(psql.stdin.as_mut().unwrap(), "BEGIN; LOCK TABLE stentor.{table}; SELECT 'locked';").unwrap();
+        let mut answer = String::new();
+        BufReader::new(psql.stdout.as_mut().unwrap()).read_line(&mut answer).unwrap();
+        assert_eq!(answer, "locked\n");
+        Self(psql)
+    }
+}
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        drop(self.0.stdin.take());
+        let _ = self.0.wait();
+    }
+}
+
+/// Logs in from the address that all clients share, and sends presence.
+fn online(server: &Server, n: usize) -> Client {
+    use base64::Engine as _;
+    let (mut client, _) = Client::starttls(server, address("storm"), "example.org");
+    let plain = base64::engine::general_purpose::STANDARD.encode(format!("\0u{n}\0{PASSWORD}"));
+    client.send(&format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>"));
+    client.until("<success");
+    client.open();
+    client.until("</stream:features>");
+    assert!(client.bind("a").contains("type='result'"));
+    client.send("<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq><presence/>");
+    client.settle();
+    client
+}
+
+/// The clients of these accounts log in at once. `meanwhile` runs when they have begun.
+fn storm(server: &Server, accounts: std::ops::Range<usize>, meanwhile: impl FnOnce()) -> Vec<Client> {
+    std::thread::scope(|scope| {
+        let clients: Vec<_> = accounts.map(|n| scope.spawn(move || online(server, n))).collect();
+        meanwhile();
+        clients.into_iter().map(|client| client.join().unwrap()).collect()
+    })
+}
+
+#[test]
+fn storm_is_admitted_with_few_statements() {
+    let Some(postgres) = Postgres::start() else { return };
+    let limits =
+        [("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "6"), ("STENTOR__LIMITS__LOGIN_SECONDS_MAX", "5")];
+    let server = member(&postgres, &limits);
+    let mut inside = Vec::new();
+    for accounts in [0..8, 8..36] {
+        let (logins, before) = (accounts.len(), figure(&server, "stentor_store_statements_total"));
+        inside.extend(storm(&server, accounts, || {}));
+        let statements = figure(&server, "stentor_store_statements_total") - before;
+        println!("{statements} statements for {logins} logins");
+        assert!((1..=4 * logins).contains(&statements), "{statements} statements for {logins} logins");
+    }
+
+    // The database keeps clients waiting for longer than a login may take, and others wait behind them.
+    let locked = Locked::table(&postgres, "records");
+    storm(&server, 36..ACCOUNTS, || {
+        wait_for("all have connected", || figure(&server, "stentor_connections") == ACCOUNTS);
+        let mut silent = Client::clear(&server, address("silent"));
+        inside.iter_mut().for_each(|client| drop(client.settle()));
+        assert!(silent.rest().contains("<connection-timeout"), "it came later, and its time is over");
+        drop(locked);
+    });
+    inside.iter_mut().for_each(|client| drop(client.settle()));
+    drop(inside);
+    stop(server);
+}
+
+/// Sends messages to the partner, and reads those of the partner. Answers the server's pings.
+fn chat(mut client: Client, n: usize, messages: usize, go: impl Fn() -> bool) {
+    while !go() {
+        client.send(" ");
+        std::thread::park_timeout(Duration::from_millis(100));
+    }
+    let text = "x".repeat(BACKLOG_BYTES_EACH);
+    for m in 0..messages {
+        client.send(&format!("<message to='u{}@example.org' type='chat'><body>{m}.{text}</body></message>", n ^ 1));
+    }
+    let mut next = 0;
+    while next < messages {
+        let tag = client.until(">");
+        assert!(!tag.contains("error"), "{tag}");
+        if tag.contains("urn:xmpp:ping") {
+            client.send(" ");
+        } else if tag.ends_with("</body>") {
+            assert_eq!(tag, format!("{next}.{text}</body>"));
+            next += 1;
+        }
+    }
+}
+
+#[test]
+fn overload_slows_senders_and_drops_nobody() {
+    const MESSAGES: usize = 56;
+    /// Each message counts twice, for its size. A turn hands over one read, which has four of them.
+    const ACCEPTED_MAX: usize = BACKLOG_MAX / 2 + 2 * 4 * STANZA_TURNS;
+    const _: () = assert!(ACCEPTED_MAX < (ACCOUNTS - 2) * MESSAGES);
+    let Some(postgres) = Postgres::start() else { return };
+    let limits = [("STENTOR__LIMITS__IDLE_SECONDS", "5"), ("STENTOR__LIMITS__ANSWER_SECONDS_MAX", "3")];
+    let server = member(&postgres, &limits);
+    let accepted = || figure(&server, "stentor_stanzas_received_total{kind=\"message\"}");
+    // The senders that are online, and one more when they shall begin.
+    let (senders, ready) = (ACCOUNTS - 2, AtomicUsize::new(0));
+    std::thread::scope(|scope| {
+        for n in 0..senders {
+            let (server, ready) = (&server, &ready);
+            scope.spawn(move || {
+                let client = online(server, n);
+                ready.fetch_add(1, Ordering::Relaxed);
+                chat(client, n, MESSAGES, || ready.load(Ordering::Relaxed) > senders);
+            });
+        }
+        wait_for("all are online", || ready.load(Ordering::Relaxed) == senders);
+        let mut silent = online(&server, senders);
+        let locked = Locked::table(&postgres, "log");
+        ready.fetch_add(1, Ordering::Relaxed);
+        wait_for("the member is behind", || accepted() >= BACKLOG_MAX / 4);
+        // The senders are as silent as this client, because the server does not read them.
+        assert!(silent.rest().contains("urn:xmpp:ping"), "it does not answer, and is given up");
+        assert!(accepted() <= ACCEPTED_MAX, "{} messages wait in the server", accepted());
+        assert_eq!(get(server.http.unwrap(), "/ready").0, "200", "the member has its lease, and reads credentials");
+        drop(locked);
+    });
+    assert_eq!(accepted(), senders * MESSAGES);
+    assert_eq!(figure(&server, "stentor_events_refused_total"), 0);
+    stop(server);
+}
