@@ -25,6 +25,9 @@ pub enum Sent {
     Reported(AbuseReport),
     /// The entity has met a stored value that it cannot read. The server logs and counts it.
     Unreadable(Unreadable),
+    /// The entity has left something out because of a limit, and nobody is there to get an error. The text names the
+    /// limit. The server logs and counts it.
+    LimitReached(String),
 }
 
 /// A stored value that cannot be read.
@@ -161,6 +164,11 @@ impl Effects {
     /// Reports a stored value that cannot be read.
     pub fn unreadable(&mut self, unreadable: Unreadable) {
         self.sent.push(Sent::Unreadable(unreadable));
+    }
+
+    /// Reports a limit to the operator.
+    pub fn limit_reached(&mut self, text: impl Into<String>) {
+        self.sent.push(Sent::LimitReached(text.into()));
     }
 
     /// Sets a timer. It returns as [`Event::Timer`] with `token`, after at least `after` milliseconds. Timers cannot

@@ -284,6 +284,7 @@ impl Lost {
             | Sent::Derive(..)
             | Sent::Peer(_)
             | Sent::Reported(_)
+            | Sent::LimitReached(_)
             | Sent::Unreadable(_) => {}
         }
     }

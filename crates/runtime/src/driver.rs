@@ -198,6 +198,12 @@ impl Driver for Local {
                 self.tally(Figure::of_report(reason), 1);
                 tracing::info!(%reporter, %reported, ?reason, messages, "a user blocked and reported an address");
             }
+            Noted::LimitReached(owner, limit) => {
+                self.tally(Figure::LimitsReached, 1);
+                if let Some(unsaid) = self.limits_reached.happened(Instant::now()) {
+                    tracing::warn!(owner = %owner.jid(), limit, unsaid, "a limit was reached");
+                }
+            }
             Noted::Unreadable(owner, Unreadable { place, flaw: Flaw::Newer }) => {
                 self.tally(Figure::NewerValues, 1);
                 tracing::error!(owner = %owner.jid(), place, "refused to read data of a newer version of stentor");

@@ -64,6 +64,8 @@ pub(crate) struct Local {
     removals: Removals,
     /// Events that were refused because there was no room.
     pub refusals: Rarely,
+    /// Limits that entities have reported.
+    pub limits_reached: Rarely,
     /// Its references count the idle entities without an account.
     vacant: Rc<()>,
 }
@@ -97,6 +99,7 @@ pub(crate) fn install(arbiter: u16, shared: Arc<Shared>) {
         waiting_questions: VecDeque::new(),
         removals: Removals::default(),
         refusals: Rarely::default(),
+        limits_reached: Rarely::default(),
         vacant: Rc::new(()),
     };
     LOCAL.with_borrow_mut(|place| *place = Some(local));

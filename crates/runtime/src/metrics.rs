@@ -33,6 +33,7 @@ figures! {
     ReportedSpam "Addresses that users reported for spam.",
     ReportedAbuse "Addresses that users reported for abuse.",
     ReportedOther "Addresses that users reported for other reasons.",
+    LimitsReached "Times that an entity left something out because of a limit, and could tell no user.",
     NewerValues "Answers of the store that were not used, since they had a value of a newer version.",
     DamagedValues "Damaged values that entities have met.",
     Committed "Write sets that the store has taken.",

@@ -257,6 +257,8 @@ pub enum Noted {
     Reported(AbuseReport),
     /// This entity has met a stored value that it cannot read.
     Unreadable(Key, Unreadable),
+    /// This entity has left something out because of the limit that the text names.
+    LimitReached(Key, String),
     /// The next owner of a user was told about a stream that can be resumed.
     StreamMoved,
     /// The next owner of a user was told about a connection that was lost while the slot moved.

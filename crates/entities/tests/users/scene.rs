@@ -41,6 +41,8 @@ pub(crate) struct Scene {
     peer: Option<(Key, PeerLink, u64)>,
     /// The reports of users to the operator.
     pub(crate) reports: Vec<AbuseReport>,
+    /// The limits that entities have reported to the operator.
+    pub(crate) limits_reached: Vec<String>,
     /// Why entities could not read stored values.
     pub(crate) unreadable: Vec<Flaw>,
     /// Messages to sessions of components and other servers.
@@ -92,6 +94,7 @@ impl Scene {
             orders: Vec::new(),
             peer: None,
             reports: Vec::new(),
+            limits_reached: Vec::new(),
             unreadable: Vec::new(),
             to_components: Vec::new(),
             loses_forwards: false,
@@ -383,6 +386,7 @@ impl Scene {
             Sent::Reply(_, reply) => self.replies.push(reply),
             Sent::Peer(order) => self.orders.push(order),
             Sent::Unreadable(value) => self.unreadable.push(value.flaw),
+            Sent::LimitReached(text) => self.limits_reached.push(text),
             Sent::Reported(report) => self.reports.push(report),
             Sent::Query(token, queries) => {
                 let rows = queries.iter().map(|query| self.memory.query(key, query)).collect();

@@ -43,6 +43,12 @@ const ROWS: &[Row] = &[
         &[("", Figure::Refused)],
     ),
     (
+        "stentor_limits_reached_total",
+        "Times that something was left out because of a limit, while no user could be told",
+        None,
+        &[("", Figure::LimitsReached)],
+    ),
+    (
         "stentor_reports_total",
         "Addresses that users blocked and reported",
         Some("reason"),

@@ -208,7 +208,7 @@ impl Driver for Turn<'_> {
             Noted::StreamMoved => coverage.streams_moved += 1,
             Noted::StreamCut => coverage.streams_cut += 1,
             Noted::Unreadable(owner, value) => panic!("{owner:?} cannot read what it stored: {value:?}"),
-            Noted::FromMembers(_) | Noted::Released | Noted::Reported(_) => {}
+            Noted::FromMembers(_) | Noted::Released | Noted::Reported(_) | Noted::LimitReached(..) => {}
         }
     }
 

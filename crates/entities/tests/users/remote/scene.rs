@@ -98,6 +98,7 @@ impl Scene {
             }
             Sent::Reply(..) => String::new(),
             Sent::Event(to, Event::Relay(stanza)) => format!("{}: {}", to.jid(), said(stanza)),
+            Sent::LimitReached(text) => text.clone(),
             other => panic!("{other:?}"),
         });
         sent.filter(|said| !said.is_empty()).collect()

@@ -231,7 +231,7 @@ impl Scene {
                 self.events.push_back((key.clone(), Event::Derived(token, keys)));
             }
             Sent::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
-            Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) => {}
+            Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) | Sent::LimitReached(_) => {}
         }
     }
 
