@@ -17,6 +17,9 @@ use stentor_xml::Element;
 
 /// The version of all stored values: `"v"` in a JSON object, and `v` of a log entry.
 const VERSION: u64 = 1;
+/// The limit for a query that loads a whole collection, or all open log entries. Further rows would be skipped, so this
+/// is far above what an entity can store. It does not follow the settings, since an operator can lower them.
+pub(crate) const ROWS_MAX: u32 = 10_000_000;
 /// Copies of damaged records, each under the record's name and the number of its writes.
 const DAMAGED: Collection = Collection("damaged");
 

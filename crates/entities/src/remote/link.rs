@@ -6,7 +6,7 @@ use super::limits::{
 };
 use super::watchers::Watchers;
 use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{ForwardName, Now, PeerLink, SessionKey};
+use stentor_engine::{Effects, ForwardName, Now, PeerLink, SessionKey};
 use stentor_xmpp::{Kind, MessageType, PresenceType, Stanza, StanzaError};
 
 /// A stanza for the remote domain.
@@ -171,10 +171,15 @@ impl Link {
     }
 
     /// Remembers presence that a component was sent.
-    pub(super) fn note_told(&mut self, item: Item) {
+    pub(super) fn note_told(&mut self, item: Item, effects: &mut Effects) {
         let Some(key) = way(&item.stanza).filter(|_| item.stanza.kind() == Kind::Presence) else { return };
         match item.stanza.presence_type() {
-            PresenceType::Available if self.told.len() < PRESENCE_MAX => drop(self.told.insert(key, item)),
+            PresenceType::Available if self.told.len() >= PRESENCE_MAX && !self.told.contains_key(&key) => {
+                effects.limit_reached(format!(
+                    "The limit of presence that a component gets again when it reconnects is {PRESENCE_MAX}."
+                ));
+            }
+            PresenceType::Available => drop(self.told.insert(key, item)),
             PresenceType::Unavailable => drop(self.told.remove(&key)),
             _ => {}
         }

@@ -231,7 +231,7 @@ impl RemoteDomain {
         // Several users can have the same contact. Other presence is sent again, since a user may log in with it.
         let has_contacts = component.is_some_and(|it| it.rights.presence == Watched::Contacts);
         self.links.entry(from.clone()).or_default();
-        self.note_watcher(&from, &stanza);
+        self.note_watcher(&from, &stanza, effects);
         let link = self.links.entry(from).or_default();
         let item = Item { stanza, name: None, at: now.unix, offences: 0 };
         let (refused, why) = match &link.state {

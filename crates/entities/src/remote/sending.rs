@@ -269,7 +269,7 @@ impl RemoteDomain {
                 told.push(item);
             }
         }
-        told.into_iter().for_each(|item| link.note_told(item));
+        told.into_iter().for_each(|item| link.note_told(item, effects));
         let State::Open(open) = &mut link.state else { return None };
         let waits = !open.under_way.is_empty();
         if waits && !open.is_managed {

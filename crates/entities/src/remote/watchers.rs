@@ -8,7 +8,7 @@ use stentor_engine::{Effects, Event, Key, Now};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, Kind, MessageType, PresenceType, Stanza, ns};
 
-/// Clients that are remembered for one pair of domains. The users of others notice nothing.
+/// Clients that are remembered for one pair of domains. Others see old presence after an outage, until it changes.
 const CLIENTS_MAX: usize = 10_000;
 /// Users that are notified at once. The next ones follow a tenth of a second later, so that the other server, which has
 /// just started, gets the presence of all within a minute.
@@ -33,18 +33,29 @@ pub(super) struct Watchers {
 impl Watchers {
     /// Learns from a stanza to the domain which clients exchange presence with its people. Presence to a full address is
     /// for a room.
-    fn note(&mut self, stanza: &Stanza) {
+    fn note(&mut self, stanza: &Stanza, effects: &mut Effects) {
         let Some((from, _)) = stanza.from().zip(stanza.to().filter(|to| to.is_bare())) else { return };
         match stanza.presence_type() {
             _ if stanza.kind() != Kind::Presence || from.is_bare() => {}
+            PresenceType::Available | PresenceType::Probe
+                if self.is_full() && !self.clients.contains(from) =>
+            {
+                effects.limit_reached(format!(
+                    "The limit of clients that exchange presence with a domain again after its outage is {CLIENTS_MAX}."
+                ));
+            }
             PresenceType::Available | PresenceType::Probe => self.add(from.clone()),
             PresenceType::Unavailable => drop(self.clients.remove(from)),
             _ => {}
         }
     }
 
+    fn is_full(&self) -> bool {
+        self.clients.len() >= CLIENTS_MAX
+    }
+
     fn add(&mut self, client: Jid) {
-        if self.clients.len() < CLIENTS_MAX {
+        if !self.is_full() {
             self.clients.insert(client);
         }
     }
@@ -118,11 +129,11 @@ impl Watchers {
 
 impl RemoteDomain {
     /// Remembers the client that sends presence to people of another server.
-    pub(super) fn note_watcher(&mut self, from: &str, stanza: &Stanza) {
+    pub(super) fn note_watcher(&mut self, from: &str, stanza: &Stanza, effects: &mut Effects) {
         if !self.is_component()
             && let Some(link) = self.links.get_mut(from)
         {
-            link.watchers.note(stanza);
+            link.watchers.note(stanza, effects);
         }
     }
 

@@ -7,7 +7,6 @@ use super::lists::{List, Then};
 use super::presence::Notice;
 use super::privileges::{Affiliation, Role, Standing, may_affiliate, may_give_role};
 use super::requests::Answer;
-use super::voice::DECIDED_MAX;
 use crate::limit;
 use std::cmp::Ordering;
 use stentor_engine::{Effects, Key, Now};
@@ -185,9 +184,8 @@ impl Room {
                 let target = self.occupants.get(nick).ok_or(Condition::ItemNotFound)?;
                 let affiliation = self.affiliations.of(&target.person);
                 may_give_role(actor, Standing { affiliation, role: target.role }, role)?;
-                if role != Role::None && !self.voices.has_room_for(&target.person) {
-                    let what = "people whose voice a room remembers";
-                    return Err(limit::reached(Condition::ResourceConstraint, what, DECIDED_MAX));
+                if role != Role::None {
+                    self.voices.check_room_for(&target.person)?;
                 }
                 Ok(Change::Role { nick: nick.to_owned(), role, reason })
             }

@@ -13,7 +13,7 @@ use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, compared_nickname, ns};
 
 /// People who are affiliated with one room.
-pub(super) const AFFILIATIONS_MAX: usize = 10_000;
+const AFFILIATIONS_MAX: usize = 10_000;
 
 /// The stored affiliation of somebody.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

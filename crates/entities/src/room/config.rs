@@ -9,7 +9,7 @@ use stentor_xmpp::{Condition, StanzaError};
 use subtle::ConstantTimeEq;
 
 /// Occupants of a room that has no limit of its own.
-const OCCUPANTS_MAX: usize = 10_000;
+pub(super) const OCCUPANTS_MAX: usize = 10_000;
 /// The most messages that a room shows to somebody who enters.
 pub(super) const HISTORY_MAX: usize = 200;
 /// The default number of occupants that a room shows to the others, besides moderators.

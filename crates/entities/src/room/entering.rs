@@ -10,6 +10,7 @@ use super::privileges::{Affiliation, Role};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
 use crate::RoomCreators;
+use crate::limit;
 use crate::stanza::xep_0203_delay;
 use crate::stay::{Signal, plain};
 use stentor_engine::{Effects, Key, Now};
@@ -46,7 +47,9 @@ impl Room {
             return self.refuse_entry(stanza, Condition::JidMalformed.into(), effects);
         };
         if plain(stanza).size() > PRESENCE_BYTES_MAX {
-            return self.refuse_entry(stanza, Condition::PolicyViolation.into(), effects);
+            let error =
+                limit::reached(Condition::PolicyViolation, "bytes of presence in a room", PRESENCE_BYTES_MAX);
+            return self.refuse_entry(stanza, error, effects);
         }
         let current = self.occupants.of(from).map(|occupant| occupant.address.clone());
         match (current, join) {

@@ -9,7 +9,8 @@ use stentor_xml::Node;
 use stentor_xmpp::{BareJid, Stanza};
 
 /// The limit of bytes of the stored messages. An entering client gets them at once, after the end of the list of
-/// occupants. Both together must be less than a client may leave unacknowledged.
+/// occupants, and it may enter many rooms at once. The largest message does not count. Otherwise, one long message would
+/// empty the history.
 const BYTES_MAX: usize = 96 * 1024;
 
 /// A message that was said in the room.
@@ -80,13 +81,19 @@ impl Recent {
         self.bytes += said.stanza.size();
         self.said.push_back(said);
         let mut gone = Vec::new();
-        while self.said.len() > HISTORY_MAX || self.bytes > BYTES_MAX {
+        while self.said.len() > HISTORY_MAX || !self.has_room_for(0) {
             let Some(oldest) = self.said.pop_front() else { break };
             self.bytes -= oldest.stanza.size();
             self.is_full = true;
             gone.push(oldest.id);
         }
         gone
+    }
+
+    /// True if the messages stay within [`BYTES_MAX`] together with a further one of this size.
+    fn has_room_for(&self, size: usize) -> bool {
+        let largest = || self.said.iter().map(|said| said.stanza.size()).fold(size, usize::max);
+        self.bytes + size <= BYTES_MAX || self.bytes + size - largest() <= BYTES_MAX
     }
 
     /// The oldest message that is kept in memory.
@@ -96,7 +103,7 @@ impl Recent {
 
     /// Adds a message before all others, if there is room.
     pub(super) fn push_older(&mut self, said: Said) {
-        self.is_full |= self.said.len() >= HISTORY_MAX || self.bytes + said.stanza.size() > BYTES_MAX;
+        self.is_full |= self.said.len() >= HISTORY_MAX || !self.has_room_for(said.stanza.size());
         if !self.is_full {
             self.bytes += said.stanza.size();
             self.said.push_front(said);
@@ -190,13 +197,19 @@ mod tests {
     }
 
     #[test]
-    fn recent_messages_are_limited() {
-        let mut recent = Recent::default();
-        let text = format!("<message><body>{}</body></message>", "x".repeat(BYTES_MAX / 4));
-        let stanza = Stanza::parse(&text).expect("a stanza");
-        for number in 0..10 {
-            recent.push(Said { id: LogId(number), after: LogId(0), at: 0, stanza: stanza.clone() });
+    fn largest_message_does_not_count_for_the_limit() {
+        let cases: [(&[usize], usize); 5] =
+            [(&[24; 10], 4), (&[1, 1, 200], 3), (&[1, 200, 1], 3), (&[1, 200, 1, 200], 2), (&[200, 200], 1)];
+        for (kibibytes, kept) in cases {
+            let said = |(number, size): (usize, &usize)| {
+                let text = format!("<message><body>{}</body></message>", "x".repeat(size * 1024));
+                let stanza = Stanza::parse(&text).expect("a stanza");
+                Said { id: LogId(number as u64), after: LogId(0), at: 0, stanza }
+            };
+            let (mut live, mut loaded) = (Recent::default(), Recent::default());
+            kibibytes.iter().enumerate().for_each(|it| drop(live.push(said(it))));
+            kibibytes.iter().enumerate().rev().for_each(|it| loaded.push_older(said(it)));
+            assert_eq!((live.said.len(), loaded.said.len()), (kept, kept), "{kibibytes:?}");
         }
-        assert_eq!((recent.said.len(), recent.bytes), (3, 3 * stanza.size()));
     }
 }

@@ -22,7 +22,7 @@ impl Room {
     ) -> Result<(), StanzaError> {
         let from = stanza.from().and_then(Jid::to_full).ok_or(Condition::NotAcceptable)?;
         if let Some(form) = stanza.child("x", ns::DATA_FORMS).and_then(|form| Submitted::read(form.root())) {
-            return Ok(self.asks_for_voice(now, &from, &form, effects)?);
+            return self.asks_for_voice(now, &from, &form, effects);
         }
         let Some(x) = stanza.child("x", ns::MUC_USER) else {
             // 17.2: messages to all occupants must have the type groupchat.

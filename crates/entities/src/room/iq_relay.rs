@@ -4,6 +4,7 @@
 
 use super::Room;
 use super::requests::Answer;
+use crate::limit;
 use std::collections::VecDeque;
 use stentor_engine::Effects;
 use stentor_xml::Element;
@@ -67,7 +68,8 @@ impl Room {
 
     fn give_up_request(&mut self, effects: &mut Effects) {
         let oldest = self.passing.waiting.pop_front();
-        let error = || Condition::RecipientUnavailable.into();
+        let error =
+            || limit::reached(Condition::RecipientUnavailable, "open requests to occupants", PASSED_MAX);
         if let Some(reply) = oldest.and_then(|passed| passed.request.error_reply(error())) {
             self.hosts.send(reply, effects);
         }

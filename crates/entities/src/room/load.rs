@@ -1,6 +1,6 @@
 //! Creating, loading and ending a room.
 
-use super::affiliations::{AFFILIATIONS_MAX, Affiliated, Affiliations};
+use super::affiliations::{Affiliated, Affiliations};
 use super::catch_up::Reads;
 use super::collection::{AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, READERS, ROOM, VOICES};
 use super::config::Config;
@@ -9,7 +9,7 @@ use super::history::Recent;
 use super::log::{LOG_READ, Log};
 use super::privileges::Affiliation;
 use super::resting::Untold;
-use super::voice::{DECIDED_MAX, Voices};
+use super::voice::Voices;
 use super::xep_0317_hats::{HATS, Hats};
 use super::xep_0421_occupant_ids::Secret;
 use super::xep_0486_avatar::{AVATAR, Avatar};
@@ -17,15 +17,13 @@ use super::{Room, timer};
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
-use crate::stored;
+use crate::stored::{self, ROWS_MAX};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Effects, LOG, LogId, LogRow, Now, Query, Record, Reply, Rows, Write};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, ns};
 
-/// Records of a collection that are read.
-const RECORDS_MAX: u32 = 20_000;
 /// Milliseconds that the creator has to configure a new room. After that, the default configuration applies (10.1.1).
 const LOCKED_MAX: u64 = 120_000;
 /// Milliseconds for which only its former owners may create a destroyed room again.
@@ -120,20 +118,20 @@ impl Subject {
 
 /// The questions to the store before the first event.
 pub(super) fn queries() -> Vec<Query> {
-    let all = |collection, limit| Query::Records { collection, after: None, limit };
+    let all = |collection| Query::Records { collection, after: None, limit: ROWS_MAX };
     vec![
-        all(ROOM, RECORDS_MAX),
-        all(AFFILIATIONS, AFFILIATIONS_MAX as u32),
-        all(OCCUPANTS, RECORDS_MAX),
-        all(SEEN, RECORDS_MAX),
-        all(ERRANDS, RECORDS_MAX),
-        all(ENTERING, RECORDS_MAX),
-        all(LEFT, RECORDS_MAX),
-        all(VOICES, DECIDED_MAX as u32),
-        all(READERS, RECORDS_MAX),
+        all(ROOM),
+        all(AFFILIATIONS),
+        all(OCCUPANTS),
+        all(SEEN),
+        all(ERRANDS),
+        all(ENTERING),
+        all(LEFT),
+        all(VOICES),
+        all(READERS),
         Query::Tail,
-        all(LOG, RECORDS_MAX),
-        Query::LogOpen { limit: RECORDS_MAX },
+        all(LOG),
+        Query::LogOpen { limit: ROWS_MAX },
         Query::LogBefore { before: None, limit: LOG_READ },
     ]
 }

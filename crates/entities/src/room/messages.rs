@@ -11,7 +11,7 @@ use crate::stanza::{xep_0203_delay, xep_0334_hints};
 use crate::user;
 use stentor_engine::{Effects, Now, Outcome};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{Condition, Jid, MessageType, Stanza, StanzaError, ns};
 
 /// True if a message sets the subject: it has a subject, but neither a body nor a thread (8.1).
 pub(super) fn is_subject(stanza: &Stanza) -> bool {
@@ -35,21 +35,14 @@ impl Room {
                 Ok(())
             }
             // 17.2.
-            _ if !self.stage.exists() => Err(Condition::ItemNotFound),
+            _ if !self.stage.exists() => Err(Condition::ItemNotFound.into()),
             (MessageType::Groupchat, None) => self.said(now, stanza, effects),
             // 7.5.
-            (MessageType::Groupchat, Some(_)) => Err(Condition::BadRequest),
-            (_, Some(_)) => self.whispered(now, stanza, effects),
-            (_, None) => {
-                return self
-                    .mediated(now, &stanza, effects)
-                    .map_or_else(Outcome::Refused, |()| Outcome::Accepted);
-            }
+            (MessageType::Groupchat, Some(_)) => Err(Condition::BadRequest.into()),
+            (_, Some(_)) => self.whispered(now, stanza, effects).map_err(Into::into),
+            (_, None) => self.mediated(now, &stanza, effects),
         };
-        match decided {
-            Ok(()) => Outcome::Accepted,
-            Err(condition) => Outcome::Refused(condition.into()),
-        }
+        decided.map_or_else(Outcome::Refused, |()| Outcome::Accepted)
     }
 
     /// The occupant who sent it.
@@ -62,16 +55,16 @@ impl Room {
     }
 
     /// Handles a message to all occupants.
-    fn said(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> Result<(), Condition> {
+    fn said(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> Result<(), StanzaError> {
         let speaker = self.speaker(&stanza)?;
         let sets_subject = is_subject(&stanza);
         let least =
             if sets_subject && !self.config.is_subject_open { Role::Moderator } else { Role::Participant };
         if speaker.role < least {
-            return Err(Condition::Forbidden);
+            return Err(Condition::Forbidden.into());
         }
-        if self.is_retraction_too_many(&stanza) {
-            return Err(Condition::ResourceConstraint);
+        if stanza.has_child("retract", ns::RETRACT) {
+            self.retractions.check_room()?;
         }
         let person = speaker.person.clone();
         let stanza = self.reflected(speaker, stanza);

@@ -302,7 +302,7 @@ impl Entity for Room {
         // Clients that wait to enter do so here, so that they are stored for the next owner of the slot.
         self.let_in(now, effects);
         self.end_lists(now, effects);
-        self.show_owed(effects);
+        self.end_owed(effects);
         self.remind_missed(effects);
     }
 

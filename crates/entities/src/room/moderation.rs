@@ -7,6 +7,7 @@ use super::Room;
 use super::messages::is_subject;
 use super::privileges::Role;
 use super::requests::Answer;
+use crate::limit;
 use crate::mail::entry::{Entry, Way};
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{Effects, LogId, Now, Query, Rows, Write};
@@ -47,6 +48,16 @@ pub(super) struct Retractions {
     waiting: Vec<Waiting>,
 }
 
+impl Retractions {
+    /// Checks that a further retraction can wait.
+    pub(super) fn check_room(&self) -> Result<(), StanzaError> {
+        if self.waiting.len() < WAITING_MAX {
+            return Ok(());
+        }
+        Err(limit::reached(Condition::ResourceConstraint, "retractions that wait in a room", WAITING_MAX))
+    }
+}
+
 impl Room {
     /// A moderator asks for the retraction of a message (3).
     pub(super) fn moderate(
@@ -68,30 +79,25 @@ impl Room {
             return Err(Condition::FeatureNotImplemented.into());
         }
         let id = payload.attribute("id").and_then(|id| self.ids.parse(id)).ok_or(Condition::ItemNotFound)?;
+        self.retractions.check_room()?;
         self.retract(id, By::Moderator(stanza.clone()), effects)?;
         Ok(Answer::Itself)
-    }
-
-    /// True if this message is a retraction that would find no room to wait.
-    pub(super) fn is_retraction_too_many(&self, stanza: &Stanza) -> bool {
-        self.retractions.waiting.len() >= WAITING_MAX && stanza.has_child("retract", ns::RETRACT)
     }
 
     /// Handles a message that may retract an earlier one of the same person.
     pub(super) fn retracts_own(&mut self, person: &BareJid, stanza: &Stanza, effects: &mut Effects) {
         let Some(retract) = stanza.child("retract", ns::RETRACT) else { return };
         let Some(id) = retract.attribute("id").and_then(|id| self.ids.parse(id)) else { return };
-        // There is room for it, so it fails only for an id that no message has.
+        // It fails only for an id that no message has.
         let _ = self.retract(id, By::Author(person.clone(), stanza.id().map(ToOwned::to_owned)), effects);
     }
 
+    /// Asks the store for the message. The caller has checked that there is room to wait.
     fn retract(&mut self, id: LogId, by: By, effects: &mut Effects) -> Result<(), Condition> {
-        if self.retractions.waiting.len() >= WAITING_MAX || id.0 == 0 {
-            return Err(if id.0 == 0 { Condition::ItemNotFound } else { Condition::ResourceConstraint });
-        }
+        let after = LogId(id.0.checked_sub(1).ok_or(Condition::ItemNotFound)?);
         self.retractions.last += 1;
         let number = self.retractions.last;
-        effects.query(number, vec![Query::LogAfter { after: LogId(id.0 - 1), limit: 1 }]);
+        effects.query(number, vec![Query::LogAfter { after, limit: 1 }]);
         self.retractions.waiting.push(Waiting { number, id, by, is_late: false });
         Ok(())
     }

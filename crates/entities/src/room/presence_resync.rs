@@ -2,6 +2,7 @@
 //! members was full. Presence is not in a log, so his list would stay wrong. A moment later, the room sends him the
 //! current state instead.
 
+use super::config::OCCUPANTS_MAX;
 use super::presence::Notice;
 use super::{Room, timer};
 use std::collections::BTreeSet;
@@ -12,12 +13,27 @@ use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, ns};
 /// The milliseconds until an entry is sent again. By then, a full link usually has room. If not, the stanza is refused
 /// and repeated again.
 const AGAIN_AFTER: u64 = 2_000;
-/// The limit of remembered entries. A client that misses more has to enter again to get the right list.
+/// The entries that are remembered one by one. It is also the number of further stanzas that are sent at a time.
 const OWED_MAX: usize = 4_096;
+/// The nicknames that are remembered beyond that: all occupants of a room, and as many that have left.
+const NICKS_MAX: usize = 2 * OCCUPANTS_MAX;
 
-/// Clients, each with a nickname whose presence it did not get.
+/// Presence that clients did not get.
 #[derive(Debug, Default)]
-pub(super) struct Owed(BTreeSet<(FullJid, Box<str>)>);
+pub(super) struct Owed {
+    /// Clients, each with a nickname.
+    entries: BTreeSet<(FullJid, Box<str>)>,
+    /// The clients and the nicknames of further entries. Each of these clients gets all of these nicknames. A full link
+    /// refuses the same presence for many clients, so this sends little more than is needed.
+    clients: BTreeSet<FullJid>,
+    nicks: BTreeSet<Box<str>>,
+}
+
+impl Owed {
+    fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.nicks.is_empty()
+    }
+}
 
 impl Room {
     /// Notes that this client did not get the presence of this address. The client must be in the room, or entering.
@@ -31,18 +47,47 @@ impl Room {
             }
             return;
         }
-        if self.owed.0.is_empty() {
+        let owed = &mut self.owed;
+        if owed.is_empty() {
             effects.timer(AGAIN_AFTER, timer::OWED);
         }
-        if self.owed.0.len() < OWED_MAX {
-            self.owed.0.insert((client, nick.into()));
+        if owed.entries.len() < OWED_MAX {
+            owed.entries.insert((client, nick.into()));
+        } else if owed.nicks.len() < NICKS_MAX || owed.nicks.contains(nick) {
+            owed.clients.insert(client);
+            owed.nicks.insert(nick.into());
+        } else {
+            effects.limit_reached(format!(
+                "The limit of nicknames whose presence a room repeats is {NICKS_MAX}. A client has a wrong list."
+            ));
         }
     }
 
-    /// Sends the current state to these clients.
+    /// Sends the current state to these clients, or the next portion of it.
     pub(super) fn show_owed(&mut self, effects: &mut Effects) {
-        for (client, nick) in std::mem::take(&mut self.owed.0) {
+        for (client, nick) in std::mem::take(&mut self.owed.entries) {
             self.show_current(&client, &nick, effects);
+        }
+        for _ in 0..OWED_MAX.div_ceil(self.owed.clients.len().max(1)) {
+            let Some(nick) = self.owed.nicks.pop_first() else { break };
+            self.owed.clients.iter().for_each(|client| self.show_current(client, &nick, effects));
+        }
+        if self.owed.nicks.is_empty() {
+            self.owed.clients.clear();
+        } else {
+            effects.timer(AGAIN_AFTER, timer::OWED);
+        }
+    }
+
+    /// The room moves to another member. Sends as much as the links may take at once.
+    pub(super) fn end_owed(&mut self, effects: &mut Effects) {
+        self.show_owed(effects);
+        if !self.owed.is_empty() {
+            effects.limit_reached(format!(
+                "The limit of presence that a moving room repeats is {}. {} clients can have a wrong list.",
+                2 * OWED_MAX,
+                self.owed.clients.len()
+            ));
         }
     }
 

@@ -7,16 +7,17 @@ use super::collection::VOICES;
 use super::occupants::Occupant;
 use super::presence::Notice;
 use super::privileges::Role;
+use crate::limit;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Now, Record};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, FullJid, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, Condition, FullJid, Jid, MessageType, Stanza, StanzaError, ns};
 
 /// The number of people about whose voice a room remembers a decision.
-pub(super) const DECIDED_MAX: usize = 10_000;
+const DECIDED_MAX: usize = 10_000;
 /// Milliseconds after which a request may be repeated. Moderators who ignore it send no answer.
 const AGAIN_AFTER: u64 = 60_000;
 
@@ -57,9 +58,12 @@ impl Voices {
         self.decided.get(person) == Some(&false)
     }
 
-    /// True if a decision about this person can be remembered.
-    pub(super) fn has_room_for(&self, person: &BareJid) -> bool {
-        self.has(person) || self.decided.len() < DECIDED_MAX
+    /// Checks that a decision about this person can be remembered.
+    pub(super) fn check_room_for(&self, person: &BareJid) -> Result<(), StanzaError> {
+        if self.has(person) || self.decided.len() < DECIDED_MAX {
+            return Ok(());
+        }
+        Err(limit::reached(Condition::ResourceConstraint, "people whose voice a room remembers", DECIDED_MAX))
     }
 
     /// The room is no longer moderated. Everybody in it may speak.
@@ -113,19 +117,19 @@ impl Room {
         from: &FullJid,
         form: &Submitted,
         effects: &mut Effects,
-    ) -> Result<(), Condition> {
+    ) -> Result<(), StanzaError> {
         let occupant = self.occupants.of(from).ok_or(Condition::NotAcceptable)?;
         if form.is_cancelled() {
             // 8.6: the moderator skips the request.
             return Ok(());
         }
         if form.form_type() != Some(ns::MUC_REQUEST) {
-            return Err(Condition::BadRequest);
+            return Err(Condition::BadRequest.into());
         }
         let (person, role) = (occupant.person.clone(), occupant.role);
         let Some(allow) = form.value("muc#request_allow") else {
             if form.value("muc#role") != Some("participant") {
-                return Err(Condition::BadRequest);
+                return Err(Condition::BadRequest.into());
             }
             let asked = self.voices.asked.get(&person);
             let is_repeated = asked.is_some_and(|at| at.saturating_add(AGAIN_AFTER) > now.monotonic);
@@ -135,7 +139,7 @@ impl Room {
             return Ok(());
         };
         if role != Role::Moderator {
-            return Err(Condition::Forbidden);
+            return Err(Condition::Forbidden.into());
         }
         let person = self.who_asked(form)?;
         if boolean(allow) != Some(true) {
@@ -145,10 +149,9 @@ impl Room {
         let his = self.occupants.iter().filter(|occupant| occupant.person == person);
         let his: Vec<(String, Role)> = his.map(|his| (his.nick().to_owned(), his.role)).collect();
         if his.is_empty() {
-            return Err(Condition::ItemNotFound);
-        } else if !self.voices.has_room_for(&person) {
-            return Err(Condition::ResourceConstraint);
+            return Err(Condition::ItemNotFound.into());
         }
+        self.voices.check_room_for(&person)?;
         // 9.7: this only gives voice. It takes nothing from somebody who has become a moderator since.
         for (nick, _) in his.iter().filter(|(_, role)| *role == Role::Visitor) {
             self.give_role(nick, Role::Participant, &Notice::default(), effects);

@@ -8,13 +8,14 @@ use super::requests::Answer;
 use super::{Room, timer};
 use crate::Archive;
 use crate::archive::{Archived, Expiry, Ids, Question, Step};
+use crate::limit;
 use crate::mail::entry::{Entry, Way, contact};
 use crate::stay::plain;
 use crate::user::strip_own;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, LogId, LogRow, Now, Rows};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};
 
 /// Requests that are read from the store at once.
 const ASKED_MAX: usize = 32;
@@ -125,7 +126,11 @@ impl Room {
         } else if self.questions.waiting.len() < WAITING_MAX {
             self.questions.waiting.push_back(stanza.clone());
         } else {
-            return Err(StanzaError::new(Condition::ResourceConstraint).with_type(ErrorType::Wait));
+            return Err(limit::reached(
+                Condition::ResourceConstraint,
+                "queries that wait in a room",
+                WAITING_MAX,
+            ));
         }
         Ok(Answer::Itself)
     }

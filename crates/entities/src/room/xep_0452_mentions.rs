@@ -9,12 +9,10 @@ use crate::stanza::xep_0297_forwarding::Forwarded;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};
+use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, Stanza, ns};
 
 const NS: &str = "urn:xmpp:mmn:0";
 const REFERENCES: &str = "urn:xmpp:reference:0";
-/// References of one message that are read. People who are mentioned later find the message in the archive.
-const MENTIONED_MAX: usize = 500;
 
 impl Room {
     /// Notifies the people whom a message mentions. `said` is the message as occupants get it.
@@ -23,43 +21,63 @@ impl Room {
             return;
         }
         let references = said.children().filter(|child| child.is("reference", REFERENCES));
-        let mentioned = references.take(MENTIONED_MAX).filter_map(|child| {
+        let mentioned = references.filter_map(|child| {
             let reference = said.element(child);
             let uri =
                 reference.attribute("uri").filter(|_| reference.attribute("type") == Some("mention"))?;
             self.mentioned(&Jid::parse(uri.strip_prefix("xmpp:")?).ok()?)
         });
-        let mentioned: BTreeSet<BareJid> = mentioned.collect();
+        let mut mentioned: BTreeSet<BareJid> = mentioned.collect();
+        for occupant in self.occupants.iter() {
+            mentioned.remove(&occupant.person);
+        }
         let Some(forwarded) = Forwarded::of(said, Some(now.unix)).element() else { return };
         let mentions = ElementBuilder::new("mentions", NS).child(forwarded.root()).build();
         let speaker = said.from().and_then(Jid::resource).and_then(|nick| self.occupants.get(nick));
-        let author =
-            speaker.filter(|_| self.config.is_non_anonymous).and_then(|it| Some(it.shown()?.jid.clone()));
+        let client = speaker.and_then(|it| Some(it.shown()?.jid.clone()));
+        let author = client.as_ref().filter(|_| self.config.is_non_anonymous);
+        let mut left_out = 0;
         for person in mentioned {
-            let target = self.hosts.entity_of(&person.to_jid());
+            let Some(target) = self.hosts.entity_of(&person.to_jid()) else { continue };
             // If too much waits already, for example because a server is down, he finds the message in the archive.
-            let Some(target) = target.filter(|target| !self.mail.is_full(&self.hosts.limits, target)) else {
+            if self.mail.is_full(&self.hosts.limits, &target) {
+                left_out += 1;
                 continue;
-            };
+            }
             let mut told = Stanza::message(MessageType::Normal);
             told.set_from(Some(self.jid.to_jid()));
             told.set_to(Some(person.to_jid()));
             told.push(&mentions);
-            if let Some(author) = &author {
+            if let Some(author) = author {
                 internal::name_author(&mut told, author, &self.hosts);
             }
             self.mail.post(now, target, told, effects);
         }
+        if let Some(client) = client.filter(|_| left_out > 0) {
+            self.tell_of_left_out(&client, left_out, effects);
+        }
     }
 
-    /// The person behind this address, if he is to be notified.
+    /// Tells the author of a message that so many people were not notified.
+    fn tell_of_left_out(&self, author: &FullJid, count: usize, effects: &mut Effects) {
+        let (messages, bytes) = (self.hosts.limits.outbox_max, self.hosts.limits.outbox_bytes_max);
+        let text = format!(
+            "{count} of the people whom you mentioned were not notified. \
+             The limit of notifications that wait in a room is {messages}, or {bytes} bytes."
+        );
+        let mut notice = Stanza::message(MessageType::Headline);
+        notice.set_from(Some(self.jid.to_jid()));
+        notice.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());
+        self.send_to(&notice, author, effects);
+    }
+
+    /// The person behind this address, if he belongs to the room.
     fn mentioned(&self, address: &Jid) -> Option<BareJid> {
         let person = match address.resource().filter(|_| address.bare() == self.jid.as_str()) {
             Some(nick) => self.affiliations.who_has_reserved(nick)?.clone(),
             None => address.to_bare(),
         };
         let belongs = self.affiliations.get(&person).is_some_and(|it| it.affiliation > Affiliation::None);
-        let is_there = self.occupants.iter().any(|occupant| occupant.person == person);
-        (belongs && !is_there).then_some(person)
+        belongs.then_some(person)
     }
 }

@@ -14,7 +14,7 @@ use sha1::{Digest, Sha1};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Query, Rows};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, ErrorType, FullJid, IqType, Jid, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, FullJid, IqType, Jid, PresenceType, Stanza, StanzaError, ns};
 
 /// The name of the record with the hashes, and also of the one with the vCard.
 pub(super) const AVATAR: &str = "avatar";
@@ -58,7 +58,11 @@ impl Room {
             return Ok(Answer::With(ElementBuilder::new("vCard", ns::VCARD).build()));
         }
         if self.avatar.waiting.len() >= WAITING_MAX {
-            return Err(StanzaError::new(Condition::ResourceConstraint).with_type(ErrorType::Wait));
+            return Err(limit::reached(
+                Condition::ResourceConstraint,
+                "requests that wait for a picture",
+                WAITING_MAX,
+            ));
         }
         self.avatar.last += 1;
         let number = ASKED | self.avatar.last;

@@ -335,6 +335,11 @@ impl User {
                     effects.reply(ask, stentor_engine::Reply::Answer(reply));
                 }
             }
+            Origin::Server
+                if reply.is_error() && reply.to().is_some_and(|to| to.as_str() == self.jid.as_str()) =>
+            {
+                self.tell_of_refusal(&reply, effects);
+            }
             Origin::Other | Origin::Component | Origin::Server => self.route(reply, effects),
         }
     }

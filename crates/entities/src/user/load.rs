@@ -10,16 +10,13 @@ use super::{FEATURES, User};
 use crate::Hosts;
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, Mark, SEEN, SENT};
-use crate::stored;
+use crate::stored::{self, ROWS_MAX};
 use serde_json::Value;
 use stentor_engine::{
     Effects, Epoch, Event, FromSession, LOG, LogRow, Now, Query, Record, Reply, Rows, StreamId, ToSession,
 };
 use stentor_xmpp::{Condition, ErrorType, Jid, StanzaError, StreamCondition, StreamError};
 
-/// Records of one collection, and open log entries, that are loaded. Further ones would be lost, so this is far above
-/// what the highest settings allow. It does not follow the settings, since an operator can lower them.
-const ROWS_MAX: u32 = 10_000_000;
 /// Milliseconds for which the number of handled stanzas is remembered after a stream has ended.
 const STREAMS_KEPT: u64 = 24 * 3_600 * 1_000;
 /// Ended streams of one account that are remembered.

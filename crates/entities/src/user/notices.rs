@@ -3,14 +3,27 @@
 use super::User;
 use stentor_engine::Effects;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{MessageType, Stanza, ns};
+use stentor_xmpp::{MessageType, Stanza, StanzaError, ns};
 
 impl User {
-    /// Tells the account's available clients of a limit that was reached, if there is no request to refuse.
+    /// Tells the account's available clients of a limit that was reached, if there is no request to refuse. Without such
+    /// a client, the operator is told.
     pub(super) fn tell_of_limit(&self, text: &str, effects: &mut Effects) {
+        if self.resources.iter().all(|resource| resource.priority().is_none_or(|priority| priority < 0)) {
+            return effects.limit_reached(text);
+        }
         let mut stanza = Stanza::message(MessageType::Headline);
         stanza.set_from(Some(self.jid.to_domain().to_jid()));
         stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
         self.send_copy(&stanza, self.jid.to_jid(), effects);
+    }
+
+    /// A request that the server made for the account was refused, so no client waits for the error. An error with a
+    /// text names a limit.
+    pub(super) fn tell_of_refusal(&self, reply: &Stanza, effects: &mut Effects) {
+        let error = reply.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
+        if let Some(text) = error.and_then(|error| error.text) {
+            self.tell_of_limit(&format!("The server could not update your account. {text}"), effects);
+        }
     }
 }

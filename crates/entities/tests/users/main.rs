@@ -25,6 +25,7 @@ mod internal;
 mod invited;
 mod iq;
 mod kept;
+mod limits;
 mod logging_in;
 mod lost_abroad;
 mod nodes;

@@ -198,6 +198,10 @@ fn repeats_for_a_silent_service_end() {
     says(&mut scene, "1", "<body>hi</body>");
     scene.passes(24 * 3_600);
     assert_eq!(scene.take(SERVICE).len(), 8);
+    assert_eq!(
+        scene.limits_reached,
+        [format!("The push service {SERVICE} has not accepted a notification in 8 tries.")]
+    );
 }
 
 #[test]

@@ -100,3 +100,15 @@ fn many_reports_at_once_are_limited() {
     assert_eq!(scene.reports.len(), 10);
     assert!(scene.reports.iter().all(|report| report.reason == AbuseReason::Other));
 }
+
+#[test]
+fn report_shows_where_a_text_is_cut() {
+    let mut scene = Scene::online(&[JULIET, ABUSE]);
+    let long = "x".repeat(129);
+    let id = format!("<stanza-id xmlns='urn:xmpp:sid:0' by='romeo@example.net' id='{long}'/>");
+    scene.sends(
+        JULIET,
+        &block(&format!("<report xmlns='urn:xmpp:reporting:1' reason='{long}'>{id}</report>")),
+    );
+    assert_eq!(scene.take(ABUSE).concat().matches("x [cut after 128 bytes]").count(), 2);
+}

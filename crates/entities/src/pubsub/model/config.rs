@@ -137,6 +137,14 @@ impl Config {
         }
     }
 
+    /// Lets a full node remove its oldest item, unless its owner has chosen something else.
+    pub(crate) fn discard_oldest_by_default(&mut self) {
+        if self.value("publish_node_full").is_empty() {
+            // The value is one of those in the table of options.
+            let _ = self.set(Home::Account, "publish_node_full", &["discard-oldest".to_owned()]);
+        }
+    }
+
     /// True if subscribers are notified of items that were removed to make room (7.1.2.5).
     pub(crate) fn retracts_oldest(&self) -> bool {
         self.notifies_retract() && self.value("publish_node_full") == "retract-oldest"

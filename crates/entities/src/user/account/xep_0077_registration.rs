@@ -3,13 +3,14 @@
 //! since only username and password are needed. Errors have no numbers (9), because XEP-0086, which defines them, is
 //! deprecated.
 
+use crate::limit;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use bytes::Bytes;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, FullJid, IqType, Stanza, ns};
+use stentor_xmpp::{Condition, FullJid, IqType, Stanza, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -79,20 +80,24 @@ impl User {
         stanza: &Stanza,
         payload: &Element,
         effects: &mut Effects,
-    ) -> Result<(), Condition> {
+    ) -> Result<(), StanzaError> {
         let text = |name| payload.child(name, ns::REGISTER).map(|field| field.text());
         let (Some(username), Some(password)) = (text("username"), text("password")) else {
-            return Err(Condition::BadRequest);
+            return Err(Condition::BadRequest.into());
         };
         // 3.3: users can only change their own password.
         if stentor_xmpp::prepare_localpart(&username).ok().as_deref() != self.jid.local() {
-            return Err(Condition::Forbidden);
+            return Err(Condition::Forbidden.into());
         }
         if password.is_empty() || stentor_xmpp::prepare_password(&password).is_err() {
-            return Err(Condition::NotAcceptable);
+            return Err(Condition::NotAcceptable.into());
         }
         if self.changes.len() >= CHANGES_MAX {
-            return Err(Condition::ResourceConstraint);
+            return Err(limit::reached(
+                Condition::ResourceConstraint,
+                "changes of a password at once",
+                CHANGES_MAX,
+            ));
         }
         let Some(by) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return Ok(()) };
         let token = self.changes.last().map_or(0, |change| change.token + 1);

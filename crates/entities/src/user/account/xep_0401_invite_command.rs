@@ -57,7 +57,7 @@ pub fn invitation_uri(
 
 fn invite(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     let (token, ends) = (fresh_token(user, request), request.now.unix + GOOD_FOR);
-    user.expect_contact(request.now, &token, ends, effects);
+    user.expect_contact(request.now, &token, ends, effects)?;
     let (host, contact) = (user.jid.to_domain(), user.jid.clone());
     let uri =
         |with_account| invitation_uri(host.as_str(), &token, None, Some(contact.as_str()), with_account);

@@ -21,8 +21,7 @@ pub(crate) const FEATURE: Feature = Feature {
     ..Feature::named("XEP-0484", "Fast Authentication Streamlining Tokens", "0.2.0")
 };
 
-/// Installations of one account. When there are more, the one that has been away longest is forgotten with its
-/// tokens.
+/// Installations of one account. A browser that keeps no data is a new one at each login.
 const CLIENTS_MAX: usize = 50;
 
 /// Each request reads the records before it changes them, so they are handled in turn.
@@ -62,10 +61,7 @@ fn login(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: 
     let known = records.iter().find(|record| &*record.key == id);
     let known = known.and_then(|record| KnownClient::from_json(&record.value));
     if known.is_none() && records.len() >= CLIENTS_MAX {
-        let seen = |record: &&Record| KnownClient::from_json(&record.value).map_or(0, |client| client.seen);
-        if let Some(oldest) = records.iter().min_by_key(seen) {
-            effects.delete(CLIENTS, oldest.key.clone());
-        }
+        forget_one(user, now, &records, effects);
     }
     let mut client = known.unwrap_or_else(|| KnownClient::new(now));
     client.seen = now;
@@ -88,6 +84,27 @@ fn login(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: 
     }
     effects.put(CLIENTS, id, client.to_json());
     Ok(Reply::With(answer.build()))
+}
+
+/// Makes room for a further installation. Forgets the one that has been away longest, first of those that lose nothing.
+fn forget_one(user: &User, now: u64, records: &[Record], effects: &mut Effects) {
+    let is_in_use = |client: &KnownClient| {
+        [&client.current, &client.new].into_iter().flatten().any(|token| token.ends > now)
+            || user.resources.iter().any(|resource| is_of(resource.name(), client))
+    };
+    let clients =
+        records.iter().map(|record| (record, KnownClient::from_json(&record.value).unwrap_or_default()));
+    let Some((record, client)) = clients.min_by_key(|(_, client)| (is_in_use(client), client.seen)) else {
+        return;
+    };
+    effects.delete(CLIENTS, record.key.clone());
+    if is_in_use(&client) {
+        let name = client.device.or(client.software).unwrap_or_else(|| record.key.clone());
+        let text = format!(
+            "The limit of devices of an account is {CLIENTS_MAX}. The device {name} needs the password at its next login."
+        );
+        user.tell_of_limit(&text, effects);
+    }
 }
 
 /// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.

@@ -3,6 +3,7 @@
 //! features of such components. Not here: client mode, and delegation that depends on an attribute of the request.
 
 use super::xep_0355_discovery::Discovery;
+use crate::limit;
 use crate::seldom::Empty;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
@@ -155,8 +156,13 @@ impl User {
         let asks = is_own(&why.request);
         let open =
             self.components.delegated.open.iter().filter(|open| is_own(&open.why.request) == asks).count();
-        if open >= if asks { OWN_MAX } else { OTHERS_MAX } {
-            return Err(Condition::ResourceConstraint.into());
+        let most = if asks { OWN_MAX } else { OTHERS_MAX };
+        if open >= most {
+            return Err(limit::reached(
+                Condition::ResourceConstraint,
+                "requests that wait for a component",
+                most,
+            ));
         }
         self.components.delegated.last += 1;
         let id = format!("{ID}{}-{}-{}", now.unix, self.components.delegated.last, self.jid);

@@ -1,6 +1,7 @@
 //! XEP-0356 Privileged Entity, version 0.4.1: components that read and change rosters, send messages and requests in
 //! users' names, and see who is online. The [`Rights`] of each component say which of these it may do.
 
+use crate::limit;
 use crate::mail::Letter;
 use crate::seldom::Empty;
 use crate::user::feature::{Asked, Feature, Passing};
@@ -203,8 +204,8 @@ impl User {
             self.sent_to_self(now, Origin::Component, said, None, effects);
             return Ok(());
         }
-        if self.mail.is_full(&self.hosts.limits, &target) {
-            return Err(Condition::ResourceConstraint.into());
+        if let Some(text) = self.mail.reached_limit(&self.hosts.limits, &target) {
+            return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
         }
         if decision.is_archived {
             self.make_ids(now.unix, effects);
@@ -254,7 +255,11 @@ impl User {
             return Err(Condition::Forbidden.into());
         }
         if self.components.on_behalf.waiting.len() >= WAITING_MAX {
-            return Err(Condition::ResourceConstraint.into());
+            return Err(limit::reached(
+                Condition::ResourceConstraint,
+                "open requests in a user's name",
+                WAITING_MAX,
+            ));
         }
         let (number, component) = (self.components.next_number(), request.from.domain());
         let id = format!("{ID}{}-{number}-{component}", request.now.unix);

@@ -25,9 +25,6 @@ const STAYS: u64 = 120_000;
 /// Milliseconds after which contacts have the notice. If there had been no room for it, an error would have arrived
 /// by then.
 const HEARD_AFTER: u64 = 5_000;
-/// Recipients of directed presence in one record. Others are not notified if the resource is lost with its member.
-/// The limit is low, since the record is written again for each of them.
-const DIRECTED_RECORDED_MAX: usize = 50;
 
 /// Records without a resource, by resourcepart.
 #[derive(Debug, Default)]
@@ -114,8 +111,7 @@ impl User {
         if resource.is_shown() {
             self.online.take(resource.name());
             if is_changed || !resource.is_recorded {
-                let directed =
-                    directed().take(DIRECTED_RECORDED_MAX).map(|jid| jid.as_str().to_owned()).collect();
+                let directed = directed().map(|jid| jid.as_str().to_owned()).collect();
                 let shown = Shown::new(resource.presence.is_some(), directed);
                 effects.put(ONLINE, resource.name(), shown.to_json());
             }

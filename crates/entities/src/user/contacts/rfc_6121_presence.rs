@@ -323,14 +323,15 @@ impl User {
         } else {
             let gets_broadcast = is_subscribed && resource.presence.is_some();
             if !gets_broadcast && is_served {
-                if !resource.note_directed(to, DIRECTED_MAX) {
+                let is_new = !resource.directed.as_ref().is_some_and(|directed| directed.contains(&to));
+                if is_new && !resource.note_directed(to, DIRECTED_MAX) {
                     let text =
                         format!("a client can direct presence to {DIRECTED_MAX} addresses, rooms included");
                     let error = StanzaError::new(Condition::ResourceConstraint).with_text(text);
                     return self.refuse(index, &stanza, error, effects);
                 }
                 resource.show(effects);
-                self.record_online(now, index, true, effects);
+                self.record_online(now, index, is_new, effects);
             }
         }
         self.mark_directed(&mut stanza);

@@ -24,7 +24,7 @@ pub(crate) const FEATURE: Feature = Feature {
 const REPORTS_MAX: usize = 10;
 /// Messages that the operator finds in one report. More are only counted.
 const MESSAGES_MAX: usize = 20;
-/// Bytes of the user's comment, and of a short text such as the id of a message. The rest is cut.
+/// Bytes of the user's comment, and of a short text such as the id of a message. A note takes the place of the rest.
 const COMMENT_BYTES_MAX: usize = 2_000;
 const WORD_BYTES_MAX: usize = 128;
 
@@ -66,9 +66,9 @@ impl User {
     /// A report as text.
     fn written(&self, reported: &Jid, report: Node<'_>) -> String {
         let reason = match report.attribute("reason") {
-            Some(ns::REPORTING_SPAM) => "spam",
-            Some(ns::REPORTING_ABUSE) => "abuse",
-            reason => reason.map_or("none", |reason| cut(reason, WORD_BYTES_MAX)),
+            Some(ns::REPORTING_SPAM) => "spam".to_owned(),
+            Some(ns::REPORTING_ABUSE) => "abuse".to_owned(),
+            reason => cut(reason.unwrap_or("none"), WORD_BYTES_MAX),
         };
         let mut written = format!("{} blocked and reported {reported}.\nReason: {reason}", self.jid);
         let comments = report.children().filter(|child| child.is("text", ns::REPORTING));
@@ -76,14 +76,11 @@ impl User {
         let comment = comments.join("\n");
         if !comment.is_empty() {
             written.push_str("\nComment: ");
-            written.push_str(cut(&comment, COMMENT_BYTES_MAX));
-            if comment.len() > COMMENT_BYTES_MAX {
-                written.push_str(&format!(" [cut after {COMMENT_BYTES_MAX} bytes]"));
-            }
+            written.push_str(&cut(&comment, COMMENT_BYTES_MAX));
         }
         let messages = ids(report).take(MESSAGES_MAX).map(|id| match self.ids.parse(id) {
             Some(id) => timestamp(time_of(id)),
-            None => cut(id, WORD_BYTES_MAX).to_owned(),
+            None => cut(id, WORD_BYTES_MAX),
         });
         let messages: Vec<String> = messages.collect();
         if !messages.is_empty() {
@@ -120,8 +117,10 @@ fn ids(report: Node<'_>) -> impl Iterator<Item = &str> {
         .filter_map(|id| id.attribute("id"))
 }
 
-fn cut(text: &str, bytes_max: usize) -> &str {
-    text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default()
+/// The beginning of a text, with a note if it is not the whole.
+fn cut(text: &str, bytes_max: usize) -> String {
+    let start = text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default();
+    if start.len() == text.len() { text.to_owned() } else { format!("{start} [cut after {bytes_max} bytes]") }
 }
 
 /// The account in an address such as `xmpp:abuse@example.org`. `None` for other addresses, and for those that ask for

@@ -3,6 +3,7 @@
 
 use super::rfc_6121_subscription::SubscriptionType;
 use super::roster::Item;
+use crate::limit;
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -10,7 +11,7 @@ use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};
-use stentor_xmpp::{BareJid, Condition, Stanza, ns};
+use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
 use subtle::ConstantTimeEq;
 
 /// See the module.
@@ -23,8 +24,7 @@ pub(crate) const FEATURE: Feature = Feature {
 
 /// The name of the record of all tokens, in the collection `state`.
 const EXPECTED: &str = "expected contacts";
-/// Tokens of one account. When there are more, the oldest is removed. Its holder's request then waits for the
-/// user's answer, like any other.
+/// Tokens of one account that have not expired.
 const TOKENS_MAX: usize = 1_000;
 
 /// Tokens that an account has given out, each with its expiry time.
@@ -45,20 +45,39 @@ impl Expected {
 fn expect(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     let (token, ends) = (request.payload.attribute("token"), request.payload.attribute("ends"));
     let ends = ends.and_then(|ends| ends.parse().ok()).ok_or(Condition::BadRequest)?;
-    user.expect_contact(request.now, token.ok_or(Condition::BadRequest)?, ends, effects);
+    let token = token.ok_or(Condition::BadRequest)?;
+    if user.expect_contact(request.now, token, ends, effects).is_err() {
+        // An operator can invite any number of people. The host knows whose contacts their new accounts become.
+        let text = format!(
+            "The limit of open invitations of an account is {TOKENS_MAX}. \
+             If a further guest has an account already, you get a contact request."
+        );
+        user.tell_of_limit(&text, effects);
+    }
     Ok(Reply::Done)
 }
 
 impl User {
     /// Makes a contact of anybody who uses this token before it expires.
-    pub(crate) fn expect_contact(&mut self, now: Now, token: &str, ends: u64, effects: &mut Effects) {
+    pub(crate) fn expect_contact(
+        &mut self,
+        now: Now,
+        token: &str,
+        ends: u64,
+        effects: &mut Effects,
+    ) -> Result<(), StanzaError> {
         let tokens = &mut self.expected.tokens;
         tokens.retain(|(_, ends)| *ends > now.unix);
         if tokens.len() >= TOKENS_MAX {
-            tokens.remove(0);
+            return Err(limit::reached(
+                Condition::ResourceConstraint,
+                "open invitations of an account",
+                TOKENS_MAX,
+            ));
         }
         tokens.push((token.into(), ends));
         self.record_expected(effects);
+        Ok(())
     }
 
     fn record_expected(&mut self, effects: &mut Effects) {

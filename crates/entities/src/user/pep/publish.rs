@@ -109,6 +109,10 @@ impl User {
         if before.is_none() {
             self.pep.usage.check_nodes()?;
         }
+        if &*name == stentor_xmpp::ns::DISPLAYED && node.count >= node.config.items_max() {
+            // XEP-0490: clients never remove a read marker. So that of the chat that was read longest ago makes room.
+            node.config.discard_oldest_by_default();
+        }
         self.pep.usage.check_bytes(replaced.unwrap_or(0), xml.len() as u64)?;
         if let Some(max) = node.config.payload_max(Home::Account).filter(|max| xml.len() > *max) {
             return Err(Refusal::TooBig("An item of this node", max).into());

@@ -18,7 +18,7 @@ const ID: &str = "push-";
 /// Milliseconds after an error until the second try. The time doubles with each try. Without an answer, it is twice
 /// as long.
 const AGAIN_AFTER: u64 = 30_000;
-/// Tries for one notification. They take one or two hours.
+/// Tries for one notification. They take one or two hours. The next message starts again.
 const TRIES_MAX: u8 = 8;
 /// Permanent refusals in a row that turn a registration off, and the milliseconds that they must span.
 const REFUSALS_MAX: (u8, u64) = (3, 6 * 3_600_000);
@@ -89,7 +89,14 @@ impl User {
         let Some(mut owed) = client.owed.take() else { return };
         let is_connected =
             self.resources.iter().any(|it| it.name() == &*client.resource && it.session.is_some());
-        if owed.tries >= TRIES_MAX || (owed.reason.is_none() && is_connected) {
+        if owed.reason.is_none() && is_connected {
+            return self.record_pushes(effects);
+        }
+        if owed.tries >= TRIES_MAX {
+            let service = &client.service;
+            effects.limit_reached(format!(
+                "The push service {service} has not accepted a notification in {TRIES_MAX} tries."
+            ));
             return self.record_pushes(effects);
         }
         if owed.reason == Some(Notable::Call) {

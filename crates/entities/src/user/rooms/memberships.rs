@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
 /// The name of their record, in the collection `state`.
 pub(super) const ROOMS: &str = "rooms";
 /// Rooms that are remembered. In further rooms, the account stays a member after its removal.
-const ROOMS_MAX: usize = 5_000;
+const ROOMS_MAX: usize = 10_000;
 
 /// The addresses of the rooms.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -41,7 +41,15 @@ impl User {
         let Some(room) = stanza.from().filter(is_room) else { return Step::Continue };
         let rooms = &mut self.rooms.memberships.rooms;
         let is_changed = match belongs.attribute("is") {
-            Some("1") => rooms.len() < ROOMS_MAX && rooms.insert(room.as_str().into()),
+            Some("1") if rooms.len() >= ROOMS_MAX && !rooms.contains(room.as_str()) => {
+                let text = format!(
+                    "The limit of rooms that an account remembers is {ROOMS_MAX}. \
+                     If your account is removed, it stays a member of {room}."
+                );
+                self.tell_of_limit(&text, effects);
+                false
+            }
+            Some("1") => rooms.insert(room.as_str().into()),
             _ => rooms.remove(room.as_str()),
         };
         if is_changed {

@@ -69,7 +69,16 @@ impl User {
             }
         };
         resource.switches.set(&format!("{SWITCH}{address}"), Some(&password));
-        self.find_seats(now, false, effects);
+        if self.rooms.seats.add(now, &resource.jid, &address, false) {
+            self.schedule_rooms(now, effects);
+        } else {
+            let text = format!(
+                "The limit of rooms on other servers that the server watches for your clients is {SEATS_MAX}. \
+                 After an outage, you have to enter {} again yourself.",
+                address.bare()
+            );
+            self.tell_of_limit(&text, effects);
+        }
     }
 
     /// Starts to check every client that is in such a room, according to its switches.
@@ -79,14 +88,7 @@ impl User {
                 let Some(address) = name.strip_prefix(SWITCH).and_then(|of| FullJid::parse(of).ok()) else {
                     continue;
                 };
-                let is_known = |seat: &Seat| seat.client == resource.jid && seat.address == address;
-                if self.rooms.seats.seats.len() < SEATS_MAX && !self.rooms.seats.seats.iter().any(is_known) {
-                    let (client, heard) = (resource.jid.clone(), now.unix);
-                    // If another process had this user, only that one knew the state of the connection.
-                    let ask = now.monotonic + if is_in { BROKEN } else { SILENT };
-                    let (others, unseen) = Default::default();
-                    self.rooms.seats.seats.push(Seat { client, address, is_in, heard, ask, others, unseen });
-                }
+                self.rooms.seats.add(now, &resource.jid, &address, is_in);
             }
         }
         self.schedule_rooms(now, effects);
@@ -134,8 +136,10 @@ impl User {
         }
         let Some(client) = stanza.to().and_then(Jid::to_full) else { return Step::Continue };
         let room = from.to_bare();
-        if stanza.kind() == Kind::Presence {
-            self.rooms.seats.note(&client, from, stanza.presence_type());
+        if stanza.kind() == Kind::Presence
+            && let Some(text) = self.rooms.seats.note(&client, from, stanza.presence_type())
+        {
+            self.tell_of_limit(&text, effects);
         }
         for seat in self.rooms.seats.seats.iter_mut().filter(|seat| seat.client == client) {
             if seat.address.to_bare() == room && !stanza.is_error() {

@@ -80,3 +80,14 @@ fn loss_of_an_offered_stream_is_noticed() {
         assert_eq!(scene.handle(Event::Session(session, said)).first().map(String::as_str), expected);
     }
 }
+
+#[test]
+fn operator_learns_of_clients_beyond_the_limit() {
+    let mut scene = seen();
+    scene.lost(Lost::Failed);
+    let warns = |number: &usize| {
+        let presence = format!("<presence from='{number}@capulet.example/x' to='romeo@montague.example'/>");
+        scene.relay(&presence).iter().any(|said| said.ends_with("after its outage is 10000."))
+    };
+    assert_eq!((1..=10_000).find(warns), Some(10_000), "Juliet is the first");
+}

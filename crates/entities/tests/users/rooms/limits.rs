@@ -1,6 +1,7 @@
 //! Limits of rooms are above ordinary use, and an error names the limit that was reached.
 
-use super::{A, B, R, administers, discovers_room, join, room};
+use super::{A, B, C, R, administers, discovers_room, join, room, says};
+use std::collections::BTreeSet;
 
 #[test]
 fn all_invitations_are_sent_or_none() {
@@ -32,4 +33,97 @@ fn forms_have_what_clients_look_for() {
     scene.gets(B, &["<iq …<field var='muc#roomconfig_roomname'><value>Coven</value>…"]);
     scene.sends(B, &format!("<iq type='get' id='r' to='{R}'><query xmlns='jabber:iq:register'/></iq>"));
     scene.gets(B, &["<iq …var='muc#register_roomnick'…<required/></field>…"]);
+}
+
+#[test]
+fn everybody_who_is_mentioned_is_notified_or_counted() {
+    let mention =
+        |who: &str| format!("<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:{who}'/>");
+    let mut scene = room(&[], &[]);
+    let members =
+        "<item affiliation='member' jid='carol@a.example'/><item affiliation='member' jid='bob@b.example'/>";
+    administers(&mut scene, A, "set", members);
+    let mentions =
+        mention("stranger@a.example").repeat(500) + &mention("bob@b.example") + &mention("carol@a.example");
+    let message = format!("<message to='{R}' type='groupchat'><body>look</body>{mentions}</message>");
+    for (outbox_max, notified) in [(1_000, 2), (1, 1)] {
+        scene.hosts_mut().limits.outbox_max = outbox_max;
+        scene.room_dies(R);
+        scene.wakes_room(R);
+        scene.clear();
+        scene.sends(A, &message);
+        let got = [B, C].map(|client| scene.take(client).concat()).concat();
+        assert_eq!(got.matches("<mentions ").count(), notified);
+        assert_eq!(scene.take(A).concat().contains("1 of the people whom you mentioned"), notified == 1);
+    }
+}
+
+#[test]
+fn long_message_does_not_empty_the_history() {
+    let mut scene = room(&[], &[]);
+    let long =
+        format!("<message to='{R}' type='groupchat'><body>{}</body></message>", "x".repeat(100 * 1024));
+    scene.sends_together(A, &[says("before"), long, says("after")]);
+    scene.sends(B, &join("bob"));
+    assert_eq!(scene.take(B).concat().matches("<body>").count(), 3);
+}
+
+#[test]
+fn errors_name_the_limit() {
+    let status =
+        format!("<presence from='{A}' to='{R}/ann'><status>{}</status></presence>", "x".repeat(8 * 1024));
+    let mut scene = room(&[], &[]);
+    scene.sends(A, &says("oops"));
+    let got = scene.take(A).concat();
+    let id =
+        got.split_once("<stanza-id ").unwrap().1.split_once(" id='").unwrap().1.split_once('\'').unwrap().0;
+    let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>");
+    let own = format!("<message from='{A}' to='{R}' type='groupchat'>{retract}</message>");
+    let moderate = format!("<moderate xmlns='urn:xmpp:message-moderate:1' id='{id}'>{retract}</moderate>");
+    let moderate = format!("<iq type='set' id='m' from='{A}' to='{R}'>{moderate}</iq>");
+    let cases = [
+        (status, 1, "bytes of presence in a room is 8192"),
+        (own, 257, "retractions that wait in a room is 256"),
+        (moderate, 1, "retractions that wait in a room is 256"),
+    ];
+    for (stanza, count, limit) in cases {
+        // The store does not answer a room that runs alone, so all retractions wait.
+        let sent = (0..count).flat_map(|_| scene.tells_room(R, &stanza));
+        let errors = sent.filter(|sent| String::from_utf8_lossy(&sent.to_bytes()).contains(limit));
+        assert_eq!(errors.count(), 1, "{stanza}");
+    }
+}
+
+#[test]
+fn all_refused_presence_is_repeated_in_portions() {
+    const OWED: u64 = 9;
+    let mut scene = room(&[], &[]);
+    scene.fills_room(R, 100);
+    let error =
+        "<error type='wait'><resource-constraint xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
+    let pair =
+        |number| (format!("person{:04}@a.example/x", number % 100 + 1), format!("{R}/left{}", number / 100));
+    let mut missed: BTreeSet<(String, String)> = (0..9_000).map(pair).collect();
+    for (client, other) in &missed {
+        scene.tells_room(
+            R,
+            &format!("<presence type='error' from='{client}' to='{other}'>{error}</presence>"),
+        );
+    }
+    for is_done in [false, true] {
+        for stanza in scene.room_timer_expires(R, OWED) {
+            missed.remove(&(stanza.to().unwrap().to_string(), stanza.from().unwrap().to_string()));
+        }
+        assert_eq!(missed.is_empty(), is_done);
+    }
+}
+
+#[test]
+fn room_loads_every_stored_occupant() {
+    let mut scene = room(&[], &[]);
+    scene.fills_room(R, 20_001);
+    let typing = "<composing xmlns='http://jabber.org/protocol/chatstates'/>";
+    let sent =
+        scene.tells_room(R, &format!("<message from='{A}' to='{R}' type='groupchat'>{typing}</message>"));
+    assert_eq!(sent.len(), 20_002);
 }

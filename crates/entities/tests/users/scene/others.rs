@@ -17,7 +17,7 @@ impl Scene {
 
     /// The settings. They can be changed only before an entity is loaded.
     pub(crate) fn hosts_mut(&mut self) -> &mut Hosts {
-        std::sync::Arc::get_mut(&mut self.hosts).unwrap()
+        std::sync::Arc::make_mut(&mut self.hosts)
     }
 
     /// Completes the connection to this domain that an entity has asked for.

@@ -5,9 +5,12 @@ use stentor_engine::{Batch, Collection, Epoch, Expect, Key, LogId, Query, Rows, 
 
 impl super::Scene {
     /// Stores a record that an earlier version wrote. `place` has the record's collection and key.
-    pub(crate) fn stores(&mut self, owner: &str, place: (&'static str, &str), value: &'static str) {
+    pub(crate) fn stores(&mut self, owner: &str, place: (&'static str, &str), value: &str) {
         let (collection, key) = (Collection(place.0), place.1.into());
-        self.writes(owner, vec![Write::Put { collection, key, value: value.into(), expect: Expect::Any }]);
+        self.writes(
+            owner,
+            vec![Write::Put { collection, key, value: value.to_owned().into(), expect: Expect::Any }],
+        );
     }
 
     /// Replaces a part of the last entry of an account's log.

@@ -1,14 +1,15 @@
 //! XEP-0410, version 1.1.0: what an account knows about its clients in rooms of other servers.
 
-use super::ENTERING;
+use super::{BROKEN, ENTERING, SEATS_MAX, SILENT};
 use crate::seldom::Empty;
 use crate::user::sessions::Resource;
 use std::collections::BTreeSet;
+use stentor_engine::Now;
 use stentor_xmpp::{FullJid, Jid, PresenceType};
 
 /// The number of nicknames that are remembered for one account, for all remote rooms together. For further occupants,
 /// a client may not learn that they left during an outage.
-const NICKS_MAX: usize = 20_000;
+const NICKS_MAX: usize = 100_000;
 
 /// A client in a room of another server.
 #[derive(Debug)]
@@ -42,16 +43,33 @@ pub(crate) struct Seats {
     pub(super) due: Option<u64>,
     /// Clients and their addresses in rooms that they left while messages of the account were under way.
     pub(super) left: Vec<(FullJid, FullJid)>,
+    /// True if the account was told that it has reached [`NICKS_MAX`].
+    has_all_nicks: bool,
 }
 
 impl Empty for Seats {
-    const EMPTY: &'static Self = &Self { seats: Vec::new(), due: None, left: Vec::new() };
+    const EMPTY: &'static Self =
+        &Self { seats: Vec::new(), due: None, left: Vec::new(), has_all_nicks: false };
 }
 
 impl Seats {
-    /// A room has sent a client the presence of an occupant, who may be the client itself.
-    pub(super) fn note(&mut self, client: &FullJid, from: &Jid, presence: PresenceType) {
-        let Some(nick) = from.resource() else { return };
+    /// Starts to check a client in a room, unless that happens already. Returns false if there are too many.
+    pub(super) fn add(&mut self, now: Now, client: &FullJid, address: &FullJid, is_in: bool) -> bool {
+        let is_known = self.seats.iter().any(|seat| seat.client == *client && seat.address == *address);
+        if is_known || self.seats.len() >= SEATS_MAX {
+            return is_known;
+        }
+        // If another process had this user, only that one knew the state of the connection.
+        let ask = now.monotonic + if is_in { BROKEN } else { SILENT };
+        let (client, address, (others, unseen)) = (client.clone(), address.clone(), Default::default());
+        self.seats.push(Seat { client, address, is_in, heard: now.unix, ask, others, unseen });
+        true
+    }
+
+    /// A room has sent a client the presence of an occupant, who may be the client itself. Returns a notice for the
+    /// account, the first time that there is no room for a nickname.
+    pub(super) fn note(&mut self, client: &FullJid, from: &Jid, presence: PresenceType) -> Option<String> {
+        let nick = from.resource()?;
         let has_room = self.seats.iter().map(|seat| seat.others.len()).sum::<usize>() < NICKS_MAX;
         let is_of = |seat: &&mut Seat| seat.client == *client && seat.address.bare() == from.bare();
         for seat in self.seats.iter_mut().filter(is_of).filter(|seat| seat.address.resource() != nick) {
@@ -62,10 +80,38 @@ impl Seats {
             }
             seat.unseen.remove(nick);
         }
+        (!has_room && !std::mem::replace(&mut self.has_all_nicks, true)).then(|| {
+            format!(
+                "The limit of occupants that the server remembers in your rooms on other servers is {NICKS_MAX}. \
+                 After an outage, these rooms can show people who have left."
+            )
+        })
     }
 
     /// True if no client is in a room of another server.
     pub(super) fn is_empty(&self) -> bool {
         self.seats.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_of_nicknames_is_named_once() {
+        let jid = |text| FullJid::parse(text).expect("an address");
+        let (client, mut seats) = (jid("a@a.example/x"), Seats::default());
+        seats.add(Now::default(), &client, &jid("den@b.example/ann"), true);
+        seats
+            .seats
+            .iter_mut()
+            .for_each(|seat| seat.others.extend((1..NICKS_MAX).map(|it| it.to_string().into())));
+        let others = ["den@b.example/x", "den@b.example/y", "den@b.example/z"];
+        let notices = others.map(|other| seats.note(&client, &jid(other).to_jid(), PresenceType::Available));
+        assert_eq!(
+            notices.map(|text| text.is_some_and(|text| text.contains("100000"))),
+            [false, true, false]
+        );
     }
 }
