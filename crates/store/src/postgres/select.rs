@@ -1,0 +1,351 @@
+//! One statement for many queries, of any owners and kinds. A statement sees one state of the database, so it needs no
+//! transaction.
+//!
+//! A query is one *read*, or one for each record that it names. A read takes one range of an index. The statement has a
+//! part for each kind of read, which gets its reads as arrays. Parts without reads are left out, because they would
+//! cost the database time.
+
+use super::names;
+use bytes::Bytes;
+use std::sync::OnceLock;
+use stentor_engine::{Collection, Key, LogId, LogRow, Query, Record, Rows};
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Error, Row};
+
+/// A kind of read. Its number is its place in [`PARTS`].
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    Records,
+    RecordsBackward,
+    Forward,
+    Backward,
+    ContactForward,
+    ContactBackward,
+    Open,
+    Tail,
+}
+
+/// A column of the reads of one kind.
+#[derive(Clone, Copy, Debug)]
+enum Column {
+    /// The number of the read in the statement.
+    Ix,
+    Owner,
+    /// The most rows.
+    Most,
+    /// A collection, or a contact.
+    Name,
+    /// The first key, and the first one after the range.
+    First,
+    End,
+    /// The ids before the first entry and after the last.
+    After,
+    Before,
+}
+
+use Column::{After, Before, End, First, Ix, Most, Name, Owner};
+
+const ENTRY: &str = "NULL::bytea, NULL::bytea, id, value";
+
+/// For each kind: the columns of its reads `q`, those of its rows, and where the rows of one read are. All rows
+/// have a key, a long key, a number and a value.
+const PARTS: [(&[Column], &str, &str); 8] = [
+    (
+        &[Ix, Owner, Most, Name, First, End],
+        "key, long_key, version, value",
+        "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key < q.stop \
+         ORDER BY key LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, Name, First, End],
+        "key, long_key, version, value",
+        "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key < q.stop \
+         ORDER BY key DESC LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, After, Before],
+        ENTRY,
+        "log_of(q.owner) WHERE id > q.after AND id < q.before ORDER BY id LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, After, Before],
+        ENTRY,
+        "log_of(q.owner) WHERE id > q.after AND id < q.before ORDER BY id DESC LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, Name, After, Before],
+        ENTRY,
+        "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
+         ORDER BY contact, id LIMIT q.most",
+    ),
+    (
+        &[Ix, Owner, Most, Name, After, Before],
+        ENTRY,
+        "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
+         ORDER BY contact DESC, id DESC LIMIT q.most",
+    ),
+    // A record has the ranges of open entries, in the format of `stentor_engine::OpenRuns`.
+    (
+        &[Ix, Owner, Most],
+        ENTRY,
+        "jsonb_array_elements(coalesce((\
+             SELECT convert_from(value, 'UTF8')::jsonb -> 'runs' FROM records \
+             WHERE owner = q.owner AND collection = 'log' AND key = 'open'\
+         ), '[[0, 9223372036854775807]]')) AS runs(run) CROSS JOIN LATERAL (\
+             SELECT id, value FROM log_of(q.owner) \
+             WHERE id >= (run ->> 0)::bigint AND id <= (run ->> 1)::bigint \
+             ORDER BY id LIMIT q.most\
+         ) AS entries ORDER BY id LIMIT q.most",
+    ),
+    (&[Ix, Owner], "NULL::bytea, NULL::bytea, tail, NULL::bytea", "owners WHERE owner = q.owner LIMIT 1"),
+];
+
+/// The statement for each set of kinds, by its bits.
+static STATEMENTS: [OnceLock<String>; 1 << PARTS.len()] = [const { OnceLock::new() }; 1 << PARTS.len()];
+
+/// Greater than any stored key, since UTF-8 has no such byte.
+const AFTER_ALL_KEYS: u8 = 0xff;
+
+impl Column {
+    fn name_and_type(self) -> (&'static str, &'static str) {
+        match self {
+            Ix => ("ix", "integer"),
+            Owner => ("owner", "bytea"),
+            Most => ("most", "bigint"),
+            Name => ("name", "bytea"),
+            First => ("first", "bytea"),
+            End => ("stop", "bytea"),
+            After => ("after", "bigint"),
+            Before => ("before", "bigint"),
+        }
+    }
+}
+
+/// The reads of one kind. Only the columns of that kind are filled.
+#[derive(Debug, Default)]
+struct Columns {
+    ix: Vec<i32>,
+    owner: Vec<Vec<u8>>,
+    most: Vec<i64>,
+    name: Vec<Vec<u8>>,
+    first: Vec<Vec<u8>>,
+    end: Vec<Vec<u8>>,
+    after: Vec<i64>,
+    before: Vec<i64>,
+}
+
+impl Columns {
+    fn push(&mut self, ix: i32, owner: &[u8], range: Range<'_>, limit: u32) {
+        self.ix.push(ix);
+        self.owner.push(owner.into());
+        self.most.push(limit.into());
+        match range {
+            Range::Keys(collection, first, end) => {
+                self.name.push(collection.into());
+                self.first.push(first);
+                self.end.push(end);
+            }
+            Range::Ids(contact, after, before) => {
+                self.name.extend(contact.map(Vec::from));
+                self.after.push(i64::try_from(after.0).unwrap_or(i64::MAX));
+                self.before.push(i64::try_from(before.0).unwrap_or(i64::MAX));
+            }
+            Range::Whole => {}
+        }
+    }
+
+    fn get(&self, column: Column) -> &(dyn ToSql + Sync) {
+        match column {
+            Ix => &self.ix,
+            Owner => &self.owner,
+            Most => &self.most,
+            Name => &self.name,
+            First => &self.first,
+            End => &self.end,
+            After => &self.after,
+            Before => &self.before,
+        }
+    }
+}
+
+/// The rows of a read.
+enum Range<'a> {
+    /// Records of a collection, from the first key to before the second.
+    Keys(&'a str, Vec<u8>, Vec<u8>),
+    /// Entries between two ids, of one contact or of all.
+    Ids(Option<&'a str>, LogId, LogId),
+    Whole,
+}
+
+impl Range<'_> {
+    fn of_key(collection: Collection, key: &str) -> Self {
+        Self::Keys(collection.0, names::key(key).into_owned(), following(key))
+    }
+
+    fn between_keys(collection: Collection, after: Option<&str>, before: Option<&str>) -> Self {
+        let end = before.map_or_else(|| vec![AFTER_ALL_KEYS], |before| names::key(before).into_owned());
+        Self::Keys(collection.0, after.map(following).unwrap_or_default(), end)
+    }
+}
+
+/// The next key in order: the same with a zero byte.
+fn following(key: &str) -> Vec<u8> {
+    [&*names::key(key), &[0]].concat()
+}
+
+/// Passes each read of a query to `read`, with its kind and its limit.
+fn reads<'a>(query: &'a Query, mut read: impl FnMut(Kind, Range<'a>, u32)) {
+    match query {
+        Query::Record { collection, key } => read(Kind::Records, Range::of_key(*collection, key), 1),
+        Query::RecordsNamed { collection, keys } => {
+            keys.iter().for_each(|key| read(Kind::Records, Range::of_key(*collection, key), 1));
+        }
+        Query::Records { collection, after, limit } => {
+            read(Kind::Records, Range::between_keys(*collection, after.as_deref(), None), *limit);
+        }
+        Query::RecordsBetween { collection, after, before, is_backward, limit } => {
+            let kind = if *is_backward { Kind::RecordsBackward } else { Kind::Records };
+            read(kind, Range::between_keys(*collection, after.as_deref(), before.as_deref()), *limit);
+        }
+        Query::LogAfter { after, limit } => read(Kind::Forward, Range::Ids(None, *after, LogId::END), *limit),
+        Query::LogBefore { before, limit } => {
+            read(Kind::Backward, Range::Ids(None, LogId(0), before.unwrap_or(LogId::END)), *limit);
+        }
+        Query::LogBetween { contact, after, before, is_backward, limit } => {
+            let kind = match (contact.is_some(), is_backward) {
+                (false, false) => Kind::Forward,
+                (false, true) => Kind::Backward,
+                (true, false) => Kind::ContactForward,
+                (true, true) => Kind::ContactBackward,
+            };
+            read(kind, Range::Ids(contact.as_deref(), *after, *before), *limit);
+        }
+        Query::LogOpen { limit } => read(Kind::Open, Range::Whole, *limit),
+        Query::Tail => read(Kind::Tail, Range::Whole, 1),
+    }
+}
+
+/// The statement for some questions, each an owner with its queries.
+pub(super) struct Select<'a> {
+    questions: &'a [(Key, Vec<Query>)],
+    parts: [Columns; PARTS.len()],
+}
+
+impl<'a> Select<'a> {
+    pub(super) fn of(questions: &'a [(Key, Vec<Query>)]) -> Self {
+        let mut parts: [Columns; PARTS.len()] = Default::default();
+        let mut ix = 0;
+        for (owner, queries) in questions {
+            let (kind, address) = owner.parts();
+            let name = names::name(kind, address);
+            let owner = names::owner(&name);
+            for query in queries {
+                reads(query, |kind, range, limit| {
+                    if let Some(columns) = parts.get_mut(kind as usize) {
+                        columns.push(ix, &owner, range, limit);
+                    }
+                    ix += 1;
+                });
+            }
+        }
+        Self { questions, parts }
+    }
+
+    /// The statement. `None` if nothing is to be read.
+    pub(super) fn statement(&self) -> Option<&'static str> {
+        let kinds = self.parts.iter().rev().fold(0, |bits, part| bits * 2 + usize::from(!part.ix.is_empty()));
+        let statement = STATEMENTS.get(kinds).filter(|_| kinds > 0)?;
+        Some(statement.get_or_init(|| render(kinds)))
+    }
+
+    /// The parameters of that statement.
+    pub(super) fn parameters(&self) -> Vec<&(dyn ToSql + Sync)> {
+        let asked = self.parts.iter().zip(&PARTS).filter(|(part, _)| !part.ix.is_empty());
+        asked.flat_map(|(part, (columns, ..))| columns.iter().map(|column| part.get(*column))).collect()
+    }
+
+    /// The answers to each question, from the rows of the statement.
+    ///
+    /// # Errors
+    /// A column has another type than this program gave it.
+    pub(super) fn answers(&self, rows: &[Row]) -> Result<Vec<Vec<Rows>>, Error> {
+        let mut found: Vec<Vec<&Row>> = vec![Vec::new(); self.parts.iter().map(|part| part.ix.len()).sum()];
+        for row in rows {
+            let ix = row.try_get::<_, i32>(0)?.unsigned_abs() as usize;
+            found.get_mut(ix).into_iter().for_each(|rows| rows.push(row));
+        }
+        let mut found = found.into_iter();
+        let answers = |(_, queries): &(Key, Vec<Query>)| {
+            queries.iter().map(|query| answer(query, &mut found)).collect()
+        };
+        self.questions.iter().map(answers).collect()
+    }
+}
+
+fn render(kinds: usize) -> String {
+    let mut numbers = 1..;
+    let asked = PARTS.iter().enumerate().filter(|(at, _)| kinds & (1 << at) != 0);
+    let part = |(_, (columns, row, source)): (usize, &(&[Column], &str, &str))| {
+        let columns = || columns.iter().map(|column| column.name_and_type());
+        let arrays: Vec<String> =
+            columns().zip(&mut numbers).map(|((_, of), n)| format!("${n}::{of}[]")).collect();
+        let names: Vec<&str> = columns().map(|(name, _)| name).collect();
+        let (arrays, names) = (arrays.join(", "), names.join(", "));
+        format!(
+            "SELECT q.ix, r.* FROM unnest({arrays}) AS q({names}) \
+             CROSS JOIN LATERAL (SELECT {row} FROM {source}) AS r(key, long_key, number, value)"
+        )
+    };
+    asked.map(part).collect::<Vec<_>>().join(" UNION ALL ")
+}
+
+/// The answer to a query, from the rows of the next reads. The statement promises no order, so they are sorted here.
+fn answer<'a>(query: &Query, found: &mut impl Iterator<Item = Vec<&'a Row>>) -> Result<Rows, Error> {
+    let count = if let Query::RecordsNamed { keys, .. } = query { keys.len() } else { 1 };
+    let mut rows: Vec<&Row> = found.take(count).flatten().collect();
+    match query {
+        Query::Record { .. } => return rows.pop().map(record).transpose().map(Rows::Record),
+        Query::Tail => return rows.pop().map_or(Ok(0), number).map(|tail| Rows::Tail(LogId(tail))),
+        Query::RecordsNamed { .. } => {}
+        Query::Records { .. } | Query::RecordsBetween { .. } => {
+            rows.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
+        }
+        Query::LogAfter { .. }
+        | Query::LogBefore { .. }
+        | Query::LogBetween { .. }
+        | Query::LogOpen { .. } => {
+            rows.sort_by_key(|row| number(row).unwrap_or_default());
+        }
+    }
+    if let Query::LogBefore { .. }
+    | Query::LogBetween { is_backward: true, .. }
+    | Query::RecordsBetween { is_backward: true, .. } = query
+    {
+        rows.reverse();
+    }
+    match query {
+        Query::Records { .. } | Query::RecordsBetween { .. } | Query::RecordsNamed { .. } => {
+            rows.into_iter().map(record).collect::<Result<_, _>>().map(Rows::Records)
+        }
+        _ => rows.into_iter().map(entry).collect::<Result<_, _>>().map(Rows::Log),
+    }
+}
+
+fn record(row: &Row) -> Result<Record, Error> {
+    let (short, long): (&[u8], Option<&[u8]>) = (row.try_get(1)?, row.try_get(2)?);
+    // Stored keys are always valid strings.
+    let key = String::from_utf8_lossy(long.unwrap_or(short)).into();
+    Ok(Record { key, version: number(row)?, value: value(row)? })
+}
+
+fn entry(row: &Row) -> Result<LogRow, Error> {
+    Ok(LogRow { id: LogId(number(row)?), value: value(row)? })
+}
+
+fn number(row: &Row) -> Result<u64, Error> {
+    row.try_get(3).map(i64::unsigned_abs)
+}
+
+fn value(row: &Row) -> Result<Bytes, Error> {
+    row.try_get(4).map(Bytes::copy_from_slice)
+}
