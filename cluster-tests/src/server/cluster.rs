@@ -60,6 +60,8 @@ struct Member {
     database: Proxy,
     folder: PathBuf,
     log: PathBuf,
+    /// Settings as environment variables.
+    environment: Vec<(String, String)>,
     process: Option<Process>,
 }
 
@@ -83,7 +85,17 @@ impl Cluster {
             let web = free_address().map_err(|e| e.to_string())?;
             let proxy = Proxy::start(database.address).map_err(|e| e.to_string())?;
             let log = folder.join("log");
-            Ok(Member { name, listeners, http, web, database: proxy, log, folder, process: None })
+            Ok(Member {
+                name,
+                listeners,
+                http,
+                web,
+                database: proxy,
+                log,
+                folder,
+                environment: Vec::new(),
+                process: None,
+            })
         };
         let members = names.iter().map(|name| member(name)).collect::<Result<_, _>>()?;
         let federation = "enabled = false".to_owned();
@@ -159,6 +171,11 @@ impl Cluster {
         settings.clone_into(&mut self.federation);
     }
 
+    /// Adds a setting, such as `LOG__FILTER`, for the next start of a member.
+    pub fn set(&mut self, name: &str, setting: &str, value: &str) {
+        self.member_mut(name).environment.push((format!("STENTOR__{setting}"), value.to_owned()));
+    }
+
     /// A command that runs `stentor` with a member's configuration.
     fn command(&self, name: &str) -> Command {
         let mut command = Command::new(&self.program);
@@ -173,6 +190,7 @@ impl Cluster {
         let member = self.member_mut(name);
         let log = File::options().create(true).append(true).open(&member.log).map_err(|e| e.to_string())?;
         command.arg("--config").arg(&file).arg("serve").envs(process::THREADS).stderr(log);
+        command.envs(member.environment.iter().cloned());
         member.process = Some(Process::spawn(&mut command).map_err(|e| e.to_string())?);
         Ok(())
     }
@@ -315,6 +333,11 @@ impl Cluster {
     /// The proxy between a member and the database.
     pub fn database_of(&self, name: &str) -> &Proxy {
         &self.member(name).database
+    }
+
+    /// The address for health checks and metrics at a member.
+    pub fn http_of(&self, name: &str) -> SocketAddr {
+        self.member(name).http
     }
 
     /// The address for browsers at a member.

@@ -11,6 +11,7 @@ mod federated_cluster;
 mod federation;
 mod history;
 mod install;
+mod load_balancer;
 mod nodes;
 mod pictures;
 mod proxies;

@@ -61,7 +61,7 @@ pub use federation::{FederationConfig, Proof};
 pub use host::{ContactConfig, HostConfig, Registration};
 pub use http::HttpConfig;
 pub use limits_section::LimitsConfig;
-pub use listen::ListenConfig;
+pub use listen::{ListenConfig, PublicPort};
 pub use listeners::Listener;
 pub use log::{LogConfig, LogFormat};
 pub use misnamed::MISNAMED_PREFIX;

@@ -1,12 +1,15 @@
-//! `[listen]`: where clients connect.
+//! `[listen]`: where clients connect, and the load balancers in front of all public ports.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use stentor_net::Proxy;
+
 use super::Config;
 use super::mistake::{Mistake, Severity};
-use super::rule::{ListenAddress, Several};
+use super::rule::{ListenAddress, OneOf, Several};
 use super::setting::{At, Component, Reader, Setting, restart};
 use super::tree::Table;
+use super::web::PROXIES;
 
 /// The addresses to listen on. IPv6 sockets accept no IPv4 connections here, so both families are listed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,13 +18,50 @@ pub struct ListenConfig {
     pub c2s: Vec<SocketAddr>,
     /// Clients, TLS from the first byte (XEP-0368).
     pub c2s_tls: Vec<SocketAddr>,
+    /// The load balancers. Their connections must begin with a header of the PROXY protocol.
+    pub load_balancers: Vec<Proxy>,
+    /// The ports for which that holds.
+    pub load_balanced: Vec<PublicPort>,
     /// The settings of other sections whose default is on loopback, because clients can connect only there.
     pub confined: Vec<&'static str>,
 }
 
+/// A kind of port that a load balancer can be in front of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PublicPort {
+    /// Those of `[listen]`.
+    Clients,
+    /// Those of `[federation]`.
+    Servers,
+    /// Those of `[components]`.
+    Components,
+    /// Those of `[web]`.
+    Web,
+}
+
+const PUBLIC_PORTS: &[(&str, PublicPort)] = &[
+    ("clients", PublicPort::Clients),
+    ("servers", PublicPort::Servers),
+    ("components", PublicPort::Components),
+    ("web", PublicPort::Web),
+];
+
+impl ListenConfig {
+    /// The load balancers in front of this kind of port.
+    pub fn balancers_of(&self, port: PublicPort) -> &[Proxy] {
+        if self.load_balanced.contains(&port) { &self.load_balancers } else { &[] }
+    }
+}
+
 impl Default for ListenConfig {
     fn default() -> Self {
-        Self { c2s: any_address(5222), c2s_tls: any_address(5223), confined: Vec::new() }
+        Self {
+            c2s: any_address(5222),
+            c2s_tls: any_address(5223),
+            load_balancers: Vec::new(),
+            load_balanced: PUBLIC_PORTS.iter().map(|(_, port)| *port).collect(),
+            confined: Vec::new(),
+        }
     }
 }
 
@@ -36,6 +76,14 @@ impl Component for ListenConfig {
     const SETTINGS: &'static [Setting<Self>] = &[
         restart("c2s", &At(|config: &mut Self| &mut config.c2s, ADDRESSES)),
         restart("c2s_tls", &At(|config: &mut Self| &mut config.c2s_tls, ADDRESSES)),
+        restart("load_balancers", &At(|config: &mut Self| &mut config.load_balancers, PROXIES)),
+        restart(
+            "load_balanced",
+            &At(
+                |config: &mut Self| &mut config.load_balanced,
+                Several { item: OneOf(PUBLIC_PORTS), min: 1, max: PUBLIC_PORTS.len() },
+            ),
+        ),
     ];
 }
 

@@ -44,7 +44,7 @@ impl Default for WebConfig {
     }
 }
 
-const PROXIES_MAX: usize = 64;
+pub(super) const PROXIES: Several<ProxyAddress> = Several { item: ProxyAddress, min: 0, max: 64 };
 const BYTES: Integer = Integer { min: 0, max: 1 << 60, unit: "bytes" };
 
 impl Component for WebConfig {
@@ -53,13 +53,7 @@ impl Component for WebConfig {
             "listen",
             &At(|config: &mut Self| &mut config.listen, Several { item: ListenAddress, min: 0, max: 16 }),
         ),
-        restart(
-            "proxies",
-            &At(
-                |config: &mut Self| &mut config.proxies,
-                Several { item: ProxyAddress, min: 0, max: PROXIES_MAX },
-            ),
-        ),
+        restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
         restart("chat", &At(|config: &mut Self| &mut config.chat, File)),
         restart("uploads", &At(|config: &mut Self| &mut config.uploads, File)),
@@ -92,7 +86,7 @@ impl WebConfig {
 }
 
 /// The address of a machine, or a network.
-struct ProxyAddress;
+pub(super) struct ProxyAddress;
 
 impl Rule<Proxy> for ProxyAddress {
     fn allowed(&self) -> String {

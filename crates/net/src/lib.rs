@@ -5,10 +5,13 @@
 //! everything that outlives the connection.
 
 mod addresses;
+mod arrivals;
 mod bosh;
 pub mod federation;
 pub mod limits;
 mod listener;
+mod proxy;
+mod proxy_protocol;
 mod session;
 mod tally;
 mod tls;
@@ -20,6 +23,7 @@ mod web;
 pub use addresses::{AddressLimits, Addresses};
 pub use bosh::Bosh;
 pub use listener::{Listener, Port, Security, listen};
+pub use proxy::Proxy;
 pub use session::{Services, SessionLimits, invitation_label};
 pub use tls::{Certificates, HostCertificate, OldestTls, TlsError};
-pub use web::{Passed, Proxy, Visitor, Web};
+pub use web::{Passed, Visitor, Web};

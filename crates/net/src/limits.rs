@@ -57,6 +57,16 @@ pub const CHECKS_MAX: usize = 2;
 pub const ADDRESSES_MAX: usize = 100_000;
 /// Connections that wait to be accepted.
 pub const BACKLOG: i32 = 1_024;
+/// The longest time for a load balancer's PROXY header. The protocol asks for at least 3 seconds, so that TCP can send
+/// it again.
+pub const PROXY_HEADER_TIME: Duration = Duration::from_secs(3);
+/// Bytes of a PROXY header. Most have less than 100. Cloud services add fields of some hundred.
+pub const PROXY_HEADER_BYTES_MAX: usize = 4 * 1024;
+/// Connections of one port that wait for their PROXY header. Further ones wait to be accepted.
+pub const PROXY_HEADERS_AWAITED_MAX: usize = 4_096;
+/// How long the first bytes of a connection are awaited, to see whether they are an unexpected PROXY header. All peers
+/// speak first, so none is delayed.
+pub const FIRST_BYTES_TIME: Duration = Duration::from_millis(100);
 /// Bytes of the head of an HTTP request. Browsers stay below that with all their headers.
 pub const HTTP_HEAD_BYTES_MAX: usize = 8 * 1024;
 /// Sessions of BOSH clients.

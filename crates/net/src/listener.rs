@@ -1,16 +1,18 @@
 //! Accepting connections.
 
 use crate::addresses::{Addresses, Entered, Unauthenticated};
-use crate::limits::{ACCEPT_PAUSE, BACKLOG};
+use crate::arrivals::{Arrival, Arrivals};
+use crate::limits::BACKLOG;
+use crate::proxy::Proxy;
 use crate::session::{Services, Session};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
 use stentor_runtime::{Rarely, Runtime};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 /// When TLS begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,15 +51,16 @@ pub fn listen(address: SocketAddr, backlog: i32) -> io::Result<std::net::TcpList
 pub struct Port {
     socket: Socket,
     security: Security,
+    balancers: Vec<Proxy>,
 }
 
 impl Port {
-    /// Reserves a port.
+    /// Reserves a port. Connections from the addresses of `balancers` must begin with a PROXY header.
     ///
     /// # Errors
     /// The address is in use, or does not belong to this machine.
-    pub fn bind(address: SocketAddr, security: Security) -> io::Result<Self> {
-        Ok(Self { socket: bind(address)?, security })
+    pub fn bind(address: SocketAddr, security: Security, balancers: &[Proxy]) -> io::Result<Self> {
+        Ok(Self { socket: bind(address)?, security, balancers: balancers.to_vec() })
     }
 
     /// Opens the port to clients. Must run in tokio.
@@ -65,8 +68,9 @@ impl Port {
     /// # Errors
     /// Another process, which had reserved the same port, has opened it first.
     pub fn listen(self) -> io::Result<Listener> {
-        self.socket.listen(BACKLOG)?;
-        Ok(Listener { socket: TcpListener::from_std(self.socket.into())?, security: self.security })
+        let Self { socket, security, balancers } = self;
+        socket.listen(BACKLOG)?;
+        Ok(Listener { socket: TcpListener::from_std(socket.into())?, security, balancers })
     }
 }
 
@@ -75,6 +79,7 @@ impl Port {
 pub struct Listener {
     socket: TcpListener,
     security: Security,
+    balancers: Vec<Proxy>,
 }
 
 impl Listener {
@@ -91,20 +96,9 @@ impl Listener {
         self.security
     }
 
-    /// The next connection. Without free file descriptors it pauses, and open connections stay.
-    pub(crate) async fn accept(&self) -> (tokio::net::TcpStream, SocketAddr) {
-        let mut failed = Rarely::default();
-        loop {
-            match self.socket.accept().await {
-                Ok(accepted) => return accepted,
-                Err(error) => {
-                    if let Some(unsaid) = failed.happened(Instant::now()) {
-                        tracing::warn!(%error, unsaid, "could not accept a connection");
-                    }
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            }
-        }
+    /// The connections of this port.
+    pub(crate) fn arrivals(&self) -> Arrivals<'_> {
+        Arrivals::new(&self.socket, &self.balancers)
     }
 
     /// Accepts connections until the future is dropped. Each is served on the arbiter with the fewest connections. If
@@ -114,39 +108,28 @@ impl Listener {
         runtime: &Runtime,
         addresses: &Arc<Addresses>,
         whose: &str,
-        serve: impl Fn(tokio::net::TcpStream, (Entered, Unauthenticated), Arc<AtomicUsize>)
-        + Clone
-        + Send
-        + 'static,
+        serve: impl Fn(TcpStream, IpAddr, (Entered, Unauthenticated), Arc<AtomicUsize>) + Clone + Send + 'static,
     ) {
-        let mut refused = Rarely::default();
+        let (mut arrivals, mut refused) = (self.arrivals(), Rarely::default());
         loop {
-            let (socket, peer) = self.accept().await;
-            let Some(entered) = addresses.enter(peer.ip(), Instant::now()) else {
+            let Arrival { socket, address, .. } = arrivals.next().await;
+            let Some(entered) = addresses.enter(address, Instant::now()) else {
                 if let Some(unsaid) = refused.happened(Instant::now()) {
-                    tracing::warn!(whose, address = %peer.ip(), unsaid, "too many connections; refused one");
+                    tracing::warn!(whose, %address, unsaid, "too many connections; refused one");
                 }
                 continue;
             };
-            // The socket is passed on unregistered, so that it is registered with the reactor of the arbiter that
-            // serves it.
-            let Ok(socket) = socket.into_std() else { continue };
             let serve = serve.clone();
-            runtime.place(move |load| {
-                let _ = socket.set_nodelay(true);
-                match tokio::net::TcpStream::from_std(socket) {
-                    Ok(socket) => serve(socket, entered, load),
-                    Err(error) => tracing::warn!(%error, "could not register a socket with the event loop"),
-                }
-            });
+            arrivals
+                .place(runtime, socket, address, move |socket, load| serve(socket, address, entered, load));
         }
     }
 
     /// Accepts client connections until the future is dropped.
     pub async fn run(&self, runtime: &Runtime, services: &Arc<Services>) {
         let (security, shared) = (self.security, Arc::clone(services));
-        let start = move |socket, entered, load| {
-            Session::start(socket, security, entered, Arc::clone(&shared), load);
+        let start = move |socket, address, entered, load| {
+            Session::start(socket, address, security, entered, Arc::clone(&shared), load);
         };
         self.serve(runtime, &services.addresses, "a client", start).await;
     }

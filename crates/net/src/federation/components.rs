@@ -11,6 +11,7 @@ use super::wire::Wire;
 use crate::addresses::{Addresses, Entered, Unauthenticated};
 use crate::listener::{Listener, Security};
 use crate::session::Services;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{Key, ToSession};
@@ -37,10 +38,10 @@ impl Components {
     /// Accepts components until the future is dropped.
     pub async fn accept(self: &Arc<Self>, listener: &Listener, runtime: &Runtime) {
         let (components, security) = (Arc::clone(self), listener.security());
-        let serve = move |socket: TcpStream, entered, load| {
+        let serve = move |socket: TcpStream, address, entered, load| {
             let components = Arc::clone(&components);
             tokio::task::spawn_local(async move {
-                components.serve(socket, security, entered).await;
+                components.serve(socket, address, security, entered).await;
                 drop(load);
             });
         };
@@ -50,11 +51,10 @@ impl Components {
     async fn serve(
         &self,
         socket: TcpStream,
+        address: IpAddr,
         security: Security,
         (entered, unauthenticated): (Entered, Unauthenticated),
     ) {
-        let Ok(peer) = socket.peer_addr() else { return };
-        let address = peer.ip().to_canonical();
         let mut wire = Wire::Clear(socket);
         if security == Security::Direct {
             let config = self.services.certificates.direct().config();

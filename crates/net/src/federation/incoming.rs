@@ -31,10 +31,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 pub(super) async fn run(
     federation: Arc<Federation>,
     socket: TcpStream,
+    address: IpAddr,
     security: Security,
     (entered, unauthenticated): (Entered, Unauthenticated),
 ) {
-    let Ok(peer) = socket.peer_addr() else { return };
     let mut wire = Wire::Clear(socket);
     let mut tls = None;
     if security == Security::Direct {
@@ -42,11 +42,11 @@ pub(super) async fn run(
         let accepted = timeout(NEGOTIATION_TIME, wire.accept(config)).await;
         match accepted.unwrap_or(Err(Failure::Silent)) {
             Ok(accepted) => wire = accepted,
-            Err(error) => return tracing::debug!(address = %peer.ip(), %error, "a server's TLS failed"),
+            Err(error) => return tracing::debug!(%address, %error, "a server's TLS failed"),
         }
         tls = Some(judge(wire.certificates(), &federation.tls.load().authorities));
     }
-    let (shown, told) = Shown::new(&federation, None, Some(peer.ip().to_canonical()));
+    let (shown, told) = Shown::new(&federation, None, Some(address));
     let stream = ReceivingStream::new(federation.settings.load().streams.clone(), tls, entropy());
     let now = Instant::now();
     let mut taking = Taking {
@@ -54,7 +54,7 @@ pub(super) async fn run(
         federation,
         stream,
         shown,
-        address: peer.ip(),
+        address,
         rate: Rate::new(UNPROVED_RATE),
         resumes: now,
         last: now,

@@ -108,7 +108,7 @@ impl Federation {
     /// Accepts other servers until the future is dropped.
     pub async fn accept(self: &Arc<Self>, listener: &Listener, runtime: &Runtime) {
         let (federation, security) = (Arc::clone(self), listener.security());
-        let serve = move |socket: TcpStream, entered, load| {
+        let serve = move |socket: TcpStream, address, entered, load| {
             // Another server may be silent for hours. This finds servers that disappeared without closing the
             // connection.
             let keepalive = TcpKeepalive::new().with_time(KEEPALIVE.0).with_interval(KEEPALIVE.1);
@@ -117,7 +117,7 @@ impl Federation {
             }
             let federation = Arc::clone(&federation);
             tokio::task::spawn_local(async move {
-                incoming::run(federation, socket, security, entered).await;
+                incoming::run(federation, socket, address, security, entered).await;
                 drop(load);
             });
         };

@@ -220,12 +220,12 @@ impl Session {
     /// Starts the session on this arbiter.
     pub(crate) fn start(
         socket: TcpStream,
+        address: IpAddr,
         security: Security,
         (entered, unauthenticated): (Entered, Unauthenticated),
         services: Arc<Services>,
         load: Arc<AtomicUsize>,
     ) {
-        let Ok(peer) = socket.peer_addr() else { return };
         let mut transport = Transport::clear(socket);
         let (stream, handshake) = match security {
             Security::StartTls => (Some(new_stream(&services, Connection::Clear)), None),
@@ -235,7 +235,7 @@ impl Session {
                 (None, Some(Box::new(handshake)))
             }
         };
-        let parts = Parts::first(transport, stream, peer.ip(), (entered, unauthenticated), services, load);
+        let parts = Parts::first(transport, stream, address, (entered, unauthenticated), services, load);
         Actor::start(Self::from(Parts { handshake, ..parts }));
     }
 

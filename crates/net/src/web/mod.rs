@@ -5,18 +5,18 @@
 //! limited and resumed like any other client connection.
 
 mod passed;
-mod proxy;
 mod request;
 mod visits;
 
 pub use passed::{Passed, Visitor};
-pub use proxy::Proxy;
 
+use crate::arrivals::Arrival;
 use crate::limits::{
     BOSH_ADDRESS_MAX, BOSH_CONNECTIONS_PER_STREAM, BOSH_SESSIONS_MAX, HTTP_ADDRESS_MAX, HTTP_CONNECTIONS_MAX,
     HTTP_HEAD_BYTES_MAX, READ_BYTES,
 };
 use crate::listener::Listener;
+use crate::proxy::Proxy;
 use crate::session::{Services, Session};
 use crate::transport::Transport;
 use request::Request;
@@ -65,26 +65,22 @@ impl Web {
 
     /// Accepts connections until the future is dropped.
     pub async fn run(self: &Arc<Self>, listener: &Listener, runtime: &Runtime) {
+        let mut arrivals = listener.arrivals();
         loop {
-            let (socket, peer) = listener.accept().await;
-            let peer = peer.ip().to_canonical();
-            let is_proxy = Proxy::is_among(&self.proxies, peer);
-            if !self.proxies.is_empty() && !is_proxy {
-                tracing::debug!(address = %peer, "a connection that is not from a proxy is refused");
+            let Arrival { socket, peer, address } = arrivals.next().await;
+            let is_proxy = Proxy::is_among(&self.proxies, address);
+            // A load balancer may handle TLS itself, or stand between the proxy and this server.
+            if !self.proxies.is_empty() && !is_proxy && !Proxy::is_among(&self.proxies, peer) {
+                tracing::debug!(%address, "a connection that is not from a proxy is refused");
                 continue;
             }
             // All clients of a proxy share its address.
-            let Some(visit) = self.opening.enter((!is_proxy).then_some(peer), HTTP_CONNECTIONS_MAX) else {
+            let Some(visit) = self.opening.enter((!is_proxy).then_some(address), HTTP_CONNECTIONS_MAX) else {
                 continue;
             };
-            let Ok(socket) = socket.into_std() else { continue };
             let web = Arc::clone(self);
-            runtime.place(move |load| match TcpStream::from_std(socket) {
-                Ok(socket) => {
-                    let _ = socket.set_nodelay(true);
-                    actix_rt::spawn(async move { web.receive(socket, peer, visit, load).await });
-                }
-                Err(error) => tracing::warn!(%error, "could not register a socket with the event loop"),
+            arrivals.place(runtime, socket, address, move |socket, load| {
+                actix_rt::spawn(async move { web.receive(socket, address, visit, load).await });
             });
         }
     }

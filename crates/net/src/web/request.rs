@@ -1,7 +1,7 @@
 //! The first request of a connection: whether it opens a WebSocket (RFC 6455 4.2) for XMPP (RFC 7395 3.1).
 
-use super::Proxy;
 use crate::limits::HTTP_HEADERS_MAX;
+use crate::proxy::Proxy;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use httparse::{Header, Status};

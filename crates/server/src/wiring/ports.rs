@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use rustix::io::Errno;
-use stentor_config::{Config, FederationConfig};
+use stentor_config::{Config, FederationConfig, PublicPort};
 use stentor_net::{Port, Security};
 
 use super::error::ServeError;
@@ -26,7 +26,7 @@ pub(crate) fn bind_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
     let mut bound = Vec::new();
     for (setting, addresses, security) in ports {
         for &address in addresses {
-            match Port::bind(address, security) {
+            match Port::bind(address, security, config.listen.balancers_of(PublicPort::Clients)) {
                 Ok(port) => bound.push(Bound { setting, address, port }),
                 Err(error) if is_without_ipv6(address, addresses, &error) => {
                     tracing::warn!(%address, setting, "this machine has no IPv6; not listening on this address");
@@ -49,7 +49,7 @@ pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<Bound>, ServeError>
     let mut bound = Vec::new();
     for (setting, addresses, usual, security) in ports.into_iter().filter(|_| federation.enabled) {
         for &address in addresses {
-            match Port::bind(address, security) {
+            match Port::bind(address, security, config.listen.balancers_of(PublicPort::Servers)) {
                 Ok(port) => bound.push(Bound { setting, address, port }),
                 Err(error) if is_without_ipv6(address, addresses, &error) => {}
                 Err(error) if addresses == usual || config.listen.confined.contains(&setting) => {
@@ -69,7 +69,11 @@ pub(crate) fn bind_component_ports(config: &Config) -> Result<Vec<Bound>, ServeE
     let clear = components.listen.iter().map(|address| ("components.listen", address, Security::StartTls));
     let tls =
         components.listen_tls.iter().map(|address| ("components.listen_tls", address, Security::Direct));
-    let bind = |(setting, &address, security)| match Port::bind(address, security) {
+    let bind = |(setting, &address, security)| match Port::bind(
+        address,
+        security,
+        config.listen.balancers_of(PublicPort::Components),
+    ) {
         Ok(port) => Ok(Bound { setting, address, port }),
         Err(source) => Err(ServeError::Listen { setting, address, source }),
     };

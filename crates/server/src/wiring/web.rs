@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use stentor_config::{Config, WebConfig};
+use stentor_config::{Config, PublicPort, WebConfig};
 use stentor_http::{BoshRequests, Connection, Domain, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web};
 use stentor_runtime::Runtime;
@@ -26,7 +26,7 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> 
         *addresses != WebConfig::default().listen && !config.listen.confined.contains(&SETTING);
     let mut bound = Vec::new();
     for &address in addresses {
-        match Port::bind(address, Security::Direct) {
+        match Port::bind(address, Security::Direct, config.listen.balancers_of(PublicPort::Web)) {
             Ok(port) => bound.push(Bound { setting: SETTING, address, port }),
             Err(error) if is_without_ipv6(address, addresses, &error) => {}
             Err(source) if is_asked_for => {

@@ -1,4 +1,4 @@
-//! The addresses of trusted reverse proxies.
+//! The addresses of trusted reverse proxies and load balancers.
 
 use ipnet::IpNet;
 use std::fmt;
@@ -16,7 +16,7 @@ impl Proxy {
     }
 
     /// True if the address is one of these proxies'.
-    pub(super) fn is_among(proxies: &[Self], address: IpAddr) -> bool {
+    pub(crate) fn is_among(proxies: &[Self], address: IpAddr) -> bool {
         proxies.iter().any(|proxy| proxy.0.contains(&address.to_canonical()))
     }
 }
