@@ -25,7 +25,7 @@ pub struct LimitsConfig {
     pub bytes_per_second: u64,
     /// Bytes that a client may send at once, before that rate applies.
     pub burst_bytes: u64,
-    /// Streams at the same time. Zero: as many as the system's limit for open files allows, up to `STREAMS_MAX`.
+    /// Streams at the same time. Zero: as many as the machine's memory and its limit for open files allow.
     pub streams_max: u64,
     /// Connections from one address (IPv6: one /64) that have not authenticated.
     pub unauthenticated_per_address_max: u64,

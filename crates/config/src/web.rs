@@ -28,6 +28,12 @@ pub struct WebConfig {
     pub uploads_bytes_max: u64,
     /// The space that uploads leave free on the disk of their folder. `None`: as much as suits the size of the disk.
     pub disk_reserve_bytes: Option<u64>,
+    /// HTTP connections for files and pages. Zero, here and below: as many as suit the machine.
+    pub connections_max: u64,
+    /// Sessions of BOSH clients.
+    pub bosh_sessions_max: u64,
+    /// Requests of BOSH clients that are under way to or from other members.
+    pub relayed_requests_max: u64,
 }
 
 impl Default for WebConfig {
@@ -40,12 +46,19 @@ impl Default for WebConfig {
             uploads: PathBuf::from("uploads"),
             uploads_bytes_max: 0,
             disk_reserve_bytes: None,
+            connections_max: 0,
+            bosh_sessions_max: 0,
+            relayed_requests_max: 0,
         }
     }
 }
 
 pub(super) const PROXIES: Several<ProxyAddress> = Several { item: ProxyAddress, min: 0, max: 64 };
 const BYTES: Integer = Integer { min: 0, max: 1 << 60, unit: "bytes" };
+
+const fn number_of(unit: &'static str) -> Integer {
+    Integer { min: 0, max: 10_000_000, unit }
+}
 
 impl Component for WebConfig {
     const SETTINGS: &'static [Setting<Self>] = &[
@@ -61,6 +74,18 @@ impl Component for WebConfig {
         restart(
             "disk_reserve_bytes",
             &At(|config: &mut Self| &mut config.disk_reserve_bytes, Optional(BYTES)),
+        ),
+        restart(
+            "connections_max",
+            &At(|config: &mut Self| &mut config.connections_max, number_of("connections")),
+        ),
+        restart(
+            "bosh_sessions_max",
+            &At(|config: &mut Self| &mut config.bosh_sessions_max, number_of("sessions")),
+        ),
+        restart(
+            "relayed_requests_max",
+            &At(|config: &mut Self| &mut config.relayed_requests_max, number_of("requests")),
         ),
     ];
 }

@@ -20,8 +20,9 @@ pub const SOURCE_TIME: Duration = Duration::from_secs(5);
 /// How long a connection may take to close.
 pub const LINGER: Duration = Duration::from_secs(1);
 
-/// Connections of the public port that wait for its thread. The thread accepts them at once, unless it is very busy.
-pub const PUBLIC_ARRIVING_MAX: usize = 1_024;
+/// Connections of the public port that wait for its thread. Each is counted among the port's connections already. So
+/// this must not be the lower limit when many clients return at once.
+pub const PUBLIC_ARRIVING_MAX: usize = 1 << 20;
 
 /// How long a connection of the public port may stay without a byte in either direction. BOSH answers within 50
 /// seconds.

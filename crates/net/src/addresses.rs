@@ -24,6 +24,13 @@ pub struct AddressLimits {
     pub registrations_per_hour_max: u32,
 }
 
+impl AddressLimits {
+    /// The number of pairs of an account and an address that are remembered. Half of them survive a full table.
+    fn known_max(self) -> usize {
+        ADDRESSES_MAX.max(self.streams_max.saturating_mul(2))
+    }
+}
+
 impl Default for AddressLimits {
     fn default() -> Self {
         Self {
@@ -98,7 +105,7 @@ impl Addresses {
             failures: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
             pairs: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
             accounts: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
-            known: Tallies::new(KNOWN_FOR, ADDRESSES_MAX),
+            known: Tallies::new(KNOWN_FOR, limits.known_max()),
             registrations: Tallies::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
             taken: Tallies::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
         }))
@@ -106,7 +113,9 @@ impl Addresses {
 
     /// Replaces the limits. Open connections stay.
     pub fn set_limits(&self, limits: AddressLimits) {
-        self.counts().limits = limits;
+        let mut counts = self.counts();
+        counts.limits = limits;
+        counts.known.set_keys_max(limits.known_max());
     }
 
     /// The number of open streams of all addresses.

@@ -26,4 +26,4 @@ pub use listener::{Listener, Port, Security, listen};
 pub use proxy::Proxy;
 pub use session::{Services, SessionLimits, invitation_label};
 pub use tls::{Certificates, HostCertificate, OldestTls, TlsError};
-pub use web::{Passed, Visitor, Web};
+pub use web::{Passed, Visitor, Web, WebLimits};

@@ -53,10 +53,12 @@ pub const FAILURES_FORGOTTEN: Duration = Duration::from_secs(60);
 pub const KNOWN_FOR: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// Password checks at the same time. Each uses a thread for some 10 ms.
 pub const CHECKS_MAX: usize = 2;
-/// Addresses that are remembered. Beyond that, another one is forgotten.
+/// Addresses that are remembered for each kind of count. Beyond that, the older half is forgotten. The addresses from
+/// which accounts have authenticated get room for two for each possible stream, if that is more.
 pub const ADDRESSES_MAX: usize = 100_000;
-/// Connections that wait to be accepted.
-pub const BACKLOG: i32 = 1_024;
+/// Connections that wait to be accepted. All clients of a dead member return at once. Linux allows no more than
+/// `net.core.somaxconn`, so that is the setting for it.
+pub const BACKLOG: i32 = 65_535;
 /// The longest time for a load balancer's PROXY header. The protocol asks for at least 3 seconds, so that TCP can send
 /// it again.
 pub const PROXY_HEADER_TIME: Duration = Duration::from_secs(3);
@@ -69,18 +71,14 @@ pub const PROXY_HEADERS_AWAITED_MAX: usize = 4_096;
 pub const FIRST_BYTES_TIME: Duration = Duration::from_millis(100);
 /// Bytes of the head of an HTTP request. Browsers stay below that with all their headers.
 pub const HTTP_HEAD_BYTES_MAX: usize = 8 * 1024;
-/// Sessions of BOSH clients.
-pub const BOSH_SESSIONS_MAX: usize = 10_000;
 /// Buffered bytes between a BOSH client and its session.
 pub const PIPE_BYTES: usize = 16 * 1024;
 /// Headers of a WebSocket request.
 pub const HTTP_HEADERS_MAX: usize = 64;
-/// HTTP connections for files and pages, of all addresses together. As many more may wait for their first request.
-pub const HTTP_CONNECTIONS_MAX: usize = 2_048;
-/// The same for one address. A browser opens six, and an office can share one address.
+/// HTTP connections of one address for files and pages. A browser opens six, and an office can share one address.
 pub const HTTP_ADDRESS_MAX: usize = 256;
-/// Connections for BOSH that each open stream adds to [`HTTP_CONNECTIONS_MAX`]. A client has one request that waits,
-/// and one with its stanzas (XEP-0124 11).
+/// Connections for BOSH that each open stream adds to the limit for HTTP connections. A client has one request that
+/// waits, and one with its stanzas (XEP-0124 11).
 pub const BOSH_CONNECTIONS_PER_STREAM: usize = 2;
 /// Connections for BOSH of one address.
 pub const BOSH_ADDRESS_MAX: usize = 512;
@@ -89,7 +87,6 @@ pub const PING_AFTER: Duration = Duration::from_secs(30);
 /// How long accepting pauses when the process has no file descriptor left.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-const _: () = assert!(HTTP_ADDRESS_MAX < HTTP_CONNECTIONS_MAX);
 const _: () = assert!(OUTPUT_BYTES_HOLD < OUTPUT_BYTES_MAX);
 const _: () = assert!(PAIR_FAILURES_MAX < FAILURES_MAX);
 const _: () = assert!(PAIR_FAILURES_COUNTED <= PAIR_FAILURES_MAX);

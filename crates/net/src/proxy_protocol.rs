@@ -147,7 +147,7 @@ mod tests {
         check(b"PROXY TCP4 192.0.2.777 10.0.0.2 1 2\r\n", Err(BadHeader::Invalid));
         check(&[b"PROXY UNKNOWN".as_slice(), &[b' '; 100]].concat(), Err(BadHeader::Invalid));
         check(&binary(0x22, 0x11, &[&[0; 12]]), Err(BadHeader::Invalid));
-        check(&binary(0x21, 0x11, &[&[0; 11]]), Err(BadHeader::Invalid));
+        check(&[&binary(0x21, 0x11, &[&[0; 11]]), b"<a>".as_slice()].concat(), Err(BadHeader::Invalid));
         check(&binary(0x21, 0x11, &[&[0; PROXY_HEADER_BYTES_MAX]]), Err(BadHeader::TooLong));
     }
 }

@@ -4,23 +4,30 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-/// Counts by key. Each expires `window` after its first event. There are at most `keys_max`. Beyond that, another
-/// count is dropped.
+/// Counts by key. Each expires `window` after its first event. There are at most `keys_max`. Beyond that, the older
+/// half is dropped. So a new count stays until half as many others have come, and no time is spent on a search for
+/// the oldest, which would help an attacker who fills the map.
 #[derive(Debug)]
 pub(crate) struct Tallies<K> {
-    counts: HashMap<K, (u32, Instant)>,
+    newer: HashMap<K, (u32, Instant)>,
+    older: HashMap<K, (u32, Instant)>,
     window: Duration,
     keys_max: usize,
 }
 
-impl<K: Clone + Eq + Hash> Tallies<K> {
+impl<K: Eq + Hash> Tallies<K> {
     pub(crate) fn new(window: Duration, keys_max: usize) -> Self {
-        Self { counts: HashMap::new(), window, keys_max }
+        Self { newer: HashMap::new(), older: HashMap::new(), window, keys_max }
+    }
+
+    /// Replaces the limit. Present counts stay.
+    pub(crate) fn set_keys_max(&mut self, keys_max: usize) {
+        self.keys_max = keys_max;
     }
 
     /// The count within the window.
     pub(crate) fn count(&self, key: &K, now: Instant) -> u32 {
-        match self.counts.get(key) {
+        match self.newer.get(key).or_else(|| self.older.get(key)) {
             Some((count, since)) if now.saturating_duration_since(*since) < self.window => *count,
             _ => 0,
         }
@@ -28,31 +35,20 @@ impl<K: Clone + Eq + Hash> Tallies<K> {
 
     /// Adds one.
     pub(crate) fn add(&mut self, key: K, now: Instant) {
-        let count = self.count(&key, now);
-        if count > 0 {
-            if let Some((count, _)) = self.counts.get_mut(&key) {
-                *count = count.saturating_add(1);
-            }
-            return;
+        let known = self.newer.remove(&key).or_else(|| self.older.remove(&key));
+        let known =
+            known.filter(|(count, since)| *count > 0 && now.saturating_duration_since(*since) < self.window);
+        if self.newer.len() >= self.keys_max / 2 {
+            self.older = std::mem::take(&mut self.newer);
         }
-        if self.counts.len() >= self.keys_max && !self.counts.contains_key(&key) {
-            // Looking for the oldest count would take time, which helps an attacker who fills the map.
-            let other = self.counts.keys().next().cloned();
-            other.and_then(|other| self.counts.remove(&other));
-        }
-        self.counts.insert(key, (1, now));
+        self.newer.insert(key, known.map_or((1, now), |(count, since)| (count.saturating_add(1), since)));
     }
 
     /// Subtracts one.
     pub(crate) fn take_back(&mut self, key: &K) {
-        if let Some((count, _)) = self.counts.get_mut(key) {
+        if let Some((count, _)) = self.newer.get_mut(key).or_else(|| self.older.get_mut(key)) {
             *count = count.saturating_sub(1);
         }
-    }
-
-    #[cfg(test)]
-    pub(crate) fn len(&self) -> usize {
-        self.counts.len()
     }
 }
 
@@ -61,9 +57,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_expire_and_are_limited() {
+    fn counts_expire() {
         let begun = Instant::now();
-        let mut tallies = Tallies::new(Duration::from_secs(60), 3);
+        let mut tallies = Tallies::new(Duration::from_secs(60), 4);
         let at = |seconds| begun + Duration::from_secs(seconds);
         for n in 1..=5 {
             tallies.add("a", at(n));
@@ -75,10 +71,16 @@ mod tests {
         assert_eq!(tallies.count(&"a", at(61)), 0);
         tallies.add("a", at(61));
         assert_eq!(tallies.count(&"a", at(61)), 1);
-        for key in ["b", "c", "d", "e"] {
-            tallies.add(key, at(61));
-            assert!(tallies.len() <= 3);
+    }
+
+    #[test]
+    fn full_table_keeps_its_newest_counts() {
+        let now = Instant::now();
+        let mut tallies = Tallies::new(Duration::from_secs(60), 100);
+        for key in 0..1_000_u32 {
+            tallies.add(key, now);
+            assert!(tallies.newer.len() + tallies.older.len() <= 100);
+            assert_eq!(tallies.count(&key.saturating_sub(50), now), 1, "after {key}");
         }
-        assert_eq!(tallies.count(&"e", at(61)), 1);
     }
 }

@@ -16,10 +16,7 @@ pub const DERIVING_MAX: usize = 2;
 pub const MEMBER_ANSWER_TIME: Duration = Duration::from_secs(5);
 /// Questions to the member itself that it answers at the same time. Further ones get an empty answer.
 pub const MEMBER_QUESTIONS_MAX: usize = 16;
-/// Requests of clients that are under way between members, in both directions. Must be lower than the limit for
-/// questions.
-pub const RELAYED_MAX: usize = 256;
-/// How long such a request may take, which is longer than a BOSH client waits.
+/// How long a client's request may take at another member, which is longer than a BOSH client waits.
 pub const RELAYED_TIME: Duration = Duration::from_secs(70);
 /// Senders whose names are read from the store in one go, when all of them are loaded.
 pub const SENDERS_PAGE: usize = 1_024;

@@ -3,7 +3,7 @@
 //! take as long as the client waits.
 
 use crate::asks::Asker;
-use crate::limits::{RELAYED_MAX, RELAYED_TIME};
+use crate::limits::RELAYED_TIME;
 use crate::local::{self, Local};
 use crate::questions::answer_later;
 use crate::router::Router;
@@ -31,7 +31,7 @@ pub(crate) struct Relayed {
 
 impl Relayed {
     pub(crate) fn new() -> Self {
-        Self { answer: OnceLock::new(), under_way: Arc::new(Semaphore::new(RELAYED_MAX)) }
+        Self { answer: OnceLock::new(), under_way: Arc::new(Semaphore::new(0)) }
     }
 }
 
@@ -86,10 +86,15 @@ impl Local {
 }
 
 impl Shared {
-    /// Sets the function that answers requests from other members. Until then there are no answers.
-    pub fn answer_relayed_by(&self, answer: AnswerRelayed) {
+    /// Sets the function that answers requests from other members. Until then there are no answers. At most
+    /// `under_way_max` requests are under way, in both directions together.
+    pub fn answer_relayed_by(&self, answer: AnswerRelayed, under_way_max: usize) {
         // Only the first call counts.
-        let _ = self.relayed.answer.set(answer);
+        if self.relayed.answer.set(answer).is_ok() {
+            // Each waits as a question, and must not take the place of another.
+            self.asks.add_room(under_way_max);
+            self.relayed.under_way.add_permits(under_way_max);
+        }
     }
 }
 

@@ -12,8 +12,24 @@ pub const DESCRIPTORS_KEPT: u64 = 256;
 
 const _: () = assert!(DESCRIPTORS_KEPT as usize > 8 * CONTROL_CONNECTIONS_MAX);
 
-/// Streams at the same time, if the configuration has no limit, and the system allows more. They need some 3 GB.
-pub const STREAMS_MAX: u64 = 100_000;
+/// If the configuration has no limit for streams, there may be one for each so many bytes of memory. That is about what
+/// an idle one needs, with its account.
+pub const STREAM_BYTES: u64 = 32 * 1024;
+
+/// That limit is never lower than this.
+pub const STREAMS_MIN: u64 = 100_000;
+
+/// The default limit for HTTP connections is one for each so many streams. A transfer needs more memory than a stream.
+pub const STREAMS_PER_HTTP_CONNECTION: u64 = 32;
+
+/// That limit is never lower than this.
+pub const HTTP_CONNECTIONS_MIN: u64 = 2_048;
+
+const _: () = assert!(HTTP_CONNECTIONS_MIN as usize > stentor_net::limits::HTTP_ADDRESS_MAX);
+
+/// The default limit for BOSH sessions is half of the streams, because each needs two file descriptors. It is never
+/// lower than this.
+pub const BOSH_SESSIONS_MIN: u64 = 10_000;
 
 /// The longest request. It has an address (3,071 bytes), and a password or a path (4,096). An escape takes six bytes
 /// for one at worst.

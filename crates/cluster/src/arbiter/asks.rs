@@ -2,7 +2,7 @@
 
 use crate::limits::ASKS_MAX;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use stentor_engine::{Ask, MemberId};
 
@@ -33,18 +33,24 @@ struct Waiting<A> {
 pub struct Asks<A> {
     waiting: Mutex<HashMap<Ask, Waiting<A>>>,
     next: AtomicU64,
+    max: AtomicUsize,
 }
 
 impl<A: Asker> Default for Asks<A> {
     fn default() -> Self {
         // No question has the number 0.
-        Self { waiting: Mutex::new(HashMap::new()), next: AtomicU64::new(1) }
+        Self { waiting: Mutex::new(HashMap::new()), next: AtomicU64::new(1), max: AtomicUsize::new(ASKS_MAX) }
     }
 }
 
 impl<A: Asker> Asks<A> {
     fn lock(&self) -> MutexGuard<'_, HashMap<Ask, Waiting<A>>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Raises the limit of open questions, for a kind of question that has a limit of its own.
+    pub fn add_room(&self, questions: usize) {
+        self.max.fetch_add(questions, Ordering::Relaxed);
     }
 
     /// The number of questions that wait for an answer.
@@ -63,14 +69,14 @@ impl<A: Asker> Asks<A> {
     }
 
     fn enter_any(&self, whose: Whose<A>) -> Option<Ask> {
-        let mut waiting = self.lock();
-        if waiting.len() >= ASKS_MAX {
+        let (mut waiting, max) = (self.lock(), self.max.load(Ordering::Relaxed));
+        if waiting.len() >= max {
             waiting.retain(|_, waiting| match &waiting.whose {
                 Whose::Here(asker) => !asker.is_gone(),
                 Whose::Member(..) => true,
             });
         }
-        if waiting.len() >= ASKS_MAX {
+        if waiting.len() >= max {
             return None;
         }
         let ask = Ask(self.next.fetch_add(1, Ordering::Relaxed));

@@ -12,7 +12,7 @@ mod body;
 mod pipe;
 mod window;
 
-use crate::limits::{BOSH_SESSIONS_MAX, PIPE_BYTES};
+use crate::limits::PIPE_BYTES;
 use crate::session::{Services, Session};
 use crate::transport::Transport;
 use base64::Engine;
@@ -38,12 +38,13 @@ pub struct Bosh {
     services: Arc<Services>,
     runtime: Arc<Runtime>,
     sessions: Mutex<HashMap<String, mpsc::Sender<Asked>>>,
+    sessions_max: usize,
 }
 
 impl Bosh {
-    /// No sessions yet.
-    pub fn new(services: Arc<Services>, runtime: Arc<Runtime>) -> Self {
-        Self { services, runtime, sessions: Mutex::default() }
+    /// No sessions yet. Beyond `sessions_max`, new ones are refused.
+    pub fn new(services: Arc<Services>, runtime: Arc<Runtime>, sessions_max: usize) -> Self {
+        Self { services, runtime, sessions: Mutex::default(), sessions_max }
     }
 
     /// Answers a request of the client at this address. Must run in tokio. It can take as long as the client is
@@ -122,7 +123,7 @@ impl Bosh {
             self.services.addresses.enter(address, Instant::now()).ok_or(Condition::PolicyViolation)?;
         let (session, asked) = mpsc::channel(REQUESTS_WAITING);
         let mut sessions = self.sessions();
-        if sessions.len() >= BOSH_SESSIONS_MAX {
+        if sessions.len() >= self.sessions_max {
             return Err(Condition::PolicyViolation);
         }
         sessions.insert(sid.clone(), session.clone());

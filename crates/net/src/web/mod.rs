@@ -12,8 +12,7 @@ pub use passed::{Passed, Visitor};
 
 use crate::arrivals::Arrival;
 use crate::limits::{
-    BOSH_ADDRESS_MAX, BOSH_CONNECTIONS_PER_STREAM, BOSH_SESSIONS_MAX, HTTP_ADDRESS_MAX, HTTP_CONNECTIONS_MAX,
-    HTTP_HEAD_BYTES_MAX, READ_BYTES,
+    BOSH_ADDRESS_MAX, BOSH_CONNECTIONS_PER_STREAM, HTTP_ADDRESS_MAX, HTTP_HEAD_BYTES_MAX, READ_BYTES,
 };
 use crate::listener::Listener;
 use crate::proxy::Proxy;
@@ -32,8 +31,19 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use visits::{Visit, Visits};
 
+/// The limits of the public HTTP port, for all addresses together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WebLimits {
+    /// Connections for files and pages. As many more may wait for their first request, and as many more may be for
+    /// BOSH without a session.
+    pub connections_max: usize,
+    /// Sessions of BOSH clients.
+    pub bosh_sessions_max: usize,
+}
+
 /// The public HTTP port.
 pub struct Web {
+    limits: WebLimits,
     services: Arc<Services>,
     /// The addresses of proxies. Only they may connect without TLS, and name a client's address. If there are none,
     /// TLS ends here.
@@ -51,9 +61,11 @@ impl Web {
     pub fn new(
         services: Arc<Services>,
         proxies: Vec<Proxy>,
+        limits: WebLimits,
         pass_on: impl Fn(Passed) + Send + Sync + 'static,
     ) -> Self {
         Self {
+            limits,
             services,
             proxies,
             pass_on: Box::new(pass_on),
@@ -75,7 +87,8 @@ impl Web {
                 continue;
             }
             // All clients of a proxy share its address.
-            let Some(visit) = self.opening.enter((!is_proxy).then_some(address), HTTP_CONNECTIONS_MAX) else {
+            let Some(visit) = self.opening.enter((!is_proxy).then_some(address), self.limits.connections_max)
+            else {
                 continue;
             };
             let web = Arc::clone(self);
@@ -121,10 +134,10 @@ impl Web {
     /// Counts a connection that the HTTP server will answer. `None` if a limit is reached.
     fn enter(&self, is_bosh: bool, client: Option<IpAddr>) -> Option<Visit> {
         if is_bosh {
-            let streams = self.services.addresses.streams().min(BOSH_SESSIONS_MAX);
-            self.bosh.enter(client, HTTP_CONNECTIONS_MAX + BOSH_CONNECTIONS_PER_STREAM * streams)
+            let streams = self.services.addresses.streams().min(self.limits.bosh_sessions_max);
+            self.bosh.enter(client, self.limits.connections_max + BOSH_CONNECTIONS_PER_STREAM * streams)
         } else {
-            self.pages.enter(client, HTTP_CONNECTIONS_MAX)
+            self.pages.enter(client, self.limits.connections_max)
         }
     }
 

@@ -2,7 +2,8 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::limits::{DESCRIPTORS_KEPT, STREAMS_MAX};
+use super::memory::memory_bytes;
+use crate::limits::{DESCRIPTORS_KEPT, STREAM_BYTES, STREAMS_MIN};
 
 /// Raises the limit of the process to the most that the system allows. Warns if that is too low for the configured
 /// `streams_max`.
@@ -29,8 +30,12 @@ pub(crate) fn prepare_descriptors(streams_max: u64) {
 
 /// The number of streams that are possible. `streams_max` is the configured limit. Zero means that there is none.
 pub(crate) fn streams_allowed(streams_max: u64) -> u64 {
-    let most = if streams_max == 0 { STREAMS_MAX } else { streams_max };
-    most.min(room(getrlimit(Resource::Nofile).current))
+    streams(streams_max, memory_bytes(), getrlimit(Resource::Nofile).current)
+}
+
+fn streams(streams_max: u64, memory_bytes: Option<u64>, descriptors: Option<u64>) -> u64 {
+    let by_memory = (memory_bytes.unwrap_or(0) / STREAM_BYTES).max(STREAMS_MIN);
+    room(descriptors).min(if streams_max == 0 { by_memory } else { streams_max })
 }
 
 /// The descriptors for streams. If there are very few, half of them are reserved.
@@ -41,6 +46,22 @@ fn room(descriptors: Option<u64>) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn default_number_of_streams_grows_with_the_machine() {
+        let check = |setting, gibibytes: u64, descriptors, expected| {
+            assert_eq!(
+                streams(setting, Some(gibibytes << 30), Some(descriptors)),
+                expected,
+                "{gibibytes} GiB"
+            );
+        };
+        check(0, 1, 1 << 20, 100_000);
+        check(0, 16, 1 << 20, 524_288);
+        check(0, 256, 1 << 20, (1 << 20) - DESCRIPTORS_KEPT);
+        check(5_000, 256, 1 << 20, 5_000);
+        check(900_000, 1, 1 << 20, 900_000);
+    }
 
     #[test]
     fn some_descriptors_are_reserved() {

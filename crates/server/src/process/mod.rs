@@ -1,7 +1,8 @@
-//! The server as a process of the system: its log, its file descriptors, its service manager and its end.
+//! The server as a process of the system: its log, its file descriptors and memory, its service manager and its end.
 
 mod descriptors;
 mod logging;
+mod memory;
 mod shutdown;
 mod systemd;
 

@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use stentor_config::{Config, PublicPort, WebConfig};
 use stentor_http::{BoshRequests, Connection, Domain, PublicServer, Site, Visit};
-use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web};
-use stentor_runtime::Runtime;
+use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web, WebLimits};
+use stentor_runtime::{AnswerRelayed, Runtime};
 use stentor_upload::SlotKey;
 use tokio::task::JoinHandle;
 
 use super::error::ServeError;
 use super::ports::{Bound, is_without_ipv6, listen_hint};
+use super::settings::count;
 use super::uploads;
-use crate::operations;
+use crate::limits::{BOSH_SESSIONS_MIN, HTTP_CONNECTIONS_MIN, STREAMS_PER_HTTP_CONNECTION};
+use crate::{operations, process};
 
 const SETTING: &str = "web.listen";
 
@@ -52,8 +54,9 @@ pub(crate) fn accept_web(
     if ports.is_empty() {
         return Ok(Vec::new());
     }
-    let pages = PublicServer::start(site(config, key, bosh(runtime, services), services)?)
-        .map_err(ServeError::Http)?;
+    let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
+    let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
+    let pages = PublicServer::start(site(config, key, bosh, services)?).map_err(ServeError::Http)?;
     let files = pages.clone();
     runtime.shared().on_removal(Box::new(move |account| files.account_removed(account.as_str())));
     let pass_on = move |passed: Passed| {
@@ -61,7 +64,7 @@ pub(crate) fn accept_web(
         let visit = if passed.is_proxied() { Visit::Proxied } else { direct };
         pages.take(passed.address(), visit, Box::new(move || arrive(passed)));
     };
-    let web = Arc::new(Web::new(Arc::clone(services), config.web.proxies.clone(), pass_on));
+    let web = Arc::new(Web::new(Arc::clone(services), config.web.proxies.clone(), limits, pass_on));
     let mut accepting = Vec::new();
     for Bound { setting, address, port } in ports {
         let listener = port.listen().map_err(|source| ServeError::Listen { setting, address, source })?;
@@ -73,6 +76,18 @@ pub(crate) fn accept_web(
     Ok(accepting)
 }
 
+/// The limits of the port, and that of requests between members. Those that are not set grow with the number of
+/// `streams` that are possible.
+fn limits(config: &WebConfig, streams: u64) -> (WebLimits, usize) {
+    let or = |setting: u64, default: u64| if setting == 0 { default } else { setting };
+    let connections =
+        or(config.connections_max, (streams / STREAMS_PER_HTTP_CONNECTION).max(HTTP_CONNECTIONS_MIN));
+    let sessions = or(config.bosh_sessions_max, (streams / 2).max(BOSH_SESSIONS_MIN));
+    // Each client has a request that waits. It counts at the member where it arrived, and at that of its session.
+    let relayed = or(config.relayed_requests_max, 2 * sessions);
+    (WebLimits { connections_max: count(connections), bosh_sessions_max: count(sessions) }, count(relayed))
+}
+
 fn run(listener: Listener, web: Arc<Web>, runtime: Arc<Runtime>) -> JoinHandle<()> {
     tokio::task::spawn_local(async move { web.run(&listener, &runtime).await })
 }
@@ -82,13 +97,19 @@ fn arrive(passed: Passed) -> io::Result<Box<dyn Connection>> {
 }
 
 /// The handler for clients that use BOSH.
-fn bosh(runtime: &Arc<Runtime>, services: &Arc<Services>) -> BoshRequests {
-    let bosh = Arc::new(Bosh::new(Arc::clone(services), Arc::clone(runtime)));
+fn bosh(
+    runtime: &Arc<Runtime>,
+    services: &Arc<Services>,
+    sessions_max: usize,
+    relayed_max: usize,
+) -> BoshRequests {
+    let bosh = Arc::new(Bosh::new(Arc::clone(services), Arc::clone(runtime), sessions_max));
     let own = Arc::clone(&bosh);
-    runtime.shared().answer_relayed_by(Box::new(move |request| {
+    let answer: AnswerRelayed = Box::new(move |request| {
         let bosh = Arc::clone(&own);
         Box::pin(async move { bosh.relayed(&request).await.into() })
-    }));
+    });
+    runtime.shared().answer_relayed_by(answer, relayed_max);
     BoshRequests(Box::new(move |address, body| {
         let bosh = Arc::clone(&bosh);
         Box::pin(async move { bosh.request(address, &body).await })
@@ -118,4 +139,22 @@ fn chat_folder(config: &Config) -> PathBuf {
     let is_unused = *own == config.data.join(WebConfig::default().chat) && !own.exists();
     let packaged = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("share/stentor/chat"));
     packaged().filter(|packaged| is_unused && packaged.is_dir()).unwrap_or_else(|| own.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limits_grow_with_the_streams_unless_set() {
+        let check = |config: &WebConfig, streams, expected| {
+            let (WebLimits { connections_max, bosh_sessions_max }, relayed) = limits(config, streams);
+            assert_eq!([connections_max, bosh_sessions_max, relayed], expected, "{streams} streams");
+        };
+        let unset = WebConfig::default();
+        check(&unset, 768, [2_048, 10_000, 20_000]);
+        check(&unset, 1_000_000, [31_250, 500_000, 1_000_000]);
+        let set = WebConfig { connections_max: 1, bosh_sessions_max: 2, relayed_requests_max: 3, ..unset };
+        check(&set, 1_000_000, [1, 2, 3]);
+    }
 }

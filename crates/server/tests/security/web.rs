@@ -357,3 +357,16 @@ fn files_go_with_their_account() {
     wait_for("the files are counted", || server.told(&["status"])["uploads"]["used_bytes"] == 10);
     assert!(!is_served(&server, &by_command) && is_served(&server, &kept) && is_served(&server, &successor));
 }
+
+#[test]
+fn number_of_bosh_sessions_is_a_setting() {
+    let server = Server::start(&[
+        ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
+        ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),
+        ("STENTOR__WEB__BOSH_SESSIONS_MAX", "1"),
+    ]);
+    let begin = "<body xmlns='http://jabber.org/protocol/httpbind' rid='1' to='example.org' wait='50' hold='1' \
+                 ver='1.6' xmpp:version='1.0' xmlns:xmpp='urn:xmpp:xbosh'/>";
+    let (first, second) = (bosh(&server, begin), bosh(&server, begin));
+    assert!(first.contains(" sid='") && second.contains("policy-violation"), "{first}\n{second}");
+}
