@@ -1,6 +1,6 @@
 //! Accepting connections.
 
-use crate::addresses::{Addresses, Entered, Unauthenticated};
+use crate::addresses::{Entered, Unauthenticated};
 use crate::arrivals::{Arrival, Arrivals};
 use crate::limits::BACKLOG;
 use crate::proxy::Proxy;
@@ -102,18 +102,18 @@ impl Listener {
     }
 
     /// Accepts connections until the future is dropped. Each is served on the arbiter with the fewest connections. If
-    /// an address has too many, the connection is refused, and `whose` names the kind of connection in the log.
+    /// `enter` does not count it, the connection is refused, and `whose` names the kind of connection in the log.
     pub(crate) async fn serve(
         &self,
         runtime: &Runtime,
-        addresses: &Arc<Addresses>,
+        enter: impl Fn(IpAddr, Instant) -> Option<(Entered, Unauthenticated)>,
         whose: &str,
         serve: impl Fn(TcpStream, IpAddr, (Entered, Unauthenticated), Arc<AtomicUsize>) + Clone + Send + 'static,
     ) {
         let (mut arrivals, mut refused) = (self.arrivals(), Rarely::default());
         loop {
             let Arrival { socket, address, .. } = arrivals.next().await;
-            let Some(entered) = addresses.enter(address, Instant::now()) else {
+            let Some(entered) = enter(address, Instant::now()) else {
                 if let Some(unsaid) = refused.happened(Instant::now()) {
                     tracing::warn!(whose, %address, unsaid, "too many connections; refused one");
                 }
@@ -131,6 +131,7 @@ impl Listener {
         let start = move |socket, address, entered, load| {
             Session::start(socket, address, security, entered, Arc::clone(&shared), load);
         };
-        self.serve(runtime, &services.addresses, "a client", start).await;
+        let enter = |address, now| services.addresses.enter_or_wait(address, now);
+        self.serve(runtime, enter, "a client", start).await;
     }
 }

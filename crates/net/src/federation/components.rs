@@ -45,7 +45,9 @@ impl Components {
                 drop(load);
             });
         };
-        listener.serve(runtime, &self.addresses, "a component", serve).await;
+        listener
+            .serve(runtime, |address, now| self.addresses.enter(address, now), "a component", serve)
+            .await;
     }
 
     async fn serve(

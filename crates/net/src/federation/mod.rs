@@ -121,7 +121,9 @@ impl Federation {
                 drop(load);
             });
         };
-        listener.serve(runtime, &self.addresses, "another server", serve).await;
+        listener
+            .serve(runtime, |address, now| self.addresses.enter(address, now), "another server", serve)
+            .await;
     }
 }
 

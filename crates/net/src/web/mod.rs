@@ -120,7 +120,7 @@ impl Web {
                 }
             }
             Request::Stream { answer, length } => {
-                let Some(entered) = self.services.addresses.enter(address, Instant::now()) else {
+                let Some(entered) = self.services.addresses.enter_or_wait(address, Instant::now()) else {
                     return refuse(transport, request::TOO_MANY).await;
                 };
                 let rest = read.get(length..).unwrap_or_default().to_vec();

@@ -17,7 +17,8 @@ const ACCOUNTS: usize = 48;
 
 /// A member with these settings, and with accounts of which none is loaded.
 fn member(postgres: &Postgres, more: &[(&'static str, &str)]) -> Server {
-    let server = Server::start(&[("STENTOR__AUTH__SCRAM_ITERATIONS", "4096"), ("STENTOR__RUNTIME__THREADS", "1")]);
+    let server =
+        Server::start(&[("STENTOR__AUTH__SCRAM_ITERATIONS", "4096"), ("STENTOR__RUNTIME__THREADS", "1")]);
     (0..ACCOUNTS).for_each(|n| server.account(&format!("u{n}@example.org")));
     let backup = server.folder().join("backup");
     assert!(server.command(&["backup", backup.to_str().unwrap()]).status.success());
@@ -44,7 +45,8 @@ impl Locked {
         let mut psql = Command::new("psql");
         psql.args([&*postgres.url, "-qtA"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut psql = psql.spawn().unwrap();
-        writeln!(psql.stdin.as_mut().unwrap(), "BEGIN; LOCK TABLE stentor.{table}; SELECT 'locked';").unwrap();
+        writeln!(psql.stdin.as_mut().unwrap(), "BEGIN; LOCK TABLE stentor.{table}; SELECT 'locked';")
+            .unwrap();
         let mut answer = String::new();
         BufReader::new(psql.stdout.as_mut().unwrap()).read_line(&mut answer).unwrap();
         assert_eq!(answer, "locked\n");
@@ -86,8 +88,10 @@ fn storm(server: &Server, accounts: std::ops::Range<usize>, meanwhile: impl FnOn
 #[test]
 fn storm_is_admitted_with_few_statements() {
     let Some(postgres) = Postgres::start() else { return };
-    let limits =
-        [("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "6"), ("STENTOR__LIMITS__LOGIN_SECONDS_MAX", "5")];
+    let limits = [
+        ("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "6"),
+        ("STENTOR__LIMITS__LOGIN_SECONDS_MAX", "5"),
+    ];
     let server = member(&postgres, &limits);
     let mut inside = Vec::new();
     for accounts in [0..8, 8..36] {
@@ -120,7 +124,10 @@ fn chat(mut client: Client, n: usize, messages: usize, go: impl Fn() -> bool) {
     }
     let text = "x".repeat(BACKLOG_BYTES_EACH);
     for m in 0..messages {
-        client.send(&format!("<message to='u{}@example.org' type='chat'><body>{m}.{text}</body></message>", n ^ 1));
+        client.send(&format!(
+            "<message to='u{}@example.org' type='chat'><body>{m}.{text}</body></message>",
+            n ^ 1
+        ));
     }
     let mut next = 0;
     while next < messages {
@@ -164,7 +171,11 @@ fn overload_slows_senders_and_drops_nobody() {
         // The senders are as silent as this client, because the server does not read them.
         assert!(silent.rest().contains("urn:xmpp:ping"), "it does not answer, and is given up");
         assert!(accepted() <= ACCEPTED_MAX, "{} messages wait in the server", accepted());
-        assert_eq!(get(server.http.unwrap(), "/ready").0, "200", "the member has its lease, and reads credentials");
+        assert_eq!(
+            get(server.http.unwrap(), "/ready").0,
+            "200",
+            "the member has its lease, and reads credentials"
+        );
         drop(locked);
     });
     assert_eq!(accepted(), senders * MESSAGES);
