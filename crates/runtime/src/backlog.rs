@@ -2,11 +2,12 @@
 //! store has not answered. While there is too much, its sessions accept no further stanzas. So the time that a message
 //! waits inside the server does not grow with the number of clients that send.
 
-use crate::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX, BACKLOG_OF_SET_MAX, LINKS_CHECKED_AFTER};
+use crate::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX, BACKLOG_OF_ONE_MAX, LINKS_CHECKED_AFTER};
 use crate::local;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use stentor_engine::{Event, FromSession, Write, WriteSet};
+use stentor_xmpp::Stanza;
 
 thread_local! {
     static BACKLOG: Cell<usize> = const { Cell::new(0) };
@@ -26,10 +27,17 @@ impl Work {
         Self(weight)
     }
 
+    /// Stanzas or writes of one account, with these sizes.
+    fn of_parts(sizes: impl ExactSizeIterator<Item = usize>) -> Self {
+        Self::new((sizes.len() + sizes.sum::<usize>() / BACKLOG_BYTES_EACH).min(BACKLOG_OF_ONE_MAX))
+    }
+
     /// An event in a mailbox.
     pub(crate) fn of(event: &Event) -> Self {
         match event {
-            Event::Session(_, FromSession::Inbound { stanzas, .. }) => Self::new(stanzas.len()),
+            Event::Session(_, FromSession::Inbound { stanzas, .. }) => {
+                Self::of_parts(stanzas.iter().map(Stanza::size))
+            }
             _ => Self::new(1),
         }
     }
@@ -43,9 +51,7 @@ impl Drop for Work {
 
 /// A write set goes to the store.
 pub(crate) fn writing(set: &WriteSet) {
-    let bytes: usize = set.writes.iter().map(Write::bytes).sum();
-    let weight = (set.writes.len() + bytes / BACKLOG_BYTES_EACH).min(BACKLOG_OF_SET_MAX);
-    SETS.with_borrow_mut(|sets| sets.push_back(Work::new(weight)));
+    SETS.with_borrow_mut(|sets| sets.push_back(Work::of_parts(set.writes.iter().map(Write::bytes))));
 }
 
 /// The store has answered a write set. It need not be the oldest, but each gets one answer, so the sum stays right.

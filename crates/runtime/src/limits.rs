@@ -13,10 +13,10 @@ pub const VACANT_MAX: usize = 1_024;
 /// The work that an arbiter may have before its sessions wait. A stanza, an event and a write each count as one. It is
 /// enough for several full batches of the store, and is done long before a sender repeats a message.
 pub const BACKLOG_MAX: usize = 4_096;
-/// The bytes of a write set that count as one more write.
+/// The bytes of stanzas or writes that count as one more.
 pub const BACKLOG_BYTES_EACH: usize = 4 * 1024;
-/// The most that one write set counts, so that one account cannot stop all others.
-pub const BACKLOG_OF_SET_MAX: usize = 128;
+/// The most that one event or write set counts, so that one account cannot stop all others.
+pub const BACKLOG_OF_ONE_MAX: usize = 128;
 /// Messages of an arbiter to other members, after which it checks whether they keep up.
 pub const LINKS_CHECKED_AFTER: usize = 256;
 /// The pause before a login asks the store again, if that had no room for its question.

@@ -3,13 +3,13 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stentor_net::limits::STANZA_TURNS;
 use stentor_runtime::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX};
 
 use crate::client::Client;
-use crate::server::{PASSWORD, Server, address, wait_for};
+use crate::server::{DEADLINE, PASSWORD, Server, address, wait_for};
 use crate::stores::database::{MEMBER, Postgres};
 use crate::told::{figures, get};
 
@@ -17,8 +17,7 @@ const ACCOUNTS: usize = 48;
 
 /// A member with these settings, and with accounts of which none is loaded.
 fn member(postgres: &Postgres, more: &[(&'static str, &str)]) -> Server {
-    let server =
-        Server::start(&[("STENTOR__AUTH__SCRAM_ITERATIONS", "4096"), ("STENTOR__RUNTIME__THREADS", "1")]);
+    let server = Server::start(&[("STENTOR__RUNTIME__THREADS", "1")]);
     (0..ACCOUNTS).for_each(|n| server.account(&format!("u{n}@example.org")));
     let backup = server.folder().join("backup");
     assert!(server.command(&["backup", backup.to_str().unwrap()]).status.success());
@@ -118,7 +117,9 @@ fn storm_is_admitted_with_few_statements() {
 
 /// Sends messages to the partner, and reads those of the partner. Answers the server's pings.
 fn chat(mut client: Client, n: usize, messages: usize, go: impl Fn() -> bool) {
+    let begun = Instant::now();
     while !go() {
+        assert!(begun.elapsed() < 3 * DEADLINE, "the test has failed before");
         client.send(" ");
         std::thread::park_timeout(Duration::from_millis(100));
     }
