@@ -10,6 +10,8 @@ fn run(arguments: &[&str]) -> Output {
 #[test]
 fn invalid_arguments_are_reported() {
     let connect = ["--domain", "example.org", "--connect", "127.0.0.1:1"];
+    let schedule = concat!(env!("CARGO_TARGET_TMPDIR"), "/kill.schedule");
+    std::fs::write(schedule, "1 client-break 1\n2 kill 1 1").unwrap();
     for (arguments, expected) in [
         (&["chat", "--domain", "example.org"][..], "--ca <FILE>"),
         (&[&["chat", "--insecure", "--clients", "3"], &connect[..]].concat(), "--clients must be even"),
@@ -24,6 +26,10 @@ fn invalid_arguments_are_reported() {
         (&["chaos", "--schedule", "/none.txt"], "/none.txt"),
         (&["chaos", "--program", "/none"], "/none"),
         (&[&["chaos", "--insecure", "--fault", "kill"], &connect[..]].concat(), "cannot be used with"),
+        (
+            &[&["chaos", "--insecure", "--schedule", schedule], &connect[..]].concat(),
+            "the fault kill yourself",
+        ),
         (&[&["chaos", "--insecure", "--traffic", "web"], &connect[..]].concat(), "needs --web"),
     ] {
         let output = run(arguments);

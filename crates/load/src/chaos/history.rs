@@ -205,7 +205,7 @@ pub(crate) struct Stay {
     pub(crate) room: usize,
     pub(crate) entered: Millis,
     pub(crate) ended: Option<Millis>,
-    /// The status codes with which the room removed the device, if it did.
+    /// How the device learned that the room had removed it, if it did: by status codes, or by an error.
     pub(crate) removal: Option<String>,
 }
 
@@ -217,7 +217,7 @@ pub(crate) struct View {
     pub(crate) nicknames: BTreeSet<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Owner {
     Account(usize),
     Room(usize),

@@ -134,10 +134,7 @@ impl Run<'_> {
         };
         let traffic = Traffic::new(plan, self.clock);
         let mut clients = traffic.start()?;
-        let faults = async |times| match testbed {
-            Some(testbed) => faults::carry_out(&self.schedule, testbed, &traffic, times).await,
-            None => Ok(()),
-        };
+        let faults = async |times| faults::carry_out(&self.schedule, testbed, &traffic, times).await;
         let panicked = async {
             while let Some(result) = clients.join_next().await {
                 result.map_err(|error| format!("a client failed: {error}"))?;

@@ -31,7 +31,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "A,B", value_delimiter = ',', value_parser = fault_names(), conflicts_with = "domain")]
     fault: Vec<String>,
     /// The faults at fixed times. Each line has the second, the fault, its seconds, and its member: 10 kill 5 2
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["fault", "domain"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "fault")]
     schedule: Option<PathBuf>,
     /// Number of clients. Each account has two: a phone and a laptop
     #[arg(long, default_value_t = 48, value_parser = value_parser!(u16).range(8..=2_000))]
@@ -186,7 +186,12 @@ impl Options {
     }
 
     fn check_possible(&self, kind: faults::Kind) -> Result<(), String> {
-        if kind.needs_peers() && self.members < 2 {
+        if self.own.domain.is_some() && !kind.is_of_clients() {
+            Err(format!(
+                "with --domain, you cause the fault {} yourself; the tool only cuts its clients",
+                kind.name()
+            ))
+        } else if kind.needs_peers() && self.members < 2 {
             Err(format!("the fault {} needs at least two members", kind.name()))
         } else if kind.needs_other_server() && !self.traffic().contains(&traffic::Kind::Federation) {
             Err(format!("the fault {} needs the traffic federation", kind.name()))

@@ -11,8 +11,20 @@ const SLOW_NETWORK: Effect = Effect::Delay(200);
 const SLOW_DATABASE: Effect = Effect::Delay(50);
 const HOUR: i64 = 3_600;
 
-pub(super) async fn inject(entry: Entry, testbed: &Testbed, traffic: &Traffic) -> Result<(), String> {
-    let Entry { kind, duration, member: number, at } = entry;
+pub(super) async fn inject(entry: Entry, testbed: Option<&Testbed>, traffic: &Traffic) -> Result<(), String> {
+    let cut = match entry.kind {
+        Kind::ClientBreak => Cut::Break,
+        Kind::ClientHalfOpen => Cut::HalfOpen,
+        Kind::ClientCrash => Cut::Crash,
+        _ => return inject_into(testbed.ok_or("the tool has not started this cluster")?, entry).await,
+    };
+    traffic.cut(cut, entry.at as usize / 100);
+    pause(entry.duration).await;
+    Ok(())
+}
+
+async fn inject_into(testbed: &Testbed, entry: Entry) -> Result<(), String> {
+    let Entry { kind, duration, member: number, .. } = entry;
     let (member, all) = (testbed.member(number)?, testbed.members());
     let (network, database) = (&testbed.network, &testbed.database);
     let with_all =
@@ -38,11 +50,6 @@ pub(super) async fn inject(entry: Entry, testbed: &Testbed, traffic: &Traffic) -
         Kind::DatabaseFreeze => return database.freeze(duration).await,
         Kind::DatabaseFailover => return database.fail_over(duration).await,
         Kind::DiskFull => return database.fill_disk(duration).await,
-        Kind::ClientBreak | Kind::ClientHalfOpen => {
-            traffic
-                .cut(if kind == Kind::ClientBreak { Cut::Break } else { Cut::HalfOpen }, at as usize / 100);
-            Vec::new()
-        }
         Kind::PartitionFlapping => {
             for _ in 0..duration.div_ceil(2 * FLAP) {
                 network.impose(two_sides(number, all.len()), FLAP).await;
@@ -60,7 +67,9 @@ pub(super) async fn inject(entry: Entry, testbed: &Testbed, traffic: &Traffic) -
         Kind::DatabaseSlow => with_all(End::Database, SLOW_DATABASE).collect(),
         Kind::OtherServerCut => Rule::both(End::Cluster, End::OtherServer, Effect::Cut).into(),
         Kind::OtherServerSlow => Rule::both(End::Cluster, End::OtherServer, SLOW_NETWORK).into(),
-        Kind::Several => return Err("a schedule names the single faults".to_owned()),
+        Kind::ClientBreak | Kind::ClientHalfOpen | Kind::ClientCrash | Kind::Several => {
+            return Err("it is no single fault of the testbed".to_owned());
+        }
     };
     network.impose(rules, duration).await;
     Ok(())

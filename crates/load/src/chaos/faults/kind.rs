@@ -47,6 +47,8 @@ pub(crate) enum Kind {
     ClientBreak,
     /// They break, and the server does not notice it
     ClientHalfOpen,
+    /// Half of the clients crash, and log in anew without resuming their streams
+    ClientCrash,
     /// The second server gets kill -9, and starts again
     OtherServerKill,
     /// The network to the second server is cut
@@ -67,6 +69,11 @@ impl Kind {
         matches!(self, Self::Kill | Self::Freeze | Self::Drain | Self::PartitionDatabase)
             || self.needs_peers()
             || self.needs_faketime()
+    }
+
+    /// Returns whether the fault happens to clients, and so needs no testbed.
+    pub(crate) fn is_of_clients(self) -> bool {
+        matches!(self, Self::ClientBreak | Self::ClientHalfOpen | Self::ClientCrash)
     }
 
     pub(crate) fn needs_peers(self) -> bool {

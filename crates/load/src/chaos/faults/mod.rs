@@ -21,7 +21,7 @@ use super::traffic::Traffic;
 /// after `end` are left out.
 pub(crate) async fn carry_out(
     schedule: &Schedule,
-    testbed: &Rc<Testbed>,
+    testbed: Option<&Rc<Testbed>>,
     traffic: &Rc<Traffic>,
     (start, end): (Millis, Millis),
 ) -> Result<(), String> {
@@ -36,17 +36,17 @@ pub(crate) async fn carry_out(
             result.map_err(|error| error.to_string())??;
         }
         if clock.now() >= end {
-            testbed.remark(format!(
-                "{} was left out, because the faults before it took longer than planned",
-                entry.name()
-            ));
+            if let Some(testbed) = testbed {
+                let why = "because the faults before it took longer than planned";
+                testbed.remark(format!("{} was left out, {why}", entry.name()));
+            }
             continue;
         }
         let (fault, lasts) = watch::channel(());
         earlier.push((entry.at + entry.duration, fault));
-        let (testbed, traffic) = (testbed.clone(), traffic.clone());
+        let (testbed, traffic) = (testbed.cloned(), traffic.clone());
         running.spawn_local(async move {
-            let result = cause(entry, &testbed, &traffic).await;
+            let result = cause(entry, testbed.as_deref(), &traffic).await;
             drop(lasts);
             result
         });
@@ -58,7 +58,7 @@ pub(crate) async fn carry_out(
 }
 
 /// Causes and heals one fault, and records its times.
-async fn cause(entry: Entry, testbed: &Testbed, traffic: &Traffic) -> Result<(), String> {
+async fn cause(entry: Entry, testbed: Option<&Testbed>, traffic: &Traffic) -> Result<(), String> {
     let name = entry.name();
     let number = {
         let faults = &mut traffic.history.borrow_mut().faults;

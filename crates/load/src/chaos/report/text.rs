@@ -41,6 +41,11 @@ impl fmt::Display for Text<'_> {
             writeln!(out, "{name:22} {:6}  of {} {counted}", outcome.violations, outcome.checked)?;
             outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "{count:29}  {kind}"))?;
         }
+        if verdict.lost_but_archived + verdict.doubled_by_sender > 0 {
+            let (archived, resent) = (verdict.lost_but_archived, verdict.doubled_by_sender);
+            writeln!(out, "\n{archived} of the lost deliveries are in an archive that the client can read.")?;
+            writeln!(out, "{resent} of the doubles are of messages that their sender sent again.")?;
+        }
         writeln!(out, "\n{}", report.summary().replace(". ", ".\n"))?;
         if let Some(command) = &report.repeat {
             writeln!(out, "To repeat the schedule: {command}")?;

@@ -155,6 +155,7 @@ impl Client {
             ("message", None) => {
                 let stay_in = |room| self.seats.iter().find(|seat| seat.room == room).and_then(Seat::stay);
                 inbox::record(traffic, self.stream, text, stay_in);
+                self.seats.iter_mut().for_each(|seat| seat.take_error(traffic, text));
             }
             ("presence", _) => self.seats.iter_mut().for_each(|seat| seat.take_presence(traffic, text)),
             ("iq", _) => {
@@ -226,6 +227,7 @@ impl Client {
             _ if self.phase != Some(Phase::Talk) => return None,
             Some(Cut::Break) => return Some(Absence::Lost),
             Some(Cut::HalfOpen) => return Some(Absence::HalfOpen),
+            Some(Cut::Crash) => return Some(Absence::Crash),
             None => {}
         }
         // After a wait, the client does not make up for all messages that it missed.

@@ -48,6 +48,8 @@ pub(crate) enum Cut {
     Break,
     /// The server notices nothing. Its side stays open, and nobody reads it.
     HalfOpen,
+    /// The client also forgets its stream, which the server keeps until the next login.
+    Crash,
 }
 
 /// What a device tells the run, and what it is told.

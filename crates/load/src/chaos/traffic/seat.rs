@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::stanzas::MUC;
+use super::stanzas::{MUC, labelled};
 use super::{Traffic, inbox};
 use crate::chaos::history::{Address, Millis, Stay, View};
 use crate::element::{self, escape};
@@ -107,7 +107,7 @@ impl Seat {
                 self.state = State::Entering { due: now + ERROR_PAUSE };
             }
             (Some("unavailable"), State::In { .. }) if is_own => {
-                self.end(traffic, Some(status_codes(text)), now)
+                self.end(traffic, Some(format!("the status codes {}", status_codes(text))), now)
             }
             // The end of an earlier stay. The list so far belongs to that stay.
             (Some("unavailable"), _) if is_own => self.occupants.clear(),
@@ -119,6 +119,25 @@ impl Seat {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Handles a message, which may be an error from this room. A room that was lost in a crash tells nobody. Its
+    /// occupants learn it from the error for their next message, and enter again (XEP-0045 7.4, XEP-0410 1).
+    pub(super) fn take_error(&mut self, traffic: &Traffic, text: &str) {
+        let Some(stay) = self.stay().filter(|_| element::attribute(text, "type") == Some("error")) else {
+            return;
+        };
+        let is_of_this_stay = |number: usize| {
+            let history = traffic.history.borrow();
+            history.messages.get(number).zip(history.stays.get(stay)).is_some_and(|(message, stay)| {
+                message.to == Address::Room(self.room) && message.sent >= stay.entered
+            })
+        };
+        let number = element::attribute(text, "id").and_then(|id| labelled(traffic, id));
+        let condition = inbox::condition(text);
+        if matches!(condition, "not-acceptable" | "item-not-found") && number.is_some_and(is_of_this_stay) {
+            self.end(traffic, Some(format!("the error {condition} for a message")), traffic.now());
         }
     }
 

@@ -17,15 +17,26 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
         if !message.errors.is_empty() || (message.acknowledged.is_none() && !is_delivered) {
             continue;
         }
-        if let Address::Node(node) = message.to {
-            for subscriber in cast.subscribers(node) {
-                let what = || format!("the subscriber {} was not notified", cast.recipient_jid(*subscriber));
-                findings.expect(Check::Lost, has_reached(history, message, *subscriber), Some(number), what);
+        let archive = match message.to {
+            Address::Chat(to) => Owner::Account(to.account),
+            Address::Occupant { device, .. } => Owner::Account(cast.account_of(device)),
+            Address::Room(room) => Owner::Room(room),
+            Address::Node(node) => {
+                for subscriber in cast.subscribers(node) {
+                    let what =
+                        || format!("the subscriber {} was not notified", cast.recipient_jid(*subscriber));
+                    findings.expect(
+                        Check::Lost,
+                        has_reached(history, message, *subscriber),
+                        Some(number),
+                        what,
+                    );
+                }
+                continue;
             }
-        } else {
-            let what = || "it was acknowledged, but neither delivered nor refused".to_owned();
-            findings.expect(Check::Lost, is_delivered || in_rooms.contains(&number), Some(number), what);
-        }
+        };
+        let what = || "it was acknowledged, but neither delivered nor refused".to_owned();
+        findings.expect_delivery(is_delivered || in_rooms.contains(&number), number, archive, what);
     }
     check_carbons(history, findings);
 }
@@ -57,7 +68,8 @@ fn check_carbons(history: &History, findings: &mut Findings) {
             let has_it = has_it || message.pages.iter().any(|(_, stream)| stream == index);
             if history.has_lasted(stream.ended) || has_later.contains(&conversation) {
                 let jid = history.cast.device_jid(stream.device);
-                findings.expect(Check::Lost, has_it, Some(number), || {
+                let archive = Owner::Account(history.account_of(*index));
+                findings.expect_delivery(has_it, number, archive, || {
                     format!("{jid} was online, and did not get it")
                 });
             }

@@ -9,12 +9,12 @@ mod rooms;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use serde::Serialize;
 
 pub(crate) use self::recovery::Recovery;
-use super::history::{Address, History, Message, Millis, Site, seconds};
+use super::history::{Address, History, Message, Millis, Owner, Site, seconds};
 
 /// The violations of one check that are shown in full. All are counted.
 const EXAMPLES_MAX: usize = 4;
@@ -82,6 +82,10 @@ pub(crate) struct Verdict {
     pub(crate) messages: BTreeMap<&'static str, Counts>,
     /// Repeats between servers and to the component, which the promise permits.
     pub(crate) permitted_repeats: u64,
+    /// Lost deliveries that the client can fetch from an archive. Stentor promises more, but the XEPs do not.
+    pub(crate) lost_but_archived: u64,
+    /// Doubles of messages that their sender sent again. Stentor recognises these, but XEP-0198 permits them.
+    pub(crate) doubled_by_sender: u64,
     pub(crate) checks: Vec<Outcome>,
     pub(crate) faults: Vec<Recovery>,
     pub(crate) longest_wait_seconds: f64,
@@ -132,6 +136,8 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
         deliveries: history.arrivals,
         messages,
         permitted_repeats: findings.permitted_repeats,
+        lost_but_archived: count_archived(history, &findings.missed),
+        doubled_by_sender: count_resent(history, &findings),
         checks: Check::ALL.map(|check| findings.outcome(check, history)).into(),
         faults,
         longest_wait_seconds: seconds(
@@ -161,6 +167,8 @@ struct Findings {
     /// Each with the number of its message, if it concerns one.
     violations: Vec<(Check, Option<usize>, String)>,
     permitted_repeats: u64,
+    /// The message of each lost delivery, and the archive in which the client would look for it.
+    missed: Vec<(usize, Owner)>,
 }
 
 impl Findings {
@@ -170,6 +178,18 @@ impl Findings {
         if !holds {
             self.violations.push((check, message, what()));
         }
+    }
+
+    /// Counts a case of [`Check::Lost`]. The client can look for the message in `archive`.
+    fn expect_delivery(
+        &mut self,
+        has_it: bool,
+        message: usize,
+        archive: Owner,
+        what: impl FnOnce() -> String,
+    ) {
+        self.missed.extend((!has_it).then_some((message, archive)));
+        self.expect(Check::Lost, has_it, Some(message), what);
     }
 
     /// Counts a case of [`Check::Doubled`].
@@ -234,6 +254,22 @@ fn count(history: &History) -> BTreeMap<&'static str, Counts> {
         counts.deliveries += message.arrivals.len() as u64;
     }
     kinds
+}
+
+fn count_archived(history: &History, missed: &[(usize, Owner)]) -> u64 {
+    let mut absent: HashSet<_> = missed.iter().copied().collect();
+    for archive in &history.archives {
+        for (number, _) in &archive.entries {
+            absent.remove(&(*number, archive.owner));
+        }
+    }
+    missed.iter().filter(|delivery| !absent.contains(delivery)).count() as u64
+}
+
+fn count_resent(history: &History, findings: &Findings) -> u64 {
+    let doubles = findings.violations.iter().filter(|(check, ..)| *check == Check::Doubled);
+    let messages = doubles.filter_map(|(_, number, _)| history.messages.get((*number)?));
+    messages.filter(|message| !message.repeated.is_empty()).count() as u64
 }
 
 /// A server that accepts nothing, or refuses everything, loses nothing. Such a run must not pass.

@@ -38,7 +38,7 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
                             history.shown(stay.entered)
                         )
                     };
-                    findings.expect(Check::Lost, has_it, Some(number), what);
+                    findings.expect_delivery(has_it, number, Owner::Room(room), what);
                 }
             }
         }
@@ -103,7 +103,7 @@ pub(super) fn check_removals(history: &History, findings: &mut Findings) {
     for stay in &history.stays {
         findings.expect(Check::ThrownOut, stay.removal.is_none(), None, || {
             format!(
-                "{} entered {} at {:.3} s, and was removed at {:.3} s with the status codes {}",
+                "{} entered {} at {:.3} s, and was removed at {:.3} s with {}",
                 history.cast.device_jid(stay.device),
                 history.cast.room_jid(stay.room),
                 history.shown(stay.entered),

@@ -135,6 +135,22 @@ fn losses_are_found() {
 }
 
 #[test]
+fn violations_that_the_xeps_permit_are_counted_apart() {
+    let mut history = good();
+    lose(&mut history, CHAT);
+    history.messages[CHAT + 1].arrivals.clear();
+    miss(&mut history, CHAT + 2, ANN_PHONE);
+    miss(&mut history, SAID, BOB_LAPTOP);
+    for message in [INCOMING, INCOMING + 1] {
+        arrive(&mut history, message, BOB_PHONE);
+    }
+    history.repeat(INCOMING, 15);
+    let verdict = judge(&history, &Demands::default());
+    assert_eq!((verdict.checks[0].violations, verdict.lost_but_archived), (4, 3));
+    assert_eq!((verdict.checks[1].violations, verdict.doubled_by_sender), (2, 1));
+}
+
+#[test]
 fn refused_or_unacknowledged_message_is_not_lost() {
     check(&[], |history| {
         lose(history, CHAT);
@@ -268,7 +284,8 @@ fn wrong_occupants_are_found() {
     check(&[Check::Ghosts], |history| assert!(history.views[0].nicknames.remove("bob-laptop")));
     check(&[Check::ThrownOut], |history| {
         history.views.clear();
-        (history.stays[STAY].ended, history.stays[STAY].removal) = (Some(50), Some("333".to_owned()));
+        (history.stays[STAY].ended, history.stays[STAY].removal) =
+            (Some(50), Some("the status codes 333".to_owned()));
     });
 }
 
