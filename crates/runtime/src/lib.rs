@@ -20,6 +20,7 @@ mod local;
 mod lookalikes;
 mod members;
 mod metrics;
+mod planted;
 mod preload;
 mod questions;
 mod rarely;
@@ -38,6 +39,7 @@ pub use local::{
 };
 pub use members::Peers;
 pub use metrics::Figure;
+pub use planted::planted_bug;
 pub use questions::Answer;
 pub use rarely::Rarely;
 pub use relayed::{AnswerRelayed, NotRelayed};

@@ -45,6 +45,7 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     let mut hosts = Hosts::new(entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
     hosts.is_clustered = config.cluster.is_some();
+    hosts.planted = stentor_runtime::planted_bug();
     for host in config.hosts.iter().filter(|host| !host.rooms || host.rooms_domain.is_some()) {
         hosts.set_rooms(&host.domain, host.rooms_domain.as_deref().filter(|_| host.rooms));
     }
