@@ -5,6 +5,7 @@ use super::limits::{
     HOPELESS_FOR, OFFENCES_MAX, PAUSES, PRESENCE_MAX, SHORT_OUTAGE, UNDER_WAY_MAX, WAITING_BYTES_MAX,
     WAITING_MAX,
 };
+use super::superseded::Later;
 use super::watchers::Watchers;
 use crate::stanza::xep_0334_hints;
 use std::collections::{BTreeMap, VecDeque};
@@ -335,7 +336,12 @@ impl Link {
     pub(super) fn give_up(&mut self) -> bool {
         let State::Open(open) = std::mem::take(&mut self.state) else { return false };
         let was_any = !open.under_way.is_empty();
-        open.under_way.into_iter().rev().for_each(|(_, item)| self.push_front(item));
+        let mut later = Later::of(&self.waiting);
+        for (_, item) in open.under_way.into_iter().rev() {
+            if !later.supersedes(&item) {
+                self.push_front(item);
+            }
+        }
         was_any
     }
 

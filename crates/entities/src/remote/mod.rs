@@ -25,8 +25,11 @@ mod outcome;
 mod readers;
 mod rival;
 mod sending;
+mod superseded;
 mod watchers;
 mod xep_0288_offers;
+
+pub(crate) use sending::is_of_own_ping;
 
 use crate::{Hosts, Watched};
 use limits::LOOK_EVERY;

@@ -12,6 +12,12 @@ use stentor_xmpp::{Condition, IqType, Kind, Stanza, StanzaError, ns};
 /// The prefix of ping ids. The numbers of the connection and of the stanzas before the ping follow.
 const PING: &str = "s2s-ping-";
 
+/// True if an answer has the id and the recipient of a ping that asks a peer to confirm stanzas.
+pub(crate) fn is_of_own_ping(answer: &Stanza) -> bool {
+    answer.id().is_some_and(|id| id.starts_with(PING))
+        && answer.to().is_some_and(|to| to.local().is_none() && to.is_bare())
+}
+
 impl RemoteDomain {
     pub(super) fn news(&mut self, now: Now, news: PeerNews, effects: &mut Effects) {
         match news {

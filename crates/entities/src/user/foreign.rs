@@ -4,7 +4,7 @@ use super::contacts::Item;
 use super::received::{Received, Step, refused};
 use super::{User, messages};
 use crate::mail::entry::Entry;
-use crate::{Hosts, Responsible, internal};
+use crate::{Hosts, Responsible, internal, remote};
 use stentor_engine::{Delivery, Effects, Key, Now, Outcome, Reply};
 use stentor_xmpp::{
     BareJid, Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns,
@@ -34,9 +34,10 @@ impl Hosts {
         let is_answer =
             stanza.kind() == Kind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
         let key = match self.responsible(&to) {
+            // The entity of the other server sends pings in the name of each served domain, also of rooms and components.
+            _ if is_answer && remote::is_of_own_ping(&stanza) => Key::Domain(from.to_bare().to_domain()),
             Responsible::Entity(key) => self.named_in(&stanza, key),
-            // Except for questions about delegated namespaces, the server itself only sends pings to other servers. The
-            // domain's entity gets the answers to these.
+            // The server's other questions are about delegated namespaces. The domain's entity drops any other answer.
             Responsible::Server if is_answer => {
                 self.delegating(&stanza).unwrap_or_else(|| Key::Domain(from.to_bare().to_domain()))
             }

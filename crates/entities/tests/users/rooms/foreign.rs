@@ -14,10 +14,13 @@ fn room() -> (Scene, PeerLink) {
     scene.sends(A, &join("ann"));
     configures(&mut scene, A, &[]);
     scene.clear();
-    let presence = join("romeo").replace("<presence ", &format!("<presence from='{ROMEO}' "));
-    scene.arrives(&presence);
+    scene.arrives(&from_romeo(&join("romeo")));
     let link = scene.reaches(THERE);
     (scene, link)
+}
+
+fn from_romeo(presence: &str) -> String {
+    presence.replace("<presence ", &format!("<presence from='{ROMEO}' "))
 }
 
 fn is_out(scene: &mut Scene) -> bool {
@@ -68,6 +71,40 @@ fn remote_occupant_stays_through_a_short_outage() {
     assert!(sent[1].contains("code='110'") && sent[2].contains("<subject/>"), "{:#?}", &sent[..3]);
     assert_eq!(texts(&sent), said);
     assert!(!is_out(&mut scene));
+}
+
+/// ejabberd, for example, acknowledges nothing by itself.
+#[test]
+fn answer_to_a_ping_confirms_messages_of_a_room() {
+    let mut scene = Scene::federated(&[A]);
+    scene.sends(A, &join("ann"));
+    configures(&mut scene, A, &[]);
+    scene.arrives(&from_romeo(&join("romeo")));
+    scene.reaches_unmanaged(THERE);
+    while let Some(ping) = scene.sent_unacknowledged().pop() {
+        let id = ping.split_once("id='").unwrap().1.split_once('\'').unwrap().0;
+        scene.arrives(&format!("<iq type='result' id='{id}' from='{THERE}' to='rooms.a.example'/>"));
+    }
+    scene.passes(70);
+    assert_eq!(scene.sent_unacknowledged(), [""; 0]);
+}
+
+#[test]
+fn ended_stay_is_not_repeated_in_the_next() {
+    let (mut scene, link) = room();
+    scene.sends(A, &says("old"));
+    scene.arrives(&from_romeo(&format!("<presence to='{R}/romeo' type='unavailable'/>")));
+    scene.arrives(&from_romeo(
+        &join("romeo").replace("'/></presence>", "'><history maxstanzas='0'/></x></presence>"),
+    ));
+    scene.sends(A, &says("new"));
+    scene.sent_unacknowledged();
+    scene.hears(THERE, lost(link));
+    scene.passes(3);
+    scene.reaches(THERE);
+    let sent = all_sent(&mut scene);
+    assert_eq!(texts(&sent), ["new"]);
+    assert!(sent.concat().contains("code='110'") && !sent.concat().contains("unavailable"), "{sent:#?}");
 }
 
 /// R1: the occupants of a server that is gone must not stay for ever.

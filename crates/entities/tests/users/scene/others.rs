@@ -24,13 +24,22 @@ impl Scene {
 
     /// Completes the connection to this domain that an entity has asked for.
     pub(crate) fn reaches(&mut self, domain: &str) -> PeerLink {
+        self.opens(domain, true)
+    }
+
+    /// The same for a server that does not count stanzas (XEP-0198).
+    pub(crate) fn reaches_unmanaged(&mut self, domain: &str) -> PeerLink {
+        self.opens(domain, false)
+    }
+
+    fn opens(&mut self, domain: &str, is_managed: bool) -> PeerLink {
         let link = match self.orders.as_slice() {
             [PeerOrder::Connect(link, _)] => *link,
             orders => panic!("{orders:?}"),
         };
         self.orders.clear();
         self.peer = Some((Key::Domain(BareJid::parse(domain).unwrap()), link, 0));
-        self.hears(domain, PeerNews::Ready { link, is_managed: true, stanza_bytes_max: None });
+        self.hears(domain, PeerNews::Ready { link, is_managed, stanza_bytes_max: None });
         link
     }
 

@@ -1,0 +1,60 @@
+//! Stanzas that are not repeated after a broken connection, because later ones have replaced them.
+//!
+//! The peer may have handled a stanza without acknowledging it. Most repeats do little harm. But if a client has left a
+//! room and entered again, a repeat of the first `unavailable` would end its new stay, and the messages of its old stay
+//! would arrive in the new one.
+
+use super::link::Item;
+use std::collections::HashSet;
+use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
+
+/// The presence that follows a stanza. It learns the stanzas from the newest to the oldest.
+#[derive(Default)]
+pub(super) struct Later {
+    /// The sender and the recipient of each available presence.
+    available: HashSet<(Jid, Jid)>,
+    /// Rooms, each with a client whose stay has ended, and who has entered again.
+    renewed: HashSet<(BareJid, Jid)>,
+}
+
+impl Later {
+    /// Begins with the stanzas that were never sent.
+    pub(super) fn of<'a>(waiting: impl IntoIterator<Item = &'a Item>) -> Self {
+        let available = waiting.into_iter().filter(|item| is_presence(&item.stanza, PresenceType::Available));
+        let available =
+            available.filter_map(|item| item.stanza.from().cloned().zip(item.stanza.to().cloned()));
+        Self { available: available.collect(), ..Self::default() }
+    }
+
+    /// Learns the next older stanza. Returns true if it must not be repeated.
+    pub(super) fn supersedes(&mut self, item: &Item) -> bool {
+        let stanza = &item.stanza;
+        let ends = stanza.from().cloned().zip(stanza.to().cloned()).filter(|_| item.name.is_none());
+        let Some((from, to)) = ends else { return false };
+        let stay = (from.to_bare(), to.clone());
+        if self.renewed.contains(&stay) {
+            return item.is_groupchat() || stanza.kind() == Kind::Presence;
+        }
+        if is_presence(stanza, PresenceType::Available) {
+            self.available.insert((from, to));
+        } else if is_presence(stanza, PresenceType::Unavailable) && self.available.contains(&(from, to)) {
+            if ends_stay(stanza) {
+                self.renewed.insert(stay);
+            }
+            return true;
+        }
+        false
+    }
+}
+
+fn is_presence(stanza: &Stanza, kind: PresenceType) -> bool {
+    stanza.kind() == Kind::Presence && stanza.presence_type() == kind
+}
+
+/// True if a room's `unavailable` is about its recipient (110), and is no change of the nickname (303, XEP-0045 7.6).
+fn ends_stay(presence: &Stanza) -> bool {
+    let Some(x) = presence.child("x", ns::MUC_USER) else { return false };
+    let has =
+        |code| x.children().any(|it| it.is("status", ns::MUC_USER) && it.attribute("code") == Some(code));
+    has("110") && !has("303")
+}
