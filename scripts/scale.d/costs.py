@@ -1,0 +1,116 @@
+"""The rows that compare the CPU time and memory of this program with those of another."""
+
+import contextlib
+import statistics
+from collections.abc import Iterator
+from typing import Any
+
+from bench import COMPARE, Bench, Failed, clean, cpu_per_operation, faults
+from database import Database
+from deployment import Deployment
+from figures import Figure
+from sizes import Sizes
+
+# isort: split
+import features
+from archives import EjabberdArchived, StentorArchive
+from clusters import StentorCluster, StentorClusterKept
+from pairs import StentorPair
+from rows import Row, cpu, show
+from servers import Stentor, StentorKept
+from services import StentorServices, StentorServicesKept
+
+ORDINARY_RATE = 200
+SLOWER_MAX = 1.1
+# These rows of scripts/compare take minutes to prepare.
+HUGE = {features.HUGE, 2_000}
+
+
+def archived(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
+    def cost(server: Any) -> float:
+        chat = ["--clients", 100, "--sm", "--rate", ORDINARY_RATE // (5 if sizes.is_small else 1), "--settle", 0.5]
+        with server.running():
+            # The first messages pay for loading code and preparing statements.
+            server.load("chat", *chat, "--seconds", sizes.seconds / 5)
+            return cpu_per_operation(clean(server.load("chat", *chat, "--seconds", sizes.seconds)))
+
+    alone = Deployment(bench, Database(bench, ending, {}), 0)
+    # Without contacts, like ejabberd's accounts.
+    alone.seed("--accounts", 100, "--active", 0, "--quiet")
+    ours, theirs = cost(alone), cost(bench.server(EjabberdArchived, 100, ending))
+    yield Figure(f"CPU per archived message at {ORDINARY_RATE} a second, against ejabberd, both on PostgreSQL",
+                 ours / theirs, 1 / 2.5, 1 / 4, f"{ours:,.0f} us against {theirs:,.0f} us, or 1/{theirs / ours:.1f}")
+
+
+def lengths(sizes: Sizes) -> dict[str, float]:
+    """The sizes for the rows of scripts/compare."""
+    seconds = sizes.seconds / 5
+    return {"seconds": seconds, "paced_seconds": seconds, "idle_seconds": seconds, "silence": seconds,
+            "sessions": 110 if sizes.is_small else 2_002, "room": 60 if sizes.is_small else 500}
+
+
+def previous(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
+    for kind in (Stentor, StentorKept):
+        yield from beside(bench, sizes, program, kind, COMPARE["rows"](lengths(sizes)))
+
+
+def previous_cluster(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
+    yield from beside(bench, sizes, program, StentorCluster, COMPARE["rows"](lengths(sizes)))
+    yield from beside(bench, sizes, program, StentorClusterKept, COMPARE["archived_rows"](lengths(sizes)))
+
+
+def previous_features(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
+    size = lengths(sizes)
+    services = [*features.rooms(size), *features.nodes(size)]
+    yield from beside(bench, sizes, program, StentorServices, [*services, *features.web(size)])
+    yield from beside(bench, sizes, program, StentorServicesKept, [row for row in services if is_of_cpu(row)])
+    yield from beside(bench, sizes, program, StentorArchive, features.archives(size))
+    yield from beside(bench, sizes, program, StentorPair, features.federation(size))
+
+
+def is_of_cpu(row: Any) -> bool:
+    return isinstance(row, Row) and row.lines[0][2] is cpu
+
+
+def is_of_memory(row: Any) -> bool:
+    return bool(row.lines[0][1] == "B")
+
+
+def beside(bench: Bench, sizes: Sizes, program: str | None, kind: Any, rows: list[Any]) -> Iterator[Figure]:
+    """Measures rows of scripts/compare with both programs. They run all the time, and get the load in turn."""
+    if not program:
+        raise Failed("name the earlier program by --previous or STENTOR_PREVIOUS")
+    rows = [row for row in rows if isinstance(row, Row) and kind in (row.only or [kind])]
+    rows = [row for row in rows if HUGE.isdisjoint(row.arguments)]
+    # Memory grows only in a server that has done nothing yet.
+    groups = [[row] for row in rows if is_of_memory(row)] or [[]]
+    groups[-1] += [row for row in rows if not is_of_memory(row)]
+    if sizes.is_small:
+        groups = [groups[-1][:2]]
+    accounts = max(int(lengths(sizes)["sessions"]), *map(accounts_of, rows))
+    with contextlib.ExitStack() as ending:
+        new, old = (bench.server(kind, accounts, ending, stentor) for stentor in (bench.stentor, program))
+        for group in groups:
+            with new.running(), old.running():
+                yield from (compared(row, new, old, 1 if is_of_memory(row) else sizes.repeat) for row in group)
+
+
+def accounts_of(row: Any) -> int:
+    return sum(int(row.arguments[row.arguments.index(name) + 1]) for name in ("--first", "--clients")
+               if name in row.arguments)
+
+
+def compared(row: Any, new: Any, old: Any, repeat: int) -> Figure:
+    """Short runs vary. So a row that misses is measured `repeat` times in all, and the medians count."""
+    title, unit, figure = row.lines[0]
+    news: list[float] = []
+    olds: list[float] = []
+    wrong: dict[str, int] = {}
+    while not news or len(news) < repeat and news[0] > SLOWER_MAX * olds[0]:
+        for server, values in ((old, olds), (new, news)):
+            report = server.load(row.scenario, *row.arguments, "--settle", 0.2)
+            values.append(figure(report))
+            wrong |= faults(report) if server is new else {}
+    ours, theirs = statistics.median(news), statistics.median(olds)
+    return Figure(f"{title} ({new.name}), against the earlier program", ours / theirs if theirs > 0 else float("inf"),
+                  SLOWER_MAX, 1, f"{show(ours, unit)} against {show(theirs, unit)}", faults=str(wrong or ""))

@@ -1,0 +1,47 @@
+"""The figures of scripts/scale, each beside what it must reach and what it aims at."""
+
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass
+class Figure:
+    """`detail` has the measurements from which `value` was computed."""
+
+    title: str
+    value: float
+    must: float
+    aim: float
+    detail: str
+    is_more_better: bool = False
+    # What went wrong while it was measured. Then the value does not count.
+    faults: str = ""
+
+    def reaches(self, bound: float) -> bool:
+        return not self.faults and (self.value >= bound if self.is_more_better else self.value <= bound)
+
+    def verdict(self) -> str:
+        return "aim" if self.reaches(self.aim) else "must" if self.reaches(self.must) else "MISSED"
+
+    def __str__(self) -> str:
+        sign = ">=" if self.is_more_better else "<="
+        bounds = f"must {sign} {number(self.must)}, aim {sign} {number(self.aim)}"
+        faults = f"; WRONG: {self.faults}" if self.faults else ""
+        return f"{self.verdict():6} {number(self.value):>7}  {self.title} ({bounds})\n{'':16}{self.detail}{faults}"
+
+
+def number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.2f}".rstrip("0").rstrip(".")
+
+
+def markdown(rows: dict[str, Any]) -> str:
+    """The table of a run, from its JSON."""
+    lines = ["| | measured | must | aim | reached | from |", "|---|---:|---:|---:|---|---|"]
+    for name, row in rows.items():
+        for figure in (Figure(**fields) for fields in row["figures"]):
+            cells = [figure.title, *map(number, (figure.value, figure.must, figure.aim)), figure.verdict().lower()]
+            detail = "; ".join(filter(None, [figure.detail, figure.faults])).replace("|", "\\|").replace("<", "&lt;")
+            lines.append(f"| {' | '.join(cells)} | {detail} |")
+        if row["error"]:
+            lines.append(f"| `{name}` | | | | missed | the measurement failed |")
+    return "\n".join(lines) + "\n"
