@@ -1,0 +1,106 @@
+"""Writes the results of scripts/benchmarks into the manual, between marks in its pages."""
+
+import re
+import textwrap
+from pathlib import Path
+from typing import Any
+
+import chart
+import figures
+import sizing
+
+TITLES = {
+    "ordinary": "CPU per chat message, 200 a second",
+    "flat": "CPU per chat message, flat out",
+    "login": "CPU per login",
+    "presence": "CPU per presence delivered",
+    "memory": "memory per idle client",
+    "web": "CPU per chat message over WebSocket, flat out",
+    "rooms": "CPU per delivery in rooms of 20",
+    "nodes": "CPU per notification of nodes with 20 subscribers",
+    "faults": "lost, duplicated, out of order or refused",
+}
+HEADLINES = ["ordinary", "flat", "login", "memory"]
+# Members are sized by the costs of a cluster.
+SIZED = "Stentor, 3 members"
+
+# The figures of each server, by its name.
+Columns = dict[str, dict[str, float]]
+
+
+def show(name: str, value: float) -> str:
+    if name == "faults":
+        return f"{value:,.0f}"
+    return f"{value / 1e3:,.0f} kB" if name == "memory" else f"{value:,.{1 if value < 10 else 0}f} µs"
+
+
+def table(lines: list[list[str]]) -> str:
+    head, *rest = [f"| {' | '.join(cells)} |\n".replace("|  |", "| |") for cells in lines]
+    return "".join([head, "|---|" + "---:|" * (len(lines[0]) - 1) + "\n", *rest])
+
+
+def comparison(corner: str, columns: Columns, names: list[str]) -> str:
+    names = [name for name in names if all(name in costs for costs in columns.values())]
+    lines = [[TITLES[name], *(show(name, costs[name]) for costs in columns.values())] for name in names]
+    return table([[corner, *columns], *lines])
+
+
+def origin(results: dict[str, Any]) -> str:
+    machine = results["machine"]
+    others = ", ".join(f"{name} {version}" for name, version in results["versions"].items())
+    text = (f"Measured on {machine['date']} with Stentor {results['build']['version']}, {others}. The machine had "
+            f"{machine['cores']} cores ({machine['processor']}), {machine['memory'] / 2**30:.0f} GB of memory, and "
+            f"{machine['system']}.")
+    return textwrap.fill(text, 120) + "\n"
+
+
+def blocks(results: dict[str, Any], scale: dict[str, Any] | None) -> dict[str, dict[str, str]]:
+    """The texts for each page, by the names of their marks."""
+    archiving: Columns = results["archiving"]
+    headline = {f"{name} {results['versions'].get(name, '')}".strip(): archiving[name] for name in list(archiving)[:3]}
+    return {
+        "README.md": {
+            "figures": comparison(f"measured on {results['machine']['cores']} cores", headline, HEADLINES),
+        },
+        "docs/benchmarks.md": {
+            "machine": origin(results),
+            "default settings": comparison("", archiving, list(TITLES)),
+            "in memory": comparison("", results["in_memory"], list(TITLES)),
+            **({"large deployments": large(scale["rows"])} if scale else {}),
+        },
+        "docs/sizing.md": {
+            "needs": table(sizing.computed(archiving[SIZED])),
+            "assumptions": table([["assumed", ""], *map(list, sizing.ASSUMED)]),
+            "costs": table(sizing.measured(archiving[SIZED])),
+        },
+    }
+
+
+def large(rows: dict[str, Any]) -> str:
+    """The many rows that compare two releases say nothing about today's, so they are left out."""
+    return figures.markdown({name: row for name, row in rows.items() if not name.startswith("previous")})
+
+
+def replaced(page: str, name: str, text: str) -> str:
+    marks = rf"(<!-- {name}: made by ./scripts/benchmarks -->\n).*?(<!-- end of {name} -->)"
+    page, count = re.subn(marks, lambda found: found[1] + text + found[2], page, flags=re.DOTALL)
+    if count != 1:
+        raise ValueError(f"the marks of `{name}` are missing")
+    return page
+
+
+def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
+    """Writes all files or none, and returns their names."""
+    files = {}
+    for file, texts in blocks(results, scale).items():
+        files[file] = (root / file).read_text()
+        for name, text in texts.items():
+            files[file] = replaced(files[file], name, text)
+    columns = results["archiving"].items()
+    files["docs/benchmarks.svg"] = chart.svg([
+        (TITLES[name], [(server, costs[name], show(name, costs[name])) for server, costs in columns])
+        for name in HEADLINES
+    ])
+    for file, text in files.items():
+        (root / file).write_text(text)
+    return list(files)
