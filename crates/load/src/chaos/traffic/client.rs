@@ -301,7 +301,8 @@ impl Client {
                 self.connection.send(&presence);
             }
             3 if plan.has(Kind::Logins) => return Some(Absence::Crash),
-            4 if plan.has(Kind::Logins) => return Some(Absence::Logout),
+            // A closed stream finishes its publications, so a repeat would be a new one (`docs/nodes.md`).
+            4 if plan.has(Kind::Logins) && !self.requests.is_publishing() => return Some(Absence::Logout),
             5.. if self.role.is_phone && plan.has(Kind::Sleep) => return Some(Absence::Sleep),
             5.. if plan.has(Kind::Chats) => {
                 self.connection
