@@ -27,6 +27,8 @@ use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
 /// The name of the record, in the collection `state`.
 pub(super) const ROUNDS: &str = "rounds";
+/// The switch of a client that has published on its stream. Only such a client can finish publications.
+const PUBLISHES: &str = "publishes";
 /// Milliseconds after which a round ends, while publications are not finished.
 const TICK: u64 = 30_000;
 /// The ticks after which an answer counts as read. The first may come at once, so these are at least two minutes.
@@ -44,10 +46,6 @@ pub(super) struct Answers {
     since: u64,
     /// Publications that are not finished, the oldest first.
     open: Vec<Publication>,
-    /// True if `open` lacks some, because there were too many.
-    has_forgotten: bool,
-    /// True if `open` may lack some that were sent to the previous user.
-    is_recovered: bool,
     /// True if the record lacks the current round.
     is_changed: bool,
     /// The ticks until all answers count as read.
@@ -96,7 +94,6 @@ impl Answers {
             round,
             since,
             open: open.into_iter().filter_map(read).collect(),
-            is_recovered: true,
             ..Self::default()
         }))
     }
@@ -118,7 +115,7 @@ impl Answers {
     fn finish(&mut self, is_finished: impl Fn(&Publication) -> bool, effects: &mut Effects) {
         self.open.retain(|it| !is_finished(it));
         self.round += 1;
-        (self.since, self.has_forgotten, self.is_recovered) = (self.round, false, false);
+        self.since = self.round;
         if self.open.is_empty() {
             self.ticks = 0;
         }
@@ -138,7 +135,7 @@ impl Answers {
             return Stamp { round: self.round, since: first.since };
         }
         if self.open.len() >= OPEN_MAX {
-            self.forget(0);
+            self.open.remove(0);
         }
         self.open.push(Publication { mark, id, client: Some(client), since: self.since, ticks: None });
         Stamp { round: self.round, since: self.since }
@@ -154,14 +151,9 @@ impl Answers {
         let mut answered =
             self.open.iter().enumerate().filter(|(_, it)| it.ticks.is_some()).map(|(at, _)| at);
         if let Some(oldest) = answered.next().filter(|_| answered.count() >= ANSWERED_MAX) {
-            self.forget(oldest);
+            self.open.remove(oldest);
         }
         true
-    }
-
-    fn forget(&mut self, at: usize) {
-        self.open.remove(at);
-        self.has_forgotten = true;
     }
 
     /// Lets the timer run for so many more ticks.
@@ -186,7 +178,7 @@ impl Answers {
         if self.ticks > 1 {
             return self.keep_ticking(now, self.ticks - 1, effects);
         }
-        (self.ticks, self.has_forgotten, self.is_recovered) = (0, false, false);
+        self.ticks = 0;
         self.store(effects);
     }
 }
@@ -196,7 +188,8 @@ impl User {
     /// request for a form.
     pub(crate) fn asks_node(&mut self, now: Now, index: usize, stanza: &mut Stanza, effects: &mut Effects) {
         let Some(to) = stanza.to().filter(|to| self.hosts.has_nodes(to.domain())) else { return };
-        let (Some(resource), Some(payload)) = (self.resources.get(index), stanza.children().next()) else {
+        let (Some(resource), Some(payload)) = (self.resources.get_mut(index), stanza.children().next())
+        else {
             return;
         };
         // The payload is not parsed here. It does no harm if other requests have these words too.
@@ -216,6 +209,10 @@ impl User {
                 let answers = self.pep.answers.get_or_insert_with(new);
                 let stamp = answers.stamp(mark, Mark::of_texts([id]), client_of(resource), effects);
                 answers.keep_ticking(now, TICKS, effects);
+                if resource.switches.get(PUBLISHES).is_none() {
+                    resource.switches.set(PUBLISHES, Some(""));
+                    resource.show(effects);
+                }
                 stamp.to_element()
             }
             _ => return,
@@ -251,12 +248,7 @@ impl User {
         let has_acknowledged = own().next().is_some()
             && own().all(|it| it.ticks.is_some())
             && resource.management.as_ref().is_some_and(|it| it.queue.is_empty());
-        // A stream that was resumed looks like a new one.
-        let may_be_inherited =
-            answers.is_recovered && resource.management.as_ref().is_some_and(|it| it.is_resumable);
-        let may_have_published =
-            is_inherited || may_be_inherited || answers.has_forgotten || own().next().is_some();
-        if has_acknowledged || is_closed && may_have_published {
+        if resource.switches.get(PUBLISHES).is_some() && (has_acknowledged || is_closed) {
             answers.finish(is_own, effects);
         }
     }

@@ -152,6 +152,22 @@ fn other_device_does_not_finish_a_publication() {
     assert_eq!(publishes_reading(&mut scene, ""), first);
 }
 
+/// After a crash, the account does not know which of its clients has sent which publication.
+#[test]
+fn reading_device_finishes_nothing_after_a_crash() {
+    const OTHER: &str = "hamlet@a.example/other";
+    let mut scene = with_node(&[]);
+    scene.connects(OTHER);
+    let first = publishes_reading(&mut scene, "");
+    scene.reloads(HAMLET);
+    scene.closes(OTHER);
+    assert_eq!(publishes_reading(&mut scene, ""), first);
+    scene.reloads(HAMLET);
+    scene.closes(HAMLET);
+    scene.connects(HAMLET);
+    assert_ne!(publishes_reading(&mut scene, ""), first);
+}
+
 /// The device has one id for all requests, and neither closes its stream nor acknowledges anything.
 #[test]
 fn device_without_acknowledgements_keeps_its_readings() {
