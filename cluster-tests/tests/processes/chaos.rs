@@ -16,11 +16,6 @@ use tempfile::TempDir;
 type Result<T = ()> = std::result::Result<T, String>;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chaos");
-/// For `./scripts/test --all`. It fails now and then, for a reason that is not known. `federation` is left out: a
-/// fault can still throw somebody out of a room of the other server.
-const MIXED: &str = "--traffic chats,rooms,private,reentry,nodes,sleep,logins,component,web";
-/// For the gate, until [`MIXED`] passes every time.
-const CHATS: &str = "--traffic chats --fault kill";
 /// It only stops tests that would hang.
 const DEADLINE: Duration = Duration::from_secs(120);
 
@@ -50,9 +45,7 @@ fn left_in(folder: &Path) -> Vec<String> {
 fn short_run_keeps_the_promise() -> Result {
     let _turn = crate::turn::wait(module_path!());
     let report = tempfile::tempdir().map_err(|e| e.to_string())?;
-    let kinds = if std::env::var_os("STENTOR_FULL").is_some() { MIXED } else { CHATS };
-    let (mut command, folder) =
-        chaos(&format!("--seed 1 --minutes 0.75 --clients 16 --rate 60 {kinds} --json --report"))?;
+    let (mut command, folder) = chaos("--seed 1 --minutes 0.75 --clients 16 --rate 60 --json --report")?;
     let output = command.arg(report.path()).output().map_err(|e| e.to_string())?;
     let said = String::from_utf8_lossy(&output.stderr);
     let verdict: Value = serde_json::from_slice(&output.stdout).map_err(|e| format!("{e}: {said}"))?;
