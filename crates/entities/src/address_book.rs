@@ -3,6 +3,7 @@
 
 use crate::Hosts;
 use crate::pubsub::model::address;
+use crate::pubsub::service::parts;
 use stentor_engine::{Effects, Event, Key, Reply};
 use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError};
 
@@ -78,11 +79,12 @@ impl Hosts {
     }
 
     /// The entity that handles this stanza. `key` answers for the stanza's address. At a publish-subscribe service,
-    /// the node that the stanza names handles it.
+    /// the node or the part that the stanza names handles it.
     pub(crate) fn named_in(&self, stanza: &Stanza, key: Key) -> Key {
         match &key {
             Key::Service(service) if self.has_nodes(service.domain()) => {
-                address::named_in(service, stanza).map_or(key, Key::Node)
+                let part = || parts::key(service, parts::named_in(stanza));
+                address::named_in(service, stanza).map_or_else(part, Key::Node)
             }
             _ => key,
         }

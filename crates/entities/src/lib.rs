@@ -8,6 +8,7 @@ mod address_book;
 mod archive;
 mod archived;
 mod component;
+mod directory;
 mod host;
 mod incoming;
 mod internal;

@@ -10,23 +10,16 @@ use stentor_xmpp::Condition;
 
 /// One record for each sender, with its last decided forward.
 pub(crate) const SEEN: Collection = Collection("seen");
-/// Senders whose last forward is remembered, unless the entity has many more senders ([`Mail::remember`]).
+/// Senders whose last forward is remembered.
 const SENDERS_MAX: usize = 10_000;
 /// The number of refusals that are remembered for one sender. An account can have fewer messages under way, so it
 /// never asks again about older ones.
 const REFUSED_MAX: usize = 2_048;
 
 /// The last decided forward of each sender.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Seen {
     last: HashMap<Key, Last>,
-    senders_max: usize,
-}
-
-impl Default for Seen {
-    fn default() -> Self {
-        Self { last: HashMap::new(), senders_max: SENDERS_MAX }
-    }
 }
 
 /// The last decided forward of a sender. Forwards with smaller ids were decided before it.
@@ -55,10 +48,9 @@ pub(crate) fn newest_of_oldest(mut ids: Vec<u64>) -> u64 {
 }
 
 impl Mail {
-    /// Remembers the last forward of so many senders.
-    pub(crate) fn remember(mut self, senders_max: usize) -> Self {
-        self.seen.senders_max = senders_max;
-        self
+    /// Drops all senders from memory, for an entity that reads their records when it needs them.
+    pub(crate) fn unload_seen(&mut self) {
+        self.seen.last.clear();
     }
 
     /// Restores a record of [`SEEN`].
@@ -94,7 +86,19 @@ impl Mail {
         outcome: Outcome,
         effects: &mut Effects,
     ) {
-        if self.seen.last.len() >= self.seen.senders_max && !self.seen.last.contains_key(&name.sender) {
+        self.record_outcome(&name, previous, &outcome, effects);
+        self.confirm(name, outcome, effects);
+    }
+
+    /// Only stores the outcome.
+    pub(crate) fn record_outcome(
+        &mut self,
+        name: &ForwardName,
+        previous: Option<LogId>,
+        outcome: &Outcome,
+        effects: &mut Effects,
+    ) {
+        if self.seen.last.len() >= SENDERS_MAX && !self.seen.last.contains_key(&name.sender) {
             for oldest in self.seen.forget_oldest() {
                 effects.delete(SEEN, oldest.jid().as_str());
             }
@@ -105,7 +109,7 @@ impl Mail {
         if previous.is_none() {
             last.refused.clear();
         }
-        if let Outcome::Refused(error) = &outcome {
+        if let Outcome::Refused(error) = outcome {
             // This record is written with each message. Without a limit it would grow for a sender that always has
             // messages under way.
             let excess = (last.refused.len() + 1).saturating_sub(REFUSED_MAX);
@@ -115,7 +119,6 @@ impl Mail {
         if let Ok(value) = serde_json::to_vec(last) {
             effects.put(SEEN, name.sender.jid().as_str(), value);
         }
-        self.confirm(name, outcome, effects);
     }
 
     /// Sends the outcome of a forward to its sender.

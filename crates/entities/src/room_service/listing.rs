@@ -1,7 +1,12 @@
 //! The report of a room to its service, sent by mail: `<listing xmlns='urn:stentor:rooms:1'/>` with the service's
 //! record as text. It is empty if the room has ended.
 
+use super::finder::{RANKED, rank};
+use super::words::{self, WORDS};
+use crate::directory::Listed;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use stentor_engine::Collection;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns::STENTOR_ROOMS as NS;
 use stentor_xmpp::{BareJid, MessageType, Stanza};
@@ -23,7 +28,29 @@ pub(crate) struct Listing {
     pub users: usize,
 }
 
+/// The part of an address before the `@`. A text without one is returned whole.
+pub(super) fn localpart(room: &str) -> &str {
+    room.split('@').next().unwrap_or_default()
+}
+
+impl Listed for Listing {
+    fn is_public(&self) -> bool {
+        self.is_public
+    }
+
+    fn indexes(&self, room: &str) -> BTreeMap<(Collection, String), String> {
+        let words =
+            words::of(room, self).into_iter().map(|word| ((WORDS, format!("{word} {room}")), String::new()));
+        words.chain([((RANKED, rank(room, self)), serde_json::json!(self).to_string())]).collect()
+    }
+}
+
 impl Listing {
+    /// The name of the room. If it has none, its localpart.
+    pub(super) fn name_or<'a>(&'a self, room: &'a str) -> &'a str {
+        if self.name.is_empty() { localpart(room) } else { &self.name }
+    }
+
     /// The report to the service. `None` if the room has ended.
     pub(crate) fn to_stanza(listing: Option<&Self>, room: &BareJid, service: &BareJid) -> Stanza {
         let text = listing.map(|listing| serde_json::json!(listing).to_string()).unwrap_or_default();

@@ -1,11 +1,14 @@
 //! XEP-0433 Extended Channel Search, version 0.1.0: finds public rooms of this service by words in their names,
 //! descriptions and addresses. The number of people in a room may be some minutes old.
+//!
+//! This file has the requests and the answers. [`super::finder`] reads the directory.
 
-use super::{Listing, RoomService};
+use super::Listing;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
 use crate::stanza::xep_0059_paging::{Page, set};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, ErrorType, StanzaError, ns::CHANNEL_SEARCH as NS};
+use stentor_xmpp::ns::{CHANNEL_SEARCH as NS, RESULT_SETS};
+use stentor_xmpp::{Condition, ErrorType, StanzaError};
 
 const PARAMETERS: &str = "urn:xmpp:channel-search:0:search-params";
 const BY_ADDRESS: &str = "{urn:xmpp:channel-search:0:order}address";
@@ -16,53 +19,28 @@ const MUC: &str = "xep-0045";
 const PAGE_MAX: usize = 100;
 /// Words of one search.
 const WORDS_MAX: usize = 16;
+/// 4.2.2.4: the condition of a search that is refused because too many wait.
+pub(super) const RATE_LIMIT: &str = "<rate-limit xmlns='urn:xmpp:channel-search:0:error' retry-after='5'/>";
 
-/// The criteria of a search.
-struct Wanted {
+/// A request to search.
+#[derive(Debug)]
+pub(super) struct Search {
     /// In lower case. A room must match all of them. Without words, all rooms match.
-    words: Vec<String>,
+    pub words: Vec<String>,
     in_name: bool,
     in_description: bool,
     in_address: bool,
+    /// True if rooms with more people come first. If not, they are ordered by address.
+    pub is_by_users: bool,
+    /// False if it asks only for other kinds of channels.
+    pub is_for_rooms: bool,
+    pub page: Page<Box<str>>,
 }
 
-impl RoomService {
-    /// 4.2: answers a request without a form with the possible fields, and one with a form with the rooms that match.
-    pub(super) fn search(&self, payload: &Element) -> Result<Element, StanzaError> {
-        let Some(form) = Submitted::within(payload.root()) else { return Ok(template()) };
-        let wanted = Wanted::read(&form)?;
-        let is_by_users = match form.value("key").unwrap_or(BY_USERS) {
-            BY_USERS => true,
-            BY_ADDRESS => false,
-            _ => return Err(refusal(Condition::FeatureNotImplemented, "invalid-sort-key")),
-        };
-        let is_of_ours =
-            form.values("types").is_none_or(|types| types.is_empty() || types.iter().any(|kind| kind == MUC));
-        let mut found: Vec<(&BareJid, &Listing)> = self.rooms.iter().collect();
-        found.retain(|(room, listing)| is_of_ours && listing.is_public && wanted.fits(room, listing));
-        if is_by_users {
-            found.sort_by_key(|(_, listing)| std::cmp::Reverse(listing.users));
-        }
-        let place = |room: &str| {
-            found.iter().position(|(found, _)| found.as_str() == room).ok_or(Condition::ItemNotFound)
-        };
-        let set_asked = payload.child("set", stentor_xmpp::ns::RESULT_SETS);
-        let page = Page::parse(set_asked, PAGE_MAX, place)?;
-        let (first, end) = (page.after.map_or(0, |after| after + 1), page.before.unwrap_or(found.len()));
-        let range = match page.is_backward {
-            true => end.saturating_sub(page.max)..end,
-            false => first..end.min(first + page.max),
-        };
-        let shown = found.get(range).unwrap_or_default();
-        let result = shown.iter().fold(ElementBuilder::new("result", NS), item);
-        let address = |(room, _): &(&BareJid, &Listing)| room.to_string();
-        let edges = shown.first().map(address).zip(shown.last().map(address));
-        Ok(result.child(set(edges, Some(found.len())).root()).build())
-    }
-}
-
-impl Wanted {
-    fn read(form: &Submitted) -> Result<Self, StanzaError> {
+impl Search {
+    /// 4.2: reads a request. `None` if it has no form, and so asks for the [`template`].
+    pub(super) fn read(payload: &Element) -> Result<Option<Self>, StanzaError> {
+        let Some(form) = Submitted::within(payload.root()) else { return Ok(None) };
         let flag = |name| form.value(name).and_then(boolean);
         let given = form.value("q").filter(|text| !text.is_empty());
         let text = given.map(str::trim).filter(|text| !text.is_empty());
@@ -81,20 +59,31 @@ impl Wanted {
             }
             (text, _) => text.unwrap_or_default().split_whitespace().map(str::to_lowercase).collect(),
         };
-        Ok(Self {
+        let is_by_users = match form.value("key").unwrap_or(BY_USERS) {
+            BY_USERS => true,
+            BY_ADDRESS => false,
+            _ => return Err(refusal(Condition::FeatureNotImplemented, "invalid-sort-key")),
+        };
+        let is_for_rooms =
+            form.values("types").is_none_or(|types| types.is_empty() || types.iter().any(|kind| kind == MUC));
+        Ok(Some(Self {
             words,
             in_name: flag("sinname").unwrap_or(true),
             in_description: flag("sindescription").unwrap_or(true),
             // The table of the specification has another name for this field than the example.
             in_address: flag("sinaddress").or(flag("sinaddr")).unwrap_or(true),
-        })
+            is_by_users,
+            is_for_rooms,
+            page: Page::parse(payload.child("set", RESULT_SETS), PAGE_MAX, |id| Ok(id.into()))?,
+        }))
     }
 
-    fn fits(&self, room: &BareJid, listing: &Listing) -> bool {
+    /// True if the room has all the words.
+    pub(super) fn fits(&self, room: &str, listing: &Listing) -> bool {
         let places = [
             (self.in_name, listing.name.as_str()),
             (self.in_description, listing.description.as_str()),
-            (self.in_address, room.as_str()),
+            (self.in_address, room),
         ];
         let places = places.into_iter().filter(|(is_searched, _)| *is_searched);
         let places: Vec<String> = places.map(|(_, text)| text.to_lowercase()).collect();
@@ -102,15 +91,25 @@ impl Wanted {
     }
 }
 
-fn item(result: ElementBuilder, (room, listing): &(&BareJid, &Listing)) -> ElementBuilder {
-    let mut item = result.open("item", NS).attr("address", room.as_str());
+/// 4.2.2.1: the answer with these rooms, and the description of their page.
+pub(super) fn result<'a>(rooms: impl Iterator<Item = (&'a str, &'a Listing)>, set: &Element) -> Element {
+    rooms.fold(ElementBuilder::new("result", NS), item).child(set.root()).build()
+}
+
+/// The answer without rooms.
+pub(super) fn nothing() -> Element {
+    result(std::iter::empty(), &set(None, Some(0)))
+}
+
+fn item(result: ElementBuilder, (room, listing): (&str, &Listing)) -> ElementBuilder {
+    let mut item = result.open("item", NS).attr("address", room);
     let mode = if listing.is_non_anonymous {
         "{urn:xmpp:channel-search:0:anonymity}none"
     } else {
         "muc_semianonymous"
     };
     let texts = [
-        ("name", if listing.name.is_empty() { room.local().unwrap_or_default() } else { &listing.name }),
+        ("name", listing.name_or(room)),
         ("description", &listing.description),
         ("language", &listing.language),
         ("service-type", MUC),
@@ -127,7 +126,7 @@ fn item(result: ElementBuilder, (room, listing): &(&BareJid, &Listing)) -> Eleme
 }
 
 /// 4.2.1: all fields with their defaults.
-fn template() -> Element {
+pub(super) fn template() -> Element {
     let flag = |name, label| Field { name, kind: "boolean", label, values: vec!["true"], ..Field::default() };
     let fields = [
         Field { name: "q", kind: "text-single", label: "Search for", ..Field::default() },

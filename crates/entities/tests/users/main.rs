@@ -18,6 +18,7 @@ mod components;
 mod counting;
 mod delegation;
 mod delivery;
+mod directories;
 mod errors;
 mod guests;
 mod incoming;

@@ -61,12 +61,31 @@ fn uses(mut server: Server) {
     let list = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
     has(&ask(&mut alice, "get", NODES, list), &["News", "orders", "brief"]);
     has(&ask(&mut alice, "get", "rooms.example.org", list), &["The Hall", "yard@"]);
+    directories(&mut alice);
 
     let figures = figures(server.http.unwrap());
     let unreadable = figures.iter().filter(|(name, _)| name.starts_with("stentor_store_unreadable_total"));
     assert_eq!(unreadable.map(|(_, count)| *count).reduce(f64::max), Some(0.0), "{:#?}", server.log());
     server.signal(Signal::TERM);
     assert_eq!(server.ended(), Some(0));
+}
+
+/// The services have built their indexes, and a person's list has earlier and new nodes.
+fn directories(alice: &mut Client) {
+    let page = "<set xmlns='http://jabber.org/protocol/rsm'><max>1</max><before/></set>";
+    let last = format!("<query xmlns='http://jabber.org/protocol/disco#items'>{page}</query>");
+    let form = "<x xmlns='jabber:x:data' type='submit'><field var='q'><value>for all</value></field></x>";
+    let search = format!("<search xmlns='urn:xmpp:channel-search:0:search'>{form}</search>");
+    let pubsub = |inner| format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{inner}</pubsub>");
+    for (kind, to, payload, expected) in [
+        ("get", "rooms.example.org", &last, &["yard@", "<count>"][..]),
+        ("get", "rooms.example.org", &search, &[HALL]),
+        ("set", NODES, &pubsub("<create node='added'/>"), &["type='result'"]),
+        ("get", NODES, &last, &["orders", "<count>4</count>"]),
+        ("get", NODES, &pubsub("<affiliations/>"), &["News", "added", "orders"]),
+    ] {
+        has(&ask(alice, kind, to, payload), expected);
+    }
 }
 
 fn accounts(server: &Server, alice: &mut Client) {

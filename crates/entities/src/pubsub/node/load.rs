@@ -1,5 +1,6 @@
 //! Creating, loading and deleting a node.
 
+use super::expiry::DUE;
 use super::items::{Head, Items};
 use super::subscribers::{SUBSCRIBERS_MAX, Subscribers};
 use super::{NODE, SUBSCRIBERS, ServiceNode};
@@ -43,13 +44,16 @@ pub(super) struct Founded {
     pub at: u64,
     /// The bare JID of the creator.
     pub by: Box<str>,
+    /// False for a node from before services had parts.
+    #[serde(default)]
+    has_parts: bool,
 }
 
 /// The questions to the store before the first event.
 pub(super) fn queries() -> Vec<Query> {
     let all = |collection, limit| Query::Records { collection, after: None, limit };
     vec![
-        all(NODE, 2),
+        all(NODE, 3),
         all(ITEMS, ITEMS_MAX),
         all(SUBSCRIBERS, SUBSCRIBERS_MAX as u32),
         all(SEEN, SEEN_READ),
@@ -77,6 +81,10 @@ impl ServiceNode {
         self.mail.recover_tail(tail);
         let record = |name| node.iter().find(|record| &*record.key == name);
         self.founded = record("founded").and_then(|record| stored::read(&record.value));
+        self.has_parts = self.founded.as_ref().is_none_or(|founded| founded.has_parts);
+        if let Some(due) = record(DUE) {
+            self.expiry.recover(&due.value);
+        }
         if let Some(node) = record("node").and_then(|record| Node::parse(&record.value)) {
             self.node = node;
         }
@@ -118,7 +126,8 @@ impl ServiceNode {
         self.node = Node::new(config);
         self.node.affiliate(who.as_str(), Some(Affiliation::Owner))?;
         self.mail.begin_at(now.unix);
-        let founded = Founded { v: 1, at: now.unix, by: who.as_str().into() };
+        let founded = Founded { v: 1, at: now.unix, by: who.as_str().into(), has_parts: true };
+        self.has_parts = true;
         effects.put(NODE, "founded", serde_json::json!(founded).to_string());
         self.founded = Some(founded);
         self.put_node(effects);
@@ -156,6 +165,7 @@ impl ServiceNode {
         self.node = Node::new(defaults());
         self.list(now, effects);
         self.index(now, people, effects);
+        self.cancel_expiry(now, effects);
     }
 
     /// Removes all items.

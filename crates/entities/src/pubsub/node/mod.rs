@@ -10,6 +10,7 @@
 
 mod access;
 mod affiliations;
+mod expiry;
 mod following;
 mod items;
 mod load;
@@ -26,8 +27,10 @@ mod subscribe;
 mod subscribers;
 
 use super::model::{Affiliation, Node, address};
+use super::service::{parts, reports};
 use crate::Hosts;
 use crate::mail::{Mail, REPEAT};
+use expiry::Expiry;
 use items::Items;
 use load::Founded;
 use rates::Rates;
@@ -47,7 +50,7 @@ pub(crate) use people::People;
 pub(crate) use repeats::Stamp;
 pub(crate) use subscribers::default_options;
 
-/// Single records: the creation of the node, and the node itself.
+/// Single records: the creation of the node, the node itself, and the time at which it is woken.
 const NODE: Collection = Collection("node");
 /// One record for each subscription, by the subscribed address.
 const SUBSCRIBERS: Collection = Collection("subscribers");
@@ -81,8 +84,9 @@ pub struct ServiceNode {
     /// The number of notifications since it was loaded.
     events: u64,
     is_settle_due: bool,
-    /// When to look for expired items next, on the monotonic clock.
-    expiry_due: Option<u64>,
+    expiry: Expiry,
+    /// True if the node reports people to the parts of its service, and not to the service itself.
+    has_parts: bool,
     /// The store could not be read, so the node decides nothing.
     is_unreadable: bool,
 }
@@ -106,7 +110,8 @@ impl Entity for ServiceNode {
             relations: Relations::default(),
             events: 0,
             is_settle_due: false,
-            expiry_due: None,
+            expiry: Expiry::default(),
+            has_parts: true,
             is_unreadable: false,
             key,
         };
@@ -120,6 +125,9 @@ impl Entity for ServiceNode {
     fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
         if self.is_unreadable {
             return self.hosts.decline(event, effects);
+        }
+        if matches!(event, Event::Forward(_) | Event::Relay(_) | Event::Command(..)) {
+            self.expire(now, effects);
         }
         match event {
             Event::Forward(forward) => self.forwarded(now, forward, effects),
@@ -201,9 +209,7 @@ impl ServiceNode {
         match stanza.kind() {
             Kind::Iq => self.asked(now, stanza, effects),
             Kind::Message if stanza.from().is_some_and(|from| from.as_str() == self.service.as_str()) => {
-                let removed = stanza.child("removed", ns::STENTOR_NODES);
-                let who = removed.and_then(|removed| BareJid::parse(removed.attribute("jid")?).ok());
-                who.into_iter().for_each(|who| self.account_removed(now, &who, effects));
+                self.obey_service(now, stanza, effects);
             }
             Kind::Message if !stanza.is_error() => {
                 let reply = self.approve(now, stanza, effects).err();
@@ -219,6 +225,23 @@ impl ServiceNode {
                     self.bounced(now, from, &error, effects);
                 }
             }
+        }
+    }
+
+    /// Handles a message of the service, or of one of its parts. Each gets a report as its answer.
+    fn obey_service(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if let Some(at) = reports::woken_at(stanza) {
+            return self.report_due(now, Some(at), effects);
+        }
+        let removed = stanza.child("removed", ns::STENTOR_NODES);
+        let Some(who) = removed.and_then(|removed| BareJid::parse(removed.attribute("jid")?).ok()) else {
+            return;
+        };
+        self.account_removed(now, &who, effects);
+        // An earlier node of this name may have reported elsewhere.
+        let asker = parts::named_in(stanza);
+        if asker != self.part_of(&who) {
+            self.tell_service(now, asker, &reports::people(&[self.person(who)]), effects);
         }
     }
 

@@ -6,7 +6,9 @@ use super::subscribers::Subscription;
 use super::{ServiceNode, timer};
 use crate::UserLimits;
 use crate::pubsub::model::{Access, Refusal, event};
+use crate::pubsub::service::parts;
 use crate::pubsub::service::reports::{self, Person};
+use std::collections::BTreeMap;
 use stentor_engine::{Confirm, Effects, Event, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, ErrorType, Jid, MessageType, Stanza, StanzaError, ns};
@@ -202,13 +204,8 @@ impl ServiceNode {
     pub(super) fn list(&mut self, now: Now, effects: &mut Effects) {
         let is_public = self.node.config.access() != Access::Whitelist;
         let founder = self.founded.as_ref().map(|founded| &*founded.by);
-        let listing = reports::listing(
-            founder,
-            self.node.config.title(),
-            is_public,
-            self.node.config.expiry().is_some(),
-        );
-        self.tell_service(now, &listing, effects);
+        let listing = reports::listing(founder, self.node.config.title(), is_public);
+        self.tell_service(now, None, &listing, effects);
     }
 
     /// Reports to the service the affiliations and subscriptions of these people.
@@ -222,24 +219,45 @@ impl ServiceNode {
         if self.node.config.sends_last_on_presence() {
             self.tell_accounts(now, people.clone(), effects);
         }
-        let people: Vec<Person> = people.into_iter().map(|who| self.person(who)).collect();
-        for people in people.chunks(PEOPLE_MAX) {
-            self.tell_service(now, &reports::people(people), effects);
+        let mut by_part: BTreeMap<Option<u16>, Vec<Person>> = BTreeMap::new();
+        for who in people {
+            by_part.entry(self.part_of(&who)).or_default().push(self.person(who));
+        }
+        for (part, people) in by_part {
+            for people in people.chunks(PEOPLE_MAX) {
+                self.tell_service(now, part, &reports::people(people), effects);
+            }
         }
     }
 
-    fn person(&self, jid: BareJid) -> Person {
+    /// The part of the service to which the node reports this person.
+    pub(super) fn part_of(&self, who: &BareJid) -> Option<u16> {
+        self.has_parts.then(|| parts::of(who))
+    }
+
+    /// A person's affiliation and subscriptions.
+    pub(super) fn person(&self, jid: BareJid) -> Person {
         let subscriptions = self.subscribers.of(&jid);
         let subscriptions = subscriptions.map(|(jid, it)| (jid.as_str().into(), it.state().into())).collect();
         let affiliation = self.node.affiliation(jid.as_str()).filter(|_| self.founded.is_some());
         Person { affiliation: affiliation.map(|affiliation| affiliation.name().into()), subscriptions, jid }
     }
 
-    fn tell_service(&mut self, now: Now, content: &Element, effects: &mut Effects) {
+    /// Sends a report to the service, or to one of its parts.
+    pub(super) fn tell_service(
+        &mut self,
+        now: Now,
+        part: Option<u16>,
+        content: &Element,
+        effects: &mut Effects,
+    ) {
         let mut stanza = Stanza::message(MessageType::Normal);
         stanza.set_from(Some(self.key.jid().to_jid()));
         stanza.set_to(Some(self.address()));
         stanza.push(content);
-        self.mail.post(now, Key::Service(self.service.clone()), stanza, effects);
+        if let Some(part) = part {
+            stanza.push(&parts::element(part));
+        }
+        self.mail.post(now, parts::key(&self.service, part), stanza, effects);
     }
 }

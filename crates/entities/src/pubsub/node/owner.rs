@@ -56,8 +56,7 @@ impl ServiceNode {
         }
         self.put_node(effects);
         let config = &self.node.config;
-        let listed =
-            |config: &Config| (config.access(), config.title().to_owned(), config.expiry().is_some());
+        let listed = |config: &Config| (config.access(), config.title().to_owned());
         let is_followed = config.sends_last_on_presence();
         if listed(&before) != listed(config) {
             self.list(request.now, effects);

@@ -1,9 +1,9 @@
-//! Publishing, retracting and expiry of items (XEP-0060 7, 8.5).
+//! Publishing and retracting items (XEP-0060 7, 8.5).
 
+use super::ServiceNode;
 use super::items::Head;
 use super::repeats::Stamp;
 use super::requests::{Answer, Answered, Request};
-use super::{ServiceNode, timer};
 use crate::mail::Mark;
 use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
 use crate::pubsub::model::{Affiliation, BYTES_MAX, Home, Refusal, event};
@@ -13,10 +13,6 @@ use stentor_xml::{ElementBuilder, Node as Xml};
 use stentor_xmpp::ns;
 
 const PUBLISH_OPTIONS: &str = "http://jabber.org/protocol/pubsub#publish-options";
-/// The shortest and the longest time in milliseconds between two searches for expired items.
-const EXPIRE_EVERY: (u64, u64) = (1_000, 3_600_000);
-/// The milliseconds by which clocks and timers may differ.
-const EXPIRE_EARLY: u64 = 100;
 /// An item in a publication: its id, if the publisher gave one, and its payload.
 type Given = (Option<Box<str>>, Box<str>);
 
@@ -141,11 +137,12 @@ impl ServiceNode {
         if !dropped.is_empty() && self.node.config.retracts_oldest() {
             self.notify(now, &event::retracted(&self.name, dropped.iter().map(AsRef::as_ref)), effects);
         }
-        self.expire_later(now, effects);
+        self.expire(now, effects);
         Ok(())
     }
 
-    fn drop_oldest(&mut self, effects: &mut Effects) -> Option<Box<str>> {
+    /// Removes the oldest item, and returns its id.
+    pub(super) fn drop_oldest(&mut self, effects: &mut Effects) -> Option<Box<str>> {
         let id = self.items.oldest()?.id.clone();
         self.drop_item(&id, effects);
         Some(id)
@@ -191,42 +188,9 @@ impl ServiceNode {
         Ok(Answer::Done)
     }
 
-    /// Removes expired items. Subscribers are not notified, since they could know the time (8.2,
-    /// `pubsub#item_expire`).
-    pub(super) fn expire(&mut self, now: Now, effects: &mut Effects) {
-        let Some(expiry) = self.node.config.expiry() else { return };
-        while self.items.oldest().is_some_and(|head| head.at.saturating_add(expiry) <= now.unix) {
-            self.drop_oldest(effects);
-        }
-        self.expire_later(now, effects);
-    }
-
-    /// The timer for expired items has run out. A timer that was set before the entity was reloaded expires at
-    /// another time, and is ignored. Otherwise, each reload would add one more timer.
-    pub(super) fn expiry_runs_out(&mut self, now: Now, effects: &mut Effects) {
-        if self.expiry_due.take_if(|due| *due <= now.monotonic + EXPIRE_EARLY).is_some() {
-            self.expire(now, effects);
-        }
-    }
-
-    /// Sets the timer for the time when the oldest item expires.
-    fn expire_later(&mut self, now: Now, effects: &mut Effects) {
-        let oldest = self.items.oldest().filter(|_| self.expiry_due.is_none());
-        if let Some((expiry, oldest)) = self.node.config.expiry().zip(oldest) {
-            let left = oldest.at.saturating_add(expiry).saturating_sub(now.unix);
-            // The node sets a timer each time that it is loaded, and cannot remove the earlier ones. So all of them
-            // expire at the same time of the hour. Then only the first one loads the node, and the others end.
-            let age = self.founded.as_ref().map_or(0, |founded| now.unix.saturating_sub(founded.at));
-            let wait = left.min(EXPIRE_EVERY.1 - age % EXPIRE_EVERY.1).max(EXPIRE_EVERY.0);
-            self.expiry_due = Some(now.monotonic + wait);
-            effects.timer(wait, timer::EXPIRE);
-        }
-    }
-
     /// Removes the oldest items, if the configuration has become smaller.
     pub(super) fn shrink(&mut self, now: Now, effects: &mut Effects) {
-        // The items may now expire at other times.
-        self.expiry_due = None;
+        self.expiry.forget_timer();
         while self.items.len() > self.node.config.items_max() {
             self.drop_oldest(effects);
         }

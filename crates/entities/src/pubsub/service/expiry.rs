@@ -1,96 +1,155 @@
-//! Deletes expired items at nodes that nobody uses. A loaded node deletes its expired items itself. For the others,
-//! the service loads each node that has items with an expiry time once a day, a few at a time.
+//! Wakes nodes whose items expire, so that those are deleted even if nobody uses the node.
+//!
+//! A node reports when it wants to be woken. The service has a record for that, ordered by time, and reads only the
+//! records that are due. A woken node reports its next time, and that report removes the record. If a node does not
+//! answer, the next run wakes it again.
 
-use super::NodeService;
-use crate::pubsub::model::address;
-use crate::stored;
-use core::ops::Bound;
-use serde_json::{Value, json};
-use stentor_engine::{Append, Collection, Effects, Event, Key, LogId, Now, Record, Rows};
-use stentor_xmpp::{PresenceType, Stanza};
+use super::reports::{self, Due};
+use super::{NodeService, question, timer};
+use crate::directory::{self, between, following};
+use std::collections::BTreeSet;
+use stentor_engine::{Collection, Effects, Now, Rows};
 
-/// The record with the time of the last run.
-pub(super) const SWEPT: Collection = Collection("swept");
-/// The token of the timer for this work.
-pub(super) const TIMER: u64 = 0;
-/// The number of nodes that are loaded at once, and the milliseconds until the next ones.
-const NODES: usize = 10;
-const PAUSE: u64 = 1_000;
-const DAY: u64 = 24 * 3_600 * 1_000;
+/// An empty record for each node that wants to be woken. Its name is the time, a space, and the name of the node.
+const DUE: Collection = Collection("due");
+/// The number of nodes that are woken at once. The next ones follow when these have answered.
+const PORTION: usize = 64;
+/// Milliseconds that a portion has for its answers.
+const ANSWER_TIME: u64 = 5_000;
+/// Milliseconds between the end of a run that has woken nodes, or has failed, and the next one.
+const PAUSE: u64 = 60_000;
+/// The longest wait in milliseconds. The clock may be set meanwhile.
+const WAIT_MAX: u64 = 3_600_000;
 
-/// The progress of the current run.
+/// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Sweeping {
-    /// When the run continues, on the monotonic clock. A timer that was set before the entity was reloaded expires at
-    /// another time, and is ignored.
-    due: Option<u64>,
-    /// The node that was loaded last in the current run.
-    last: Option<Box<str>>,
-    /// When the last run was finished, in milliseconds since 1970 UTC.
-    done: u64,
+pub(super) struct Expiry {
+    stage: Stage,
+    /// The next run must begin by this time, in milliseconds since 1970 UTC.
+    next: Option<u64>,
+    /// The number of timers that were set. Only the last one counts.
+    timers: u64,
 }
 
-impl Sweeping {
-    /// Takes up the record.
-    pub(super) fn recover(rows: &Rows) -> Self {
-        let Rows::Records(records) = rows else { return Self::default() };
-        let read = |record: &Record| stored::read::<Value>(&record.value)?.get("at")?.as_u64();
-        Self { done: records.first().and_then(read).unwrap_or(0), ..Self::default() }
+#[derive(Debug, Default)]
+enum Stage {
+    /// No run is under way.
+    #[default]
+    Resting,
+    /// The store is asked for the next portion.
+    Reading,
+    /// The nodes of a portion were woken.
+    Waking {
+        /// The name of the portion's last record.
+        last: Box<str>,
+        /// The names of the records whose nodes have not answered.
+        open: BTreeSet<Box<str>>,
+    },
+}
+
+impl Expiry {
+    /// True if no node wants to be woken. Otherwise the service stays loaded, so that it has only one timer.
+    pub(super) fn is_empty(&self) -> bool {
+        matches!(self.stage, Stage::Resting) && self.next.is_none()
     }
 
-    /// True if the current run has more nodes to load.
-    pub(super) fn is_under_way(&self) -> bool {
-        self.last.is_some()
+    /// Plans a run by this time. Returns whether that is earlier than before.
+    fn plan(&mut self, at: u64) -> bool {
+        let is_earlier = self.next.is_none_or(|next| at < next);
+        if is_earlier {
+            self.next = Some(at);
+        }
+        is_earlier
     }
+
+    fn set_timer(&mut self, wait: u64, effects: &mut Effects) {
+        self.timers += 1;
+        effects.timer(wait.min(WAIT_MAX), timer::EXPIRY + self.timers);
+    }
+}
+
+fn key(at: u64, node: &str) -> String {
+    format!("{at:020} {node}")
+}
+
+fn split(key: &str) -> Option<(u64, &str)> {
+    let (at, node) = key.split_once(' ')?;
+    Some((at.parse().ok()?, node))
 }
 
 impl NodeService {
-    /// A node now has items that expire. Plans the next run.
-    pub(super) fn sweep_later(&mut self, now: Now, effects: &mut Effects) {
-        if self.sweeping.due.is_some() || !self.nodes.values().any(|listing| listing.expires) {
-            return;
+    /// Stores when a node wants to be woken.
+    pub(super) fn change_due(&mut self, now: Now, node: &str, due: Due, effects: &mut Effects) {
+        let before = due.before.map(|at| key(at, node));
+        if let Some(before) = &before {
+            effects.delete(DUE, before.as_str());
         }
-        self.load_with_slot(now, effects);
-        let wait = (self.sweeping.done + DAY).saturating_sub(now.unix).clamp(PAUSE, DAY);
-        self.set_timer(now, wait, effects);
+        if let Some(at) = due.after {
+            effects.put(DUE, key(at, node), "");
+            self.load_with_slot(now, effects);
+            // The clock of a node that names the same time again is behind ours.
+            let at = if due.before == due.after { at.max(now.unix + PAUSE) } else { at };
+            if self.expiry.plan(at) && matches!(self.expiry.stage, Stage::Resting) {
+                self.expiry.set_timer(at.saturating_sub(now.unix), effects);
+            }
+        }
+        if let Stage::Waking { last, open } = &mut self.expiry.stage
+            && before.is_some_and(|before| open.remove(before.as_str()))
+            && open.is_empty()
+            && !self.is_retiring
+        {
+            let last = std::mem::take(last);
+            self.read_due(now, Some(&last), effects);
+        }
     }
 
-    /// Makes sure that a member loads the service when it gets its slot. It does that for entities with a log entry.
-    pub(super) fn load_with_slot(&mut self, now: Now, effects: &mut Effects) {
-        if self.mail.tail() == LogId(0) {
-            let id = self.mail.next_id(now.unix);
-            effects.append(Append { id, contact: None, value: "{\"v\":1}".into() });
+    /// Begins a run, or goes on with it if a portion has had its time.
+    pub(super) fn expiry_runs_out(&mut self, now: Now, token: u64, effects: &mut Effects) {
+        match &self.expiry.stage {
+            _ if token != timer::EXPIRY + self.expiry.timers => {}
+            Stage::Resting => self.read_due(now, None, effects),
+            Stage::Waking { last, .. } => self.read_due(now, Some(&last.clone()), effects),
+            Stage::Reading => {}
         }
     }
 
-    fn set_timer(&mut self, now: Now, wait: u64, effects: &mut Effects) {
-        self.sweeping.due = Some(now.monotonic + wait);
-        effects.timer(wait, TIMER);
+    /// Asks for the records that are due, after this one or from the start, and for the first one that is not.
+    pub(super) fn read_due(&mut self, now: Now, after: Option<&str>, effects: &mut Effects) {
+        if after.is_none() {
+            self.expiry.next = None;
+        }
+        self.expiry.stage = Stage::Reading;
+        self.expiry.timers += 1;
+        let end = key(now.unix + 1, "");
+        let queries =
+            vec![between(DUE, after.unwrap_or_default(), &end, PORTION), following(DUE, Some(&end), 1)];
+        effects.query(question::DUE, queries);
     }
 
-    /// The timer has expired: loads the next nodes.
-    pub(super) fn sweep(&mut self, now: Now, effects: &mut Effects) {
-        // Clocks and timers may differ a little.
-        if self.sweeping.due.is_none_or(|due| now.monotonic + PAUSE / 2 < due) {
-            return;
+    /// Wakes the nodes of a portion, or ends the run.
+    pub(super) fn take_due(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
+        let answers = directory::records(rows);
+        let (due, later) = match answers.as_deref() {
+            Some([due, later]) => {
+                (&due[..], later.first().and_then(|record| split(&record.key)).map(|(at, _)| at))
+            }
+            _ => (&[][..], Some(now.unix + PAUSE)),
+        };
+        if let Some(last) = due.last() {
+            for (at, node) in due.iter().filter_map(|record| split(&record.key)) {
+                self.send_to_node(node, &reports::wake(at), effects);
+            }
+            let open = due.iter().map(|record| record.key.clone()).collect();
+            self.expiry.stage = Stage::Waking { last: last.key.clone(), open };
+            self.expiry.plan(now.unix + PAUSE);
+            return self.expiry.set_timer(ANSWER_TIME, effects);
         }
-        let start = self.sweeping.last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let nodes = self.nodes.range::<str, _>((start, Bound::Unbounded));
-        let nodes = nodes.filter(|(_, listing)| listing.expires).take(NODES).map(|(name, _)| name.clone());
-        let nodes: Vec<Box<str>> = nodes.collect();
-        for node in nodes.iter().filter_map(|node| address::of(&self.service, node)) {
-            let mut nothing = Stanza::presence(PresenceType::Unavailable);
-            nothing.set_from(Some(self.service.to_jid()));
-            nothing.set_to(Some(node.to_jid()));
-            effects.send(Key::Node(node), Event::Relay(nothing));
+        self.expiry.stage = Stage::Resting;
+        if let Some(at) = later {
+            self.expiry.plan(at);
         }
-        let is_done = nodes.len() < NODES;
-        self.sweeping.last = nodes.into_iter().last().filter(|_| !is_done);
-        if !is_done {
-            return self.set_timer(now, PAUSE, effects);
+        if let Some(next) = self.expiry.next {
+            self.expiry.set_timer(next.saturating_sub(now.unix), effects);
         }
-        (self.sweeping.done, self.sweeping.due) = (now.unix, None);
-        effects.put(SWEPT, "last", json!({ "v": 1, "at": now.unix }).to_string());
-        self.sweep_later(now, effects);
     }
 }

@@ -1,68 +1,81 @@
 //! Passes on what concerns all nodes of a person. If an account was removed, each node that has something stored about
 //! it deletes that. If somebody answers a notification with an error, the node that sent it gets the error.
 //!
-//! A removal comes by mail. Before the service confirms it, it stores a record for each of the person's nodes. It asks
-//! these nodes again and again, until each has reported that the person has no relation with it.
+//! A removal comes by mail. The service stores a record for each of the person's nodes that it knows, and passes the mail
+//! on to the person's [part](super::parts). The part does the same, and confirms the mail. Both ask these nodes again and
+//! again, until each has reported that the person has no relation with it.
 
-use super::people::{key, split};
-use super::{NodeService, PEOPLE};
-use crate::pubsub::model::{address, event};
-use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Collection, Effects, Event, Forward, Key, Now, Outcome, Query, Record, Rows};
+use super::people::{self, split};
+use super::requests::Request;
+use super::{NodeService, question, timer};
+use crate::directory::{WAITING_MAX, following};
+use crate::pubsub::model::event;
+use stentor_engine::{Collection, Effects, Event, Forward, Now, Outcome, Query, Record, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
 /// One record for each pair of a removed account and a node that may still know it.
-pub(super) const LEAVING: Collection = Collection("leaving");
-/// The token of the timer by which nodes are asked again.
-pub(super) const TIMER: u64 = 1;
-/// Milliseconds until then.
+const LEAVING: Collection = Collection("leaving");
+/// Milliseconds until nodes are asked again.
 const ASK_AGAIN_AFTER: u64 = 5_000;
-/// Tokens from this number on belong to these queries.
-const FIRST: u64 = 1 << 32;
 /// The number of nodes that are looked up, or asked, at once.
 const NODES_MAX: usize = 500;
-/// Messages that wait for the store. Further ones come again: mail is repeated, and so are the errors of a subscriber who
-/// gets more notifications.
-const WAITING_MAX: usize = 1_000;
+/// With so many requests, no further notice is kept. It comes again: mail is repeated, and so are the errors of a
+/// subscriber who gets more notifications.
+const NOTICES_MAX: usize = WAITING_MAX / 2;
 
 /// A message that concerns all nodes of its sender.
 #[derive(Debug)]
-enum Notice {
+pub(super) struct Notice {
+    who: BareJid,
+    /// The last node that has got it.
+    after: Box<str>,
+    content: Content,
+}
+
+#[derive(Debug)]
+enum Content {
     /// The account was removed.
     Removal(Forward),
     /// A notification came back.
     Error(Stanza),
 }
 
-/// See the module.
+impl Notice {
+    /// The question for the next nodes.
+    pub(super) fn query(&self) -> Query {
+        people::query(&self.who, &self.after, NODES_MAX)
+    }
+
+    /// The error, if it is one. A removal comes again by itself.
+    pub(super) fn into_stanza(self) -> Option<Stanza> {
+        match self.content {
+            Content::Error(stanza) => Some(stanza),
+            Content::Removal(_) => None,
+        }
+    }
+}
+
+/// The walk over the records of [`LEAVING`].
 #[derive(Debug, Default)]
 pub(super) struct Leaving {
-    last: u64,
-    /// People whose nodes the store is looking up.
-    waiting: BTreeMap<u64, (BareJid, Notice)>,
-    /// The keys of the records in [`LEAVING`].
-    open: BTreeSet<Box<str>>,
-    is_timer_set: bool,
+    /// True if there may be records. Then a timer is set, or the store is asked.
+    is_open: bool,
+    /// The record after which the next portion begins.
+    after: Option<Box<str>>,
+    /// True if a record was added since the store was last asked.
+    has_new: bool,
 }
 
 impl Leaving {
     /// True if nothing is under way.
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.open.is_empty()
-    }
-
-    /// Removes the errors that wait for the store, and returns them. Removals come again by themselves.
-    pub(super) fn take(&mut self) -> impl Iterator<Item = Stanza> + use<> {
-        std::mem::take(&mut self.waiting).into_values().filter_map(|(_, notice)| match notice {
-            Notice::Error(stanza) => Some(stanza),
-            Notice::Removal(_) => None,
-        })
+        !self.is_open
     }
 
     /// A node has reported that a person has no relation with it. `key` names both.
-    pub(super) fn ended(&mut self, key: &str, effects: &mut Effects) {
-        if self.open.remove(key) {
+    pub(super) fn ended(&self, key: &str, effects: &mut Effects) {
+        if self.is_open {
             effects.delete(LEAVING, key);
         }
     }
@@ -82,114 +95,120 @@ pub(crate) fn is_removal(stanza: &Stanza) -> bool {
 }
 
 impl NodeService {
-    /// Handles the mail in which an account says that it was removed. It is confirmed after the store has answered.
+    /// Handles the mail in which an account says that it was removed, as part of a batch.
     pub(super) fn take_removal(&mut self, forward: Forward, effects: &mut Effects) {
-        if let Some(outcome) = self.mail.known(&forward.name, forward.previous) {
-            return self.mail.confirm(forward.name, outcome, effects);
+        match self.mail.known(&forward.name, forward.previous) {
+            Some(Outcome::Accepted) => return self.finish_removal(forward, effects),
+            Some(outcome) => return self.mail.confirm(forward.name, outcome, effects),
+            None => {}
         }
         let who = forward.name.sender.jid().clone();
-        let is_repeat =
-            |(other, notice): &(BareJid, Notice)| *other == who && matches!(notice, Notice::Removal(_));
-        if self.leaving.waiting.len() < WAITING_MAX && !self.leaving.waiting.values().any(is_repeat) {
-            let start = key(&who, "");
-            self.ask_for_nodes(who, Notice::Removal(forward), start, effects);
+        let is_repeat = |request: &Request| matches!(request, Request::Notice(Notice { who: other, content: Content::Removal(_), .. }) if *other == who);
+        if !self.requests.iter().any(is_repeat) {
+            self.keep_notice(who, Content::Removal(forward));
         }
+    }
+
+    /// This entity has stored a removal. The service has checked the order of the account's mail, so the part need not.
+    fn finish_removal(&self, forward: Forward, effects: &mut Effects) {
+        if self.part.is_some() {
+            return self.mail.confirm(forward.name, Outcome::Accepted, effects);
+        }
+        let who = forward.name.sender.jid().clone();
+        self.pass_to_part(&who, Event::Forward(Forward { previous: None, ..forward }), effects);
     }
 
     /// Handles an error for a notification. It has the id of the notification, but names no node.
     pub(super) fn bounced(&mut self, error: &Stanza, effects: &mut Effects) {
-        let from = error.from().filter(|_| self.leaving.waiting.len() < WAITING_MAX / 2);
-        if let Some(who) = from.map(Jid::to_bare) {
-            let start = key(&who, "");
-            self.ask_for_nodes(who, Notice::Error(error.clone()), start, effects);
+        let Some(who) = error.from().map(Jid::to_bare) else { return };
+        if self.part.is_none() {
+            self.pass_to_part(&who, Event::Relay(error.clone()), effects);
+        }
+        if self.part.is_some() || self.has_people {
+            self.keep_notice(who, Content::Error(error.clone()));
         }
     }
 
-    fn ask_for_nodes(&mut self, who: BareJid, notice: Notice, after: Box<str>, effects: &mut Effects) {
-        self.leaving.last += 1;
-        let token = FIRST + self.leaving.last;
-        let (after, limit) = (Some(after), NODES_MAX as u32);
-        effects.query(token, vec![Query::Records { collection: PEOPLE, after, limit }]);
-        self.leaving.waiting.insert(token, (who, notice));
+    fn keep_notice(&mut self, who: BareJid, content: Content) {
+        // Anybody can send errors, so they leave room for removals.
+        let most = if matches!(content, Content::Error(_)) { NOTICES_MAX / 2 } else { NOTICES_MAX };
+        if self.requests.len() < most {
+            self.requests.push(Request::Notice(Notice { who, after: "".into(), content }), &self.reports);
+        }
     }
 
-    /// Handles the store's answer with the nodes of a person, and passes the message on to them. Returns whether the
-    /// answer belonged to such a query.
-    pub(super) fn take_found_nodes(
+    /// Passes a message on to the nodes in these records of its sender.
+    pub(super) fn pass_notice(
         &mut self,
         now: Now,
-        token: u64,
-        rows: &[Rows],
+        notice: Notice,
+        records: &[Record],
         effects: &mut Effects,
-    ) -> bool {
-        let Some((who, notice)) = self.leaving.waiting.remove(&token) else { return false };
-        let Some(Rows::Records(records)) = rows.first() else { return true };
-        let start = key(&who, "");
-        let own: Vec<&str> =
-            records.iter().map(|record| &*record.key).filter(|key| key.starts_with(&*start)).collect();
-        for key in &own {
-            match &notice {
-                Notice::Removal(_) => self.begin_removal(now, key, effects),
-                Notice::Error(error) => self.pass_error(error, key, effects),
+    ) {
+        for record in records {
+            match &notice.content {
+                Content::Removal(_) => self.begin_removal(now, &record.key, effects),
+                Content::Error(error) => self.pass_error(error, &record.key, effects),
             }
         }
-        match (own.last().filter(|_| own.len() == NODES_MAX), notice) {
-            (Some(last), notice) => self.ask_for_nodes(who, notice, (*last).into(), effects),
-            (None, Notice::Removal(Forward { name, previous, .. })) => {
-                self.mail.decided(name, previous, Outcome::Accepted, effects);
-            }
-            (None, Notice::Error(_)) => {}
+        if let Some((_, last)) = records.get(NODES_MAX - 1).and_then(|last| split(&last.key)) {
+            self.read_for(Request::Notice(Notice { after: last.into(), ..notice }), effects);
+        } else if let Content::Removal(forward) = notice.content {
+            self.mail.record_outcome(&forward.name, forward.previous, &Outcome::Accepted, effects);
+            self.finish_removal(forward, effects);
         }
-        true
     }
 
     /// Sends an error to the node in `key`, if it answers a notification of that node.
     fn pass_error(&self, error: &Stanza, key: &str, effects: &mut Effects) {
         let is_meant = |node: &&str| error.id().is_some_and(|id| id.starts_with(&event::id_start(node)));
         if let Some(node) = split(key).map(|(_, node)| node).filter(is_meant) {
-            self.send_to_node(node, error.clone(), effects);
+            self.pass_to_node(node, error.clone(), effects);
         }
     }
 
     fn begin_removal(&mut self, now: Now, key: &str, effects: &mut Effects) {
         effects.put(LEAVING, key, "{\"v\":1}");
         self.load_with_slot(now, effects);
-        self.leaving.open.insert(key.into());
         self.ask_to_forget(key, effects);
-        self.ask_again_later(effects);
+        self.leaving.has_new = true;
+        if !std::mem::replace(&mut self.leaving.is_open, true) {
+            effects.timer(ASK_AGAIN_AFTER, timer::LEAVING);
+        }
     }
 
-    /// Restores the removals that are under way, and continues them.
-    pub(super) fn recover_removals(&mut self, records: Vec<Record>, effects: &mut Effects) {
-        self.leaving.open = records.into_iter().map(|record| record.key).collect();
+    /// Continues the removals that were under way before the entity was loaded.
+    pub(super) fn recover_removals(&mut self, effects: &mut Effects) {
+        self.leaving.is_open = true;
         self.continue_removals(effects);
     }
 
-    /// Asks the nodes again that have not reported yet.
+    /// Reads the next nodes that have not reported yet.
     pub(super) fn continue_removals(&mut self, effects: &mut Effects) {
-        self.leaving.is_timer_set = false;
-        self.leaving.open.iter().take(NODES_MAX).for_each(|key| self.ask_to_forget(key, effects));
-        self.ask_again_later(effects);
+        self.leaving.has_new = false;
+        effects.query(question::LEAVING, vec![following(LEAVING, self.leaving.after.as_deref(), NODES_MAX)]);
     }
 
-    fn ask_again_later(&mut self, effects: &mut Effects) {
-        if !self.leaving.open.is_empty() && !std::mem::replace(&mut self.leaving.is_timer_set, true) {
-            effects.timer(ASK_AGAIN_AFTER, TIMER);
+    /// Asks these nodes again.
+    pub(super) fn take_removals(&mut self, rows: Vec<Rows>, effects: &mut Effects) {
+        if let [Rows::Records(records)] = &rows[..] {
+            records.iter().for_each(|record| self.ask_to_forget(&record.key, effects));
+            let leaving = &mut self.leaving;
+            leaving.is_open = !records.is_empty() || leaving.after.is_some() || leaving.has_new;
+            leaving.after = records.get(NODES_MAX - 1).map(|last| last.key.clone());
+        }
+        if self.leaving.is_open {
+            effects.timer(ASK_AGAIN_AFTER, timer::LEAVING);
         }
     }
 
     fn ask_to_forget(&self, key: &str, effects: &mut Effects) {
-        let Some((who, node)) = split(key) else { return };
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.service.to_jid()));
-        stanza.push(&ElementBuilder::new("removed", ns::STENTOR_NODES).attr("jid", who).build());
-        self.send_to_node(node, stanza, effects);
-    }
-
-    fn send_to_node(&self, name: &str, mut stanza: Stanza, effects: &mut Effects) {
-        if let Some(node) = address::of(&self.service, name) {
-            stanza.set_to(Some(node.to_jid()));
-            effects.send(Key::Node(node), Event::Relay(stanza));
+        if let Some((who, node)) = split(key) {
+            self.send_to_node(
+                node,
+                &ElementBuilder::new("removed", ns::STENTOR_NODES).attr("jid", who).build(),
+                effects,
+            );
         }
     }
 }

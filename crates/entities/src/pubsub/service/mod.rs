@@ -1,58 +1,74 @@
-//! A publish-subscribe service (XEP-0060). This entity knows which nodes exist, and the affiliations and
-//! subscriptions of each person. Nodes report both by reliable mail ([`reports`]). Requests to a node go directly to
-//! that node ([`super::model::address`]), so publications never pass through the service.
+//! A publish-subscribe service (XEP-0060). It keeps the [`directory`] of nodes in the store, with the number of nodes
+//! of each creator, and the times at which items expire. Nodes report these by reliable mail ([`reports`]). Requests to
+//! a node go directly to that node ([`super::model::address`]), so publications never pass through the service.
+//!
+//! The affiliations and subscriptions of each person are spread over further entities of this type, the [`parts`].
 
+mod batch;
+mod creation;
 mod expiry;
 pub(crate) mod leaving;
+pub(crate) mod parts;
 mod pending;
 mod people;
 pub(crate) mod reports;
 mod requests;
 
-use super::model::address;
 use crate::Hosts;
-use crate::mail::{Mail, SEEN};
-use crate::stored;
-use expiry::{SWEPT, Sweeping};
-use leaving::{LEAVING, Leaving};
+use crate::directory::{self, BATCH, BUILD_TIMER, Index, Reports, Requests};
+use crate::mail::Mail;
+use batch::Batch;
+use creation::Creations;
+use expiry::Expiry;
+use leaving::Leaving;
 pub(crate) use pending::{AUTHORIZATION, is_command, stage};
-use people::Reads;
-use reports::{Listing, Person};
-use requests::Answer;
+use people::PEOPLE;
 pub(crate) use requests::names_node;
-use std::collections::{BTreeMap, HashMap};
+use requests::{Answer, Request};
 use std::sync::Arc;
 use stentor_engine::{
-    Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply,
+    Append, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query, Reply,
     Retirement, Rows,
 };
-use stentor_xmpp::{BareJid, Condition, Jid};
+use stentor_xmpp::{BareJid, Condition};
 
-/// One record for each node, by its name.
-const LISTED: Collection = Collection("listed");
-/// One record for each pair of a person and a node.
-const PEOPLE: Collection = Collection("people");
-/// Nodes of one service.
-const NODES_MAX: u32 = 100_000;
-/// Milliseconds that the service waits for a node that is being created.
-const COMING_TIME: u64 = 60_000;
+/// The tokens of questions to the store. 0 is [`BATCH`], and [`Requests`] has those from 16 on.
+mod question {
+    /// The counts of further creators, for a batch.
+    pub(super) const COUNTS: u64 = 1;
+    /// Nodes whose items expire.
+    pub(super) const DUE: u64 = 2;
+    /// Removals that are under way.
+    pub(super) const LEAVING: u64 = 3;
+}
+
+/// The tokens of timers. 0 is [`BUILD_TIMER`].
+mod timer {
+    /// Asks nodes again to forget a removed account.
+    pub(super) const LEAVING: u64 = 1;
+    /// Tokens from this one on wake nodes whose items expire.
+    pub(super) const EXPIRY: u64 = 2;
+}
 
 /// See the module.
 #[derive(Debug)]
 pub struct NodeService {
     service: BareJid,
+    /// The number of this part. `None` for the service itself.
+    part: Option<u16>,
     hosts: Arc<Hosts>,
-    nodes: BTreeMap<Box<str>, Listing>,
-    /// The number of nodes that each person has created.
-    created: HashMap<Box<str>, u32>,
-    /// Nodes that are being created: by whom, and since when on the monotonic clock.
-    coming: HashMap<Box<str>, (BareJid, u64)>,
-    /// The number of nodes whose names the service chose.
-    named: u64,
+    index: Index,
     mail: Mail,
-    reads: Reads,
-    sweeping: Sweeping,
+    reports: Reports,
+    batch: Batch,
+    creations: Creations,
+    requests: Requests<Request>,
+    expiry: Expiry,
     leaving: Leaving,
+    /// False if this entity has stored nobody's affiliations and subscriptions.
+    has_people: bool,
+    /// The entity is about to end, and begins no work by itself.
+    is_retiring: bool,
     /// The store could not be read.
     is_unreadable: bool,
 }
@@ -62,56 +78,56 @@ impl Entity for NodeService {
 
     fn new(key: Key, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
         let service = Self {
-            service: key.jid().clone(),
+            service: key.jid().to_domain(),
+            part: parts::number_in(key.jid()),
             hosts: Arc::clone(hosts),
-            nodes: BTreeMap::new(),
-            created: HashMap::new(),
-            coming: HashMap::new(),
-            named: 0,
-            // Each node reports. If the service forgot some of them, it would write and remove a record for each report.
-            mail: Mail::new(key, hosts.planted).remember(NODES_MAX as usize),
-            reads: Reads::default(),
-            sweeping: Sweeping::default(),
+            index: Index::default(),
+            mail: Mail::new(key, hosts.planted),
+            reports: Reports::default(),
+            batch: Batch::default(),
+            creations: Creations::default(),
+            requests: Requests::default(),
+            expiry: Expiry::default(),
             leaving: Leaving::default(),
+            has_people: false,
+            is_retiring: false,
             is_unreadable: false,
         };
-        let all = |collection| Query::Records { collection, after: None, limit: NODES_MAX };
-        let leaving = Query::Records { collection: LEAVING, after: None, limit: u32::MAX };
-        (service, vec![all(LISTED), all(SEEN), all(SWEPT), leaving, Query::Tail])
+        let [state, first] = Index::queries();
+        (service, vec![state, first, directory::following(PEOPLE, None, 1), Query::Tail])
     }
 
     fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let Ok([Rows::Records(listed), Rows::Records(seen), swept, Rows::Records(leaving), Rows::Tail(tail)]) =
-            <[Rows; 5]>::try_from(rows)
+        let [Rows::Records(state), Rows::Records(first), Rows::Records(people), Rows::Tail(tail)] = &rows[..]
         else {
             return self.is_unreadable = true;
         };
-        self.mail.recover_tail(tail);
-        self.sweeping = Sweeping::recover(&swept);
-        for record in listed {
-            if let Some(listing) = stored::read(&record.value) {
-                self.list(record.key, Some(listing));
-            }
+        self.index = Index::recover(state, first);
+        self.has_people = !people.is_empty();
+        self.mail.recover_tail(*tail);
+        if *tail > LogId(0) {
+            self.recover_removals(effects);
+            self.read_due(now, None, effects);
         }
-        for record in &seen {
-            if let Some(sender) =
-                Jid::parse(&record.key).ok().and_then(|sender| self.hosts.entity_of(&sender))
-            {
-                self.mail.recover_seen(sender, &record.value);
-            }
-        }
-        self.recover_removals(leaving, effects);
-        self.sweep_later(now, effects);
+        self.advance(effects);
     }
 
     fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+        if self.is_unreadable {
+            return self.hosts.decline(event, effects);
+        }
         match event {
-            Event::Forward(forward) if !self.is_unreadable => self.forwarded(now, forward, effects),
+            Event::Forward(forward) => self.forwarded(forward, effects),
             Event::Relay(stanza) => self.relayed(now, &stanza, effects),
-            Event::Rows(token, rows) if self.take_found_nodes(now, token, &rows, effects) => {}
-            Event::Rows(token, rows) => self.found(token, rows, effects),
-            Event::Timer(expiry::TIMER) if !self.is_unreadable => self.sweep(now, effects),
-            Event::Timer(leaving::TIMER) => self.continue_removals(effects),
+            Event::Rows(BATCH, rows) => self.take_batch_rows(now, rows, effects),
+            Event::Rows(question::COUNTS, rows) => self.take_counts(now, rows, effects),
+            Event::Rows(question::DUE, rows) => self.take_due(now, rows, effects),
+            Event::Rows(question::LEAVING, rows) => self.take_removals(rows, effects),
+            Event::Rows(token, rows) => self.found(now, token, rows, effects),
+            Event::Timer(_) if self.is_retiring => {}
+            Event::Timer(BUILD_TIMER) => self.index.resume(),
+            Event::Timer(timer::LEAVING) => self.continue_removals(effects),
+            Event::Timer(token) => self.expiry_runs_out(now, token, effects),
             Event::Command(ask, Command::Deliver(delivery)) => {
                 let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
                     self.relayed(now, &delivery.stanza, effects);
@@ -123,6 +139,7 @@ impl Entity for NodeService {
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
             _ => {}
         }
+        self.advance(effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
@@ -132,13 +149,21 @@ impl Entity for NodeService {
     fn abandon(self, _effects: &mut Effects) {}
 
     fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
-        self.reads.take().chain(self.leaving.take()).map(Event::Relay).collect()
+        let creations = self.batch.creations.into_iter().chain(self.creations.take_all());
+        let requests = self.requests.into_all().filter_map(Request::into_stanza);
+        creations.map(|creation| creation.stanza).chain(requests).map(Event::Relay).collect()
     }
 
-    fn retire(&mut self, _now: Now, _why: Retirement, _effects: &mut Effects) {}
+    fn retire(&mut self, _now: Now, _why: Retirement, _effects: &mut Effects) {
+        self.is_retiring = true;
+        self.index.pause();
+    }
 
     fn is_idle(&self) -> bool {
-        self.reads.is_empty() && self.leaving.is_empty() && !self.sweeping.is_under_way()
+        self.reports.is_empty()
+            && self.requests.len() == 0
+            && self.leaving.is_empty()
+            && self.expiry.is_empty()
     }
 
     fn planted(&self) -> Planted {
@@ -149,67 +174,34 @@ impl Entity for NodeService {
 impl NodeService {
     /// Handles mail. Nodes report how they are listed, and people's affiliations and subscriptions. Accounts report
     /// their removal. Messages from people are refused.
-    fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
-        if leaving::is_removal(&forward.stanza) {
-            return self.take_removal(forward, effects);
+    fn forwarded(&mut self, forward: Forward, effects: &mut Effects) {
+        if matches!(forward.name.sender, Key::Node(_)) || leaving::is_removal(&forward.stanza) {
+            return self.reports.push(forward);
         }
-        let Forward { name, previous, stanza } = forward;
-        let node = match &name.sender {
-            Key::Node(node) => address::name_of(node),
-            _ => None,
+        let outcome = if forward.stanza.is_error() {
+            self.bounced(&forward.stanza, effects);
+            Outcome::Accepted
+        } else {
+            Outcome::Refused(Condition::ServiceUnavailable.into())
         };
-        let Some(node) = node else {
-            if stanza.is_error() {
-                self.bounced(&stanza, effects);
-                return self.mail.confirm(name, Outcome::Accepted, effects);
-            }
-            let refused = Outcome::Refused(Condition::ServiceUnavailable.into());
-            return self.mail.confirm(name, refused, effects);
-        };
-        if let Some(outcome) = self.mail.known(&name, previous) {
-            return self.mail.confirm(name, outcome, effects);
-        }
-        for person in Person::all_of(&stanza) {
-            let key = people::key(&person.jid, &node);
-            if person.is_somebody() {
-                effects.put(PEOPLE, key, person.to_json());
-            } else {
-                self.leaving.ended(&key, effects);
-                effects.delete(PEOPLE, key);
-            }
-        }
-        if let Some(listing) = Listing::of(&stanza) {
-            let expires = listing.as_ref().is_some_and(|listing| listing.expires);
-            match &listing {
-                Some(listing) => {
-                    effects.put(LISTED, node.clone(), serde_json::json!(listing).to_string());
-                }
-                None => effects.delete(LISTED, node.clone()),
-            }
-            self.list(node, listing);
-            if expires {
-                self.sweep_later(now, effects);
-            }
-        }
-        self.mail.decided(name, previous, Outcome::Accepted, effects);
+        self.mail.confirm(forward.name, outcome, effects);
     }
 
-    fn list(&mut self, node: Box<str>, listing: Option<Listing>) {
-        self.coming.remove(&node);
-        if let Some(listing) = &listing {
-            *self.created.entry(listing.by.clone()).or_default() += 1;
+    /// Begins the next batch, and the requests whose turn has come.
+    fn advance(&mut self, effects: &mut Effects) {
+        if !self.reports.is_busy() {
+            self.begin_batch(effects);
         }
-        let before = match listing {
-            Some(listing) => self.nodes.insert(node, listing),
-            None => self.nodes.remove(&node),
-        };
-        if let Some(before) = before
-            && let Some(count) = self.created.get_mut(&before.by)
-        {
-            *count = count.saturating_sub(1);
-            if *count == 0 {
-                self.created.remove(&before.by);
-            }
+        while let Some(request) = self.requests.next(&self.reports) {
+            self.read_for(request, effects);
+        }
+    }
+
+    /// Makes sure that a member loads this entity when it gets its slot. It does that for entities with a log entry.
+    fn load_with_slot(&mut self, now: Now, effects: &mut Effects) {
+        if self.mail.tail() == LogId(0) {
+            let id = self.mail.next_id(now.unix);
+            effects.append(Append { id, contact: None, value: "{\"v\":1}".into() });
         }
     }
 }

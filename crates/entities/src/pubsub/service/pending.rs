@@ -2,8 +2,7 @@
 //! asks for the list of his nodes, and then chooses one. The chosen node sends him its open requests again. The
 //! server stores nothing between the two steps.
 
-use super::people::owned;
-use super::reports::Record;
+use super::people::{Relations, owned};
 use super::{Answer, NodeService};
 use crate::pubsub::model::{Refusal, address};
 use crate::stanza::xep_0004_forms::Submitted;
@@ -52,7 +51,7 @@ pub(crate) fn stage(status: &str, form: Option<&Element>) -> Element {
 }
 
 /// The form that lists the nodes of an owner.
-pub(super) fn form(own: &[(&str, Option<Record>)]) -> Result<Element, StanzaError> {
+pub(super) fn form(own: &Relations) -> Result<Element, StanzaError> {
     let nodes: Vec<&str> = owned(own).collect();
     if nodes.is_empty() {
         return Err(Refusal::Forbidden.into());
@@ -85,10 +84,7 @@ impl NodeService {
         if is_cancelled || payload.attribute("action") == Some("cancel") {
             return Ok(Answer::With(stage("canceled", None)));
         }
-        let Some(form) = form else {
-            self.look_up(stanza, payload, effects)?;
-            return Ok(Answer::Later);
-        };
+        let Some(form) = form else { return self.look_up(stanza, payload, effects) };
         let node = form.value("pubsub#node").ok_or(Condition::BadRequest)?;
         let node = address::of(&self.service, node).ok_or(Condition::ItemNotFound)?;
         effects.send(Key::Node(node), Event::Relay(stanza.clone()));

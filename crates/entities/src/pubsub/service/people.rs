@@ -1,40 +1,48 @@
 //! The affiliations and subscriptions of one person at all nodes of a service (XEP-0060 5.6, 5.7). They are read from
-//! the store for each request.
+//! the store for each request, by the person's [part](super::parts).
 
 use super::reports::Record;
-use super::{NodeService, PEOPLE, pending};
-use crate::pubsub::model::{Refusal, verb_of};
+use super::requests::{Answer, Request};
+use super::{NodeService, parts, pending};
+use crate::directory::between;
+use crate::pubsub::model::verb_of;
 use crate::stanza::xep_0059_paging::{self as paging, Page};
 use crate::stored;
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, Query, Rows};
+use stentor_engine::{Collection, Effects, Event, Query};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
 
+/// One record for each pair of a person and a node.
+pub(super) const PEOPLE: Collection = Collection("people");
 /// Nodes in one answer.
 const PAGE_MAX: usize = 1_000;
-/// Questions to the store that may be under way at once.
-const READS_MAX: usize = 1_000;
 /// Separates person and node in a key. XML cannot contain this character, so no name does. It sorts before all
 /// others.
 const SEPARATOR: char = '\u{1}';
 
-/// Requests whose answers need the store, by the tokens of the questions.
-#[derive(Debug, Default)]
-pub(super) struct Reads {
-    last: u64,
-    waiting: BTreeMap<u64, (Stanza, usize)>,
+/// A person's records, by the names of the nodes. `None` for a damaged one.
+pub(super) type Relations = BTreeMap<Box<str>, Option<Record>>;
+
+/// A request for a page of a person's records.
+#[derive(Debug)]
+pub(super) struct Lookup {
+    pub stanza: Stanza,
+    who: BareJid,
+    page: Page<Box<str>>,
 }
 
-impl Reads {
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+impl Lookup {
+    /// One more than fits shows whether there are others.
+    pub(super) fn query(&self) -> Query {
+        query(&self.who, self.page.after.as_deref().unwrap_or_default(), self.page.max + 1)
     }
+}
 
-    /// Removes and returns all requests that wait.
-    pub(super) fn take(&mut self) -> impl Iterator<Item = Stanza> + use<> {
-        std::mem::take(&mut self.waiting).into_values().map(|(stanza, _)| stanza)
-    }
+/// The question for a person's records after the one of this node.
+pub(super) fn query(person: &BareJid, after: &str, limit: usize) -> Query {
+    // This is the character after the separator.
+    between(PEOPLE, &key(person, after), &format!("{person}\u{2}"), limit)
 }
 
 /// The key of a person's record.
@@ -54,66 +62,67 @@ impl NodeService {
         stanza: &Stanza,
         payload: &Element,
         effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
+    ) -> Result<Answer, StanzaError> {
         let who = stanza.from().ok_or(Condition::BadRequest)?.to_bare();
-        let set = payload.child("set", ns::RESULT_SETS);
-        let page = Page::parse(set, PAGE_MAX, |node| Ok(Box::<str>::from(node)))?;
+        let page = Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |node| Ok(node.into()))?;
         if page.is_backward {
             return Err(Condition::FeatureNotImplemented.into());
         }
-        if self.reads.waiting.len() >= READS_MAX {
-            return Err(Refusal::Busy(READS_MAX).into());
+        if self.part.is_none() && !self.has_people {
+            self.pass_to_part(&who, Event::Relay(stanza.clone()), effects);
+            return Ok(Answer::Later);
         }
-        self.reads.last += 1;
-        self.reads.waiting.insert(self.reads.last, (stanza.clone(), page.max));
-        let after = Some(key(&who, page.after.as_deref().unwrap_or_default()));
-        // One more than fits shows whether there are others.
-        let limit = u32::try_from(page.max + 1).unwrap_or(u32::MAX);
-        effects.query(self.reads.last, vec![Query::Records { collection: PEOPLE, after, limit }]);
-        Ok(())
+        self.enqueue(Request::Person(Lookup { stanza: stanza.clone(), who, page }))
     }
 
-    /// Answers a request with the rows that the store has read.
-    pub(super) fn found(&mut self, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
-        let Some((stanza, max)) = self.reads.waiting.remove(&token) else { return };
-        let reply = match rows.into_iter().next() {
-            Some(Rows::Records(records)) => {
-                let who = stanza.from().map(|from| key(&from.to_bare(), "")).unwrap_or_default();
-                let own = records
-                    .iter()
-                    .map_while(|record| Some((record.key.strip_prefix(&*who)?, stored::read(&record.value))));
-                let own: Vec<(&str, Option<Record>)> = own.collect();
-                let payload = stanza.payload();
-                let answer = match payload.as_ref().and_then(verb_of) {
-                    Some(verb) => Ok(written(verb.name(), &own, max)),
-                    // An ad-hoc command has no child element that names an action.
-                    None => pending::form(&own),
-                };
-                match answer {
-                    Ok(answer) => Some(stanza.result_reply(Some(&answer))),
-                    Err(error) => stanza.error_reply(error),
-                }
-            }
-            _ => stanza.error_reply(Condition::InternalServerError.into()),
-        };
-        if let Some(reply) = reply {
-            self.hosts.send(reply, effects);
+    /// Sends an event to the part that stores a person's relations.
+    pub(super) fn pass_to_part(&self, who: &BareJid, event: Event, effects: &mut Effects) {
+        effects.send(parts::key(&self.service, Some(parts::of(who))), event);
+    }
+
+    /// Goes on with the records that the store has read. The service adds its own to the request, and the part answers.
+    pub(super) fn finish_lookup(
+        &self,
+        lookup: Lookup,
+        records: &[stentor_engine::Record],
+        effects: &mut Effects,
+    ) {
+        let Lookup { mut stanza, who, page } = lookup;
+        let earlier = stanza.child("earlier", ns::STENTOR_NODES);
+        let mut own: Relations =
+            earlier.and_then(|earlier| stored::read(earlier.text().as_bytes())).unwrap_or_default();
+        own.extend(
+            records
+                .iter()
+                .filter_map(|record| Some((split(&record.key)?.1.into(), stored::read(&record.value)))),
+        );
+        if self.part.is_none() {
+            let text = serde_json::json!(own).to_string();
+            stanza.push(&ElementBuilder::new("earlier", ns::STENTOR_NODES).text(&text).build());
+            return self.pass_to_part(&who, Event::Relay(stanza), effects);
         }
+        let payload = stanza.payload();
+        let answer =
+            match payload.as_ref().filter(|payload| payload.namespace() == ns::PUBSUB).and_then(verb_of) {
+                Some(verb) => Ok(written(verb.name(), &own, page.max)),
+                None => pending::form(&own),
+            };
+        self.reply(&stanza, answer.map(Answer::With), effects);
     }
 }
 
 /// The names of the nodes that the person owns, out of all nodes with which he has a relation.
-pub(super) fn owned<'a>(own: &'a [(&'a str, Option<Record>)]) -> impl Iterator<Item = &'a str> {
+pub(super) fn owned(own: &Relations) -> impl Iterator<Item = &str> {
     let is_owned = |record: &Record| record.affiliation.as_deref() == Some("owner");
-    own.iter().filter(move |(_, record)| record.as_ref().is_some_and(is_owned)).map(|(node, _)| *node)
+    own.iter().filter(move |(_, record)| record.as_ref().is_some_and(is_owned)).map(|(node, _)| &**node)
 }
 
-fn written(verb: &str, own: &[(&str, Option<Record>)], max: usize) -> Element {
-    let shown = own.get(..max.min(own.len())).unwrap_or_default();
+fn written(verb: &str, own: &Relations, max: usize) -> Element {
+    let shown = || own.iter().take(max);
     let is_subscriptions = verb == "subscriptions";
     let name = if is_subscriptions { "subscriptions" } else { "affiliations" };
     let mut list = ElementBuilder::new("pubsub", ns::PUBSUB).open(name, ns::PUBSUB);
-    for (node, record) in shown.iter().filter_map(|(node, record)| Some((*node, record.as_ref()?))) {
+    for (node, record) in shown().filter_map(|(node, record)| Some((node, record.as_ref()?))) {
         let affiliation = record.affiliation.as_deref().filter(|_| !is_subscriptions);
         if let Some(affiliation) = affiliation {
             let one = list.open("affiliation", ns::PUBSUB).attr("node", node);
@@ -125,10 +134,10 @@ fn written(verb: &str, own: &[(&str, Option<Record>)], max: usize) -> Element {
         }
     }
     let list = list.close();
-    if shown.len() == own.len() {
+    if own.len() <= max {
         return list.build();
     }
-    let edges =
-        shown.first().zip(shown.last()).map(|((first, _), (last, _))| ((*first).into(), (*last).into()));
+    let edges = shown().next().zip(shown().next_back());
+    let edges = edges.map(|((first, _), (last, _))| (first.to_string(), last.to_string()));
     list.child(paging::set(edges, None).root()).build()
 }

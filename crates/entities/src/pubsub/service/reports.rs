@@ -1,13 +1,16 @@
 //! The messages by which a node informs its service: about its entry in the list of nodes, and about its owners,
 //! publishers and subscribers. The service stores both in the same format.
 //!
-//! `<listing xmlns='urn:stentor:nodes:1' by='…' title='…' public='1' expires='0'/>`. It has no attributes if the node
-//! was deleted.
+//! `<listing xmlns='urn:stentor:nodes:1' by='…' title='…' public='1'/>`. It has no attributes if the node was deleted.
 //!
 //! `<people xmlns='urn:stentor:nodes:1'><person jid='…' affiliation='…'><subscription jid='…'
 //! state='…'/></person></people>`. A person without affiliation and subscriptions no longer has a relation with the
 //! node.
+//!
+//! `<due xmlns='urn:stentor:nodes:1' before='…' after='…'/>` replaces the time at which the node wants to be woken. The
+//! service wakes it with `<wake at='…'/>`.
 
+use crate::directory::Listed;
 use serde::{Deserialize, Serialize};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::STENTOR_NODES as NS;
@@ -21,9 +24,52 @@ pub(super) struct Listing {
     pub title: Box<str>,
     /// True if everybody may see the node.
     pub is_public: bool,
-    /// True if the node's items have an expiry time.
-    #[serde(default)]
+    /// Only in records of earlier versions: true if the node's items have an expiry time.
+    #[serde(default, skip_serializing)]
     pub expires: bool,
+}
+
+impl Listed for Listing {
+    fn is_public(&self) -> bool {
+        self.is_public
+    }
+}
+
+/// A change of the time at which a node wants to be woken, in milliseconds since 1970 UTC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Due {
+    pub before: Option<u64>,
+    pub after: Option<u64>,
+}
+
+impl Due {
+    pub(crate) fn to_element(self) -> Element {
+        let write = |due: ElementBuilder, (name, at): (&str, Option<u64>)| match at {
+            Some(at) => due.attr(name, at.to_string()),
+            None => due,
+        };
+        [("before", self.before), ("after", self.after)]
+            .into_iter()
+            .fold(ElementBuilder::new("due", NS), write)
+            .build()
+    }
+
+    /// Reads what [`Due::to_element`] wrote.
+    pub(super) fn of(stanza: &Stanza) -> Option<Self> {
+        let due = stanza.child("due", NS)?;
+        let time = |name| due.attribute(name)?.parse().ok();
+        Some(Self { before: time("before"), after: time("after") })
+    }
+}
+
+/// Wakes a node that has asked for this time.
+pub(super) fn wake(at: u64) -> Element {
+    ElementBuilder::new("wake", NS).attr("at", at.to_string()).build()
+}
+
+/// The time in what [`wake`] wrote.
+pub(crate) fn woken_at(stanza: &Stanza) -> Option<u64> {
+    stanza.child("wake", NS)?.attribute("at")?.parse().ok()
 }
 
 /// A person's affiliation and subscriptions at a node.
@@ -36,13 +82,12 @@ pub(crate) struct Person {
 }
 
 /// How a node is listed that `founder` has created. `None` if the node was deleted.
-pub(crate) fn listing(founder: Option<&str>, title: &str, is_public: bool, expires: bool) -> Element {
+pub(crate) fn listing(founder: Option<&str>, title: &str, is_public: bool) -> Element {
     let listing = ElementBuilder::new("listing", NS);
     match founder {
         Some(founder) => {
             let listing = listing.attr("by", founder).attr("title", title);
-            let flag = |is_so| if is_so { "1" } else { "0" };
-            listing.attr("public", flag(is_public)).attr("expires", flag(expires)).build()
+            listing.attr("public", if is_public { "1" } else { "0" }).build()
         }
         None => listing.build(),
     }
@@ -68,13 +113,12 @@ impl Listing {
     pub(super) fn of(stanza: &Stanza) -> Option<Option<Self>> {
         let element = stanza.child("listing", NS)?;
         let text = |name| element.attribute(name).unwrap_or_default().into();
-        let is = |name| element.attribute(name) == Some("1");
-        let (is_public, expires) = (is("public"), is("expires"));
+        let is_public = element.attribute("public") == Some("1");
         Some(element.attribute("by").map(|by| Self {
             by: by.into(),
             title: text("title"),
             is_public,
-            expires,
+            expires: false,
         }))
     }
 }
@@ -132,7 +176,7 @@ mod tests {
         let mut stanza = Stanza::message(MessageType::Normal);
         assert_eq!((Listing::of(&stanza), Person::all_of(&stanza)), (None, Vec::new()));
         stanza.push(&people(&all));
-        stanza.push(&listing(Some("a@b"), "Musings", true, false));
+        stanza.push(&listing(Some("a@b"), "Musings", true));
         let listed = Listing { by: "a@b".into(), title: "Musings".into(), is_public: true, expires: false };
         assert_eq!((Listing::of(&stanza), Person::all_of(&stanza)), (Some(Some(listed)), all.to_vec()));
         assert_eq!((all[0].is_somebody(), all[1].is_somebody()), (true, false));

@@ -1,19 +1,21 @@
-//! Requests that the service answers itself (XEP-0060 5.1, 5.2, 6.4, 8.1, 8.3).
+//! Requests that the service answers itself (XEP-0060 5.1, 5.2, 6.4, 8.3), and the way of
+//! those that need the store.
 
+use super::NodeService;
+use super::leaving::Notice;
 use super::pending::{discovered, is_command};
-use super::{COMING_TIME, NODES_MAX, NodeService};
+use super::people::Lookup;
+use super::reports::Listing;
+use crate::directory::{self, Pager, Source, WAITING_MAX};
 use crate::pubsub::model::{Home, Refusal, address, named_groups, verb_of};
 use crate::pubsub::node::{default_options, defaults};
-use crate::stanza::xep_0004_forms::Submitted;
-use crate::stanza::xep_0059_paging::{self as paging, Page};
-use stentor_engine::{Effects, Event, Key, Now};
+use crate::stanza::xep_0059_paging::Page;
+use stentor_engine::{Effects, Event, Key, Now, Rows};
 use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{Condition, IqType, Kind, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, ErrorType, IqType, Kind, MessageType, Stanza, StanzaError, ns};
 
 /// Nodes in one answer.
 const PAGE_MAX: usize = 200;
-/// Bytes of a name that is sure to fit into the address of a node. Names of small letters and digits can be longer.
-const NAME_BYTES_MAX: usize = 341;
 /// The features of the service, besides those of XEP-0060.
 const FEATURES: &[&str] =
     &[ns::COMMANDS, ns::DISCO_INFO, ns::DISCO_ITEMS, ns::PING, ns::PUBSUB, ns::RESULT_SETS];
@@ -61,11 +63,33 @@ pub(super) enum Answer {
     Later,
 }
 
+/// Work that needs the store.
+#[derive(Debug)]
+pub(super) enum Request {
+    /// A page of the public nodes (5.2).
+    Nodes(Stanza, Pager<Listing>),
+    /// A person's affiliations or subscriptions.
+    Person(Lookup),
+    /// A message for all nodes of a person.
+    Notice(Notice),
+}
+
+impl Request {
+    /// The stanza that the next entity has to handle, if this one ends.
+    pub(super) fn into_stanza(self) -> Option<Stanza> {
+        match self {
+            Self::Nodes(stanza, _) => Some(stanza),
+            Self::Person(lookup) => Some(lookup.stanza),
+            Self::Notice(notice) => notice.into_stanza(),
+        }
+    }
+}
+
 impl NodeService {
     /// Handles a stanza that names no node.
     pub(super) fn relayed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let is_request = stanza.kind() == Kind::Iq && matches!(stanza.iq_type(), IqType::Get | IqType::Set);
-        let answer = match stanza.payload().filter(|_| is_request && !self.is_unreadable) {
+        let answer = match stanza.payload().filter(|_| is_request) {
             Some(payload) => self.answer(now, stanza, &payload, effects),
             None if stanza.kind() == Kind::Presence => return,
             None if stanza.kind() == Kind::Message && stanza.is_error() => {
@@ -73,6 +97,11 @@ impl NodeService {
             }
             None => Err(Condition::ServiceUnavailable.into()),
         };
+        self.reply(stanza, answer, effects);
+    }
+
+    /// Sends the answer to a request.
+    pub(super) fn reply(&self, stanza: &Stanza, answer: Result<Answer, StanzaError>, effects: &mut Effects) {
         let reply = match answer {
             Ok(Answer::Done) => Some(stanza.result_reply(None)),
             Ok(Answer::With(payload)) => Some(stanza.result_reply(Some(&payload))),
@@ -82,6 +111,12 @@ impl NodeService {
         if let Some(reply) = reply {
             self.hosts.send(reply, effects);
         }
+    }
+
+    /// Answers that the store could not be read.
+    pub(super) fn reply_failed(&self, stanza: &Stanza, effects: &mut Effects) {
+        let error = StanzaError::new(Condition::InternalServerError).with_type(ErrorType::Wait);
+        self.reply(stanza, Err(error), effects);
     }
 
     fn answer(
@@ -107,15 +142,13 @@ impl NodeService {
                 Err(Condition::ItemNotFound.into())
             }
             (ns::DISCO_INFO, true, _) => Ok(Answer::With(info())),
-            (ns::DISCO_ITEMS, true, _) => self.items(payload).map(Answer::With),
-            (ns::PUBSUB, false, "create") => {
-                self.create(now, stanza, payload, effects)?;
-                Ok(Answer::Later)
+            (ns::DISCO_ITEMS, true, _) => {
+                let page =
+                    Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |node| Ok(node.into()))?;
+                self.enqueue(Request::Nodes(stanza.clone(), Pager::new(Source::public(&self.index), page)))
             }
-            (ns::PUBSUB, true, "subscriptions" | "affiliations") => {
-                self.look_up(stanza, payload, effects)?;
-                Ok(Answer::Later)
-            }
+            (ns::PUBSUB, false, "create") => self.create(now, stanza, payload).map(|()| Answer::Later),
+            (ns::PUBSUB, true, "subscriptions" | "affiliations") => self.look_up(stanza, payload, effects),
             (ns::PUBSUB, true, "default") => Ok(default(ns::PUBSUB, &default_options())),
             (ns::PUBSUB_OWNER, true, "default") => Ok(default(
                 ns::PUBSUB_OWNER,
@@ -130,86 +163,73 @@ impl NodeService {
         }
     }
 
-    /// Passes the request to the node that is to be created, if the sender may have one more (8.1). The node answers.
-    fn create(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
-        let from = stanza.from().ok_or(Condition::BadRequest)?;
-        if from.local().is_none() || self.hosts.get(from.domain()).is_none() {
-            return Err(Refusal::Forbidden.into());
+    /// Keeps a request until its turn.
+    pub(super) fn enqueue(&mut self, request: Request) -> Result<Answer, StanzaError> {
+        if self.requests.is_full() {
+            return Err(Refusal::Busy(WAITING_MAX).into());
         }
-        let who = from.to_bare();
-        if stentor_xmpp::is_guest(&who) {
-            return Err(Refusal::Forbidden.into());
-        }
-        let name = verb_of(payload).filter(|verb| names_node(*verb));
-        let name = name.and_then(|verb| verb.attribute("node"));
-        let name: Box<str> = match name {
-            Some(name) => name.into(),
-            None => {
-                self.named += 1;
-                format!("{:x}-{:x}", now.unix, self.named).into()
-            }
-        };
-        let node =
-            address::of(&self.service, &name).ok_or(Refusal::TooBig("The name of a node", NAME_BYTES_MAX))?;
-        if self.nodes.contains_key(&name) {
-            // The node may have been deleted a moment ago, so the node itself answers.
-            effects.send(Key::Node(node), Event::Relay(stanza.clone()));
-            return Ok(());
-        }
-        if let Some(form) = payload.child("configure", ns::PUBSUB).and_then(Submitted::within) {
-            defaults().submit(Home::Service, &form).map_err(Refusal::from)?;
-        }
-        self.coming.retain(|_, (_, since)| *since + COMING_TIME > now.monotonic);
-        let coming = self.coming.iter().filter(|(other, (by, _))| *by == who && **other != name).count();
-        let created = self.created.get(who.as_str()).copied().unwrap_or(0) as usize + coming;
-        let max = self.hosts.nodes.nodes_per_account_max;
-        if created >= max as usize {
-            return Err(Refusal::TooManyNodes(max).into());
-        }
-        if self.nodes.len() + self.coming.len() >= NODES_MAX as usize {
-            return Err(Refusal::NoRoom("This service", NODES_MAX.into(), "nodes").into());
-        }
-        self.coming.insert(name, (who, now.monotonic));
-        effects.send(Key::Node(node), Event::Relay(stanza.clone()));
-        Ok(())
+        self.requests.push(request, &self.reports);
+        Ok(Answer::Later)
     }
 
-    /// The public nodes, in pages (5.2, XEP-0059 2.1 to 2.3).
-    fn items(&self, payload: &Element) -> Result<Element, StanzaError> {
-        let set = payload.child("set", ns::RESULT_SETS);
-        let page = Page::parse(set, PAGE_MAX, |node| Ok(Box::<str>::from(node)))?;
-        let public = || self.nodes.iter().filter(|(_, listing)| listing.is_public);
-        let within = public().filter(|(name, _)| {
-            page.after.as_ref().is_none_or(|after| *name > after)
-                && page.before.as_ref().is_none_or(|before| *name < before)
-        });
-        let mut shown: Vec<_> = if page.is_backward {
-            within.rev().take(page.max).collect()
-        } else {
-            within.take(page.max).collect()
+    /// Asks the store for the next records that a request needs.
+    pub(super) fn read_for(&mut self, request: Request, effects: &mut Effects) {
+        let query = match &request {
+            Request::Nodes(_, pager) => pager.query(),
+            Request::Person(lookup) => lookup.query(),
+            Request::Notice(notice) => notice.query(),
         };
-        shown.sort_by_key(|(name, _)| *name);
+        self.requests.ask(request, vec![query], effects);
+    }
+
+    /// Continues a request with the store's answer.
+    pub(super) fn found(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
+        let Some(request) = self.requests.answered(token) else { return };
+        let Some(records) = directory::records(rows).and_then(|mut answers| answers.pop()) else {
+            return request.into_stanza().iter().for_each(|stanza| self.reply_failed(stanza, effects));
+        };
+        match request {
+            Request::Nodes(stanza, mut pager) => match pager.take(&records) {
+                true => self.reply(&stanza, Ok(Answer::With(self.page(&stanza, pager))), effects),
+                false => self.read_for(Request::Nodes(stanza, pager), effects),
+            },
+            Request::Person(lookup) => self.finish_lookup(lookup, &records, effects),
+            Request::Notice(notice) => self.pass_notice(now, notice, &records, effects),
+        }
+    }
+
+    fn page(&self, request: &Stanza, pager: Pager<Listing>) -> Element {
+        let is_paged = request.payload().is_some_and(|query| query.child("set", ns::RESULT_SETS).is_some());
+        let has_set = is_paged || pager.has_more();
+        let (nodes, set) = pager.finish(&self.index);
         let mut query = ElementBuilder::new("query", ns::DISCO_ITEMS);
-        for (name, listing) in &shown {
+        for (name, listing) in &nodes {
             query = query.open("item", ns::DISCO_ITEMS).attr("jid", self.service.as_str()).attr("node", name);
             if !listing.title.is_empty() {
                 query = query.attr("name", &listing.title);
             }
             query = query.close();
         }
-        let count = public().count();
-        if set.is_none() && shown.len() == count {
-            return Ok(query.build());
+        if has_set { query.child(set.root()).build() } else { query.build() }
+    }
+
+    /// Sends a node a message of the service. It may be lost.
+    pub(super) fn send_to_node(&self, name: &str, content: &Element, effects: &mut Effects) {
+        let mut stanza = Stanza::message(MessageType::Normal);
+        stanza.set_from(Some(self.service.to_jid()));
+        stanza.push(content);
+        if let Some(part) = self.part {
+            stanza.push(&super::parts::element(part));
         }
-        let edges = shown.first().zip(shown.last());
-        let edges = edges.map(|((first, _), (last, _))| (first.to_string(), last.to_string()));
-        Ok(query.child(paging::set(edges, Some(count)).root()).build())
+        self.pass_to_node(name, stanza, effects);
+    }
+
+    /// Passes a stanza on to a node.
+    pub(super) fn pass_to_node(&self, name: &str, mut stanza: Stanza, effects: &mut Effects) {
+        if let Some(node) = address::of(&self.service, name) {
+            stanza.set_to(Some(node.to_jid()));
+            effects.send(Key::Node(node), Event::Relay(stanza));
+        }
     }
 }
 

@@ -1,0 +1,173 @@
+//! The records that are derived from a directory's listings: the public list, further indexes, and the counts.
+//!
+//! Older stores have only the listings. The index is then built in portions, in the order of the names. Each portion
+//! is one write, which also stores the position. A listing beyond the position is indexed when its portion comes.
+
+use super::{LISTED, PUBLIC, following, listings};
+use crate::stored;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use stentor_engine::{Collection, Effects, Query, Record};
+
+/// The record with the [`State`].
+const STATE: (Collection, &str) = (Collection("directory"), "state");
+/// Listings that one write indexes.
+const PORTION: usize = 200;
+/// The token of the timer that continues the build after the store has failed. The entity then calls [`Index::resume`].
+pub(crate) const BUILD_TIMER: u64 = 0;
+/// Milliseconds until then.
+const BUILD_AGAIN_AFTER: u64 = 10_000;
+
+/// How a room or a node is listed.
+pub(crate) trait Listed: Serialize + DeserializeOwned + PartialEq {
+    /// True if everybody may see it.
+    fn is_public(&self) -> bool;
+
+    /// Further records by which a public entry is found: collection and key, and the value.
+    fn indexes(&self, _name: &str) -> BTreeMap<(Collection, String), String> {
+        BTreeMap::new()
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct State {
+    v: u8,
+    /// The number of indexed listings, and of the public ones among them.
+    all: usize,
+    public: usize,
+    is_built: bool,
+    /// The last name that the build has indexed.
+    built_to: Option<Box<str>>,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Index {
+    state: State,
+    is_changed: bool,
+    is_paused: bool,
+}
+
+impl Index {
+    /// The questions whose answers [`Index::recover`] needs.
+    pub(crate) fn queries() -> [Query; 2] {
+        [Query::RecordsNamed { collection: STATE.0, keys: vec![STATE.1.into()] }, following(LISTED, None, 1)]
+    }
+
+    /// Restores the state. An empty directory needs no build.
+    pub(crate) fn recover(state: &[Record], first: &[Record]) -> Self {
+        let state = state.first().and_then(|record| stored::read(&record.value));
+        let state = state.unwrap_or(State { v: 1, is_built: first.is_empty(), ..State::default() });
+        Self { state, ..Self::default() }
+    }
+
+    /// True if all listings are indexed.
+    pub(crate) fn is_built(&self) -> bool {
+        self.state.is_built
+    }
+
+    /// True if the build is under way, and not paused.
+    pub(crate) fn is_building(&self) -> bool {
+        !self.state.is_built && !self.is_paused
+    }
+
+    /// True if a listing with this name is indexed.
+    pub(crate) fn covers(&self, name: &str) -> bool {
+        self.state.is_built || self.state.built_to.as_deref().is_some_and(|last| name <= last)
+    }
+
+    /// The number of listings. `None` during the build.
+    pub(crate) fn all(&self) -> Option<usize> {
+        self.state.is_built.then_some(self.state.all)
+    }
+
+    /// The number of public listings. `None` during the build.
+    pub(crate) fn public(&self) -> Option<usize> {
+        self.state.is_built.then_some(self.state.public)
+    }
+
+    /// The question for the next portion of the build, if it is under way.
+    pub(crate) fn portion(&self) -> Option<Query> {
+        self.is_building().then(|| following(LISTED, self.state.built_to.as_deref(), PORTION))
+    }
+
+    /// Indexes the answer to [`Index::portion`]. No listing may have changed since that question.
+    pub(crate) fn build<L: Listed>(&mut self, portion: &[Record], effects: &mut Effects) {
+        for (name, listing) in listings::<L>(portion) {
+            self.replace(&name, None, Some(&listing), effects);
+        }
+        self.state.is_built = portion.len() < PORTION;
+        self.state.built_to = portion.last().filter(|_| !self.state.is_built).map(|last| last.key.clone());
+        self.is_changed = true;
+    }
+
+    /// Stops the build, because the entity is about to end.
+    pub(crate) fn pause(&mut self) {
+        self.is_paused = true;
+    }
+
+    /// The store has failed. The build continues a little later.
+    pub(crate) fn retry_later(&mut self, effects: &mut Effects) {
+        if self.is_building() {
+            self.pause();
+            effects.timer(BUILD_AGAIN_AFTER, BUILD_TIMER);
+        }
+    }
+
+    /// Continues the build.
+    pub(crate) fn resume(&mut self) {
+        self.is_paused = false;
+    }
+
+    /// Stores a listing in place of `before`, or removes it.
+    pub(crate) fn change<L: Listed>(
+        &mut self,
+        name: &str,
+        before: Option<&L>,
+        after: Option<&L>,
+        effects: &mut Effects,
+    ) {
+        match after {
+            Some(_) if before == after => return,
+            Some(listing) => effects.put(LISTED, name, serde_json::json!(listing).to_string()),
+            None => effects.delete(LISTED, name),
+        }
+        if self.covers(name) {
+            self.replace(name, before, after, effects);
+        }
+    }
+
+    /// Writes only the derived records that differ.
+    fn replace<L: Listed>(
+        &mut self,
+        name: &str,
+        before: Option<&L>,
+        after: Option<&L>,
+        effects: &mut Effects,
+    ) {
+        let [old, new] = [before, after].map(|listing| {
+            let Some(listing) = listing.filter(|listing| listing.is_public()) else { return BTreeMap::new() };
+            let mut derived = listing.indexes(name);
+            derived.insert((PUBLIC, name.to_owned()), serde_json::json!(listing).to_string());
+            derived
+        });
+        let State { all, public, .. } = self.state;
+        self.state.all = (all + usize::from(after.is_some())).saturating_sub(before.is_some().into());
+        self.state.public = (public + usize::from(!new.is_empty())).saturating_sub((!old.is_empty()).into());
+        self.is_changed |= (all, public) != (self.state.all, self.state.public);
+        for (collection, key) in old.keys().filter(|place| !new.contains_key(place)) {
+            effects.delete(*collection, key.as_str());
+        }
+        for (place, value) in new.into_iter().filter(|(place, value)| old.get(place) != Some(value)) {
+            effects.put(place.0, place.1, value);
+        }
+    }
+
+    /// Stores the counts and the position, if they have changed. It belongs into the write that changed them.
+    pub(crate) fn store(&mut self, effects: &mut Effects) {
+        if std::mem::take(&mut self.is_changed) {
+            effects.put(STATE.0, STATE.1, serde_json::json!(self.state).to_string());
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Finds rooms by words, and reads a bounded number of records for each request.
+//!
+//! A search examines the *head* of the directory: the first rooms in the requested order, and the rooms whose localpart
+//! is one of the words. In a small directory, that is all. In a large one, it also examines the rooms that the index
+//! has for the rarest word ([`words`]). The index finds words by their beginning.
+//!
+//! If even the rarest word has more rooms than one request examines, the result is read in portions. The rooms of the
+//! head come first, and then the others in the order of the index. The last id of a page says where to continue.
+
+use super::Listing;
+use super::listing::localpart;
+use super::words::{self, WORDS};
+use super::xep_0433_search::{Search, result};
+use crate::directory::{Index, LISTED, PUBLIC, between, following, listings, named};
+use crate::stanza::xep_0059_paging::set;
+use std::collections::{BTreeMap, HashSet};
+use stentor_engine::{Collection, Query, Record};
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, Condition, StanzaError};
+
+/// Copies of the public listings, by [`rank`].
+pub(super) const RANKED: Collection = Collection("ranked");
+/// Rooms that are examined in the requested order.
+const HEAD_MAX: usize = 500;
+/// Rooms of the index that one request examines.
+const PORTION: usize = 200;
+/// Words of a search that are looked up in the index: the longest.
+const TERMS_MAX: usize = 4;
+/// The first word of an id that names a position in the index. The term and the name of a record follow.
+const POSITION: &str = "word";
+
+/// The name of a room in [`RANKED`]. Rooms with more people come first.
+pub(super) fn rank(room: &str, listing: &Listing) -> String {
+    format!("{:05} {room}", 99_999_usize.saturating_sub(listing.users))
+}
+
+/// The address at the end of a record's name.
+pub(super) fn address_in(key: &str) -> &str {
+    key.rsplit(' ').next().unwrap_or_default()
+}
+
+/// A search that is under way.
+#[derive(Debug)]
+pub(super) struct Finder {
+    search: Search,
+    stage: Stage,
+    /// The rooms that match, by their ids, which sort in the requested order.
+    found: BTreeMap<String, Listing>,
+    /// The number of rooms that match, also those outside of the page.
+    count: usize,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// The index is still being built, so all listings are examined. The field has the last one so far.
+    Unindexed(Option<Box<str>>),
+    /// Reads the head, and the records of each term.
+    Head {
+        /// Addresses that the words may name.
+        exact: Vec<String>,
+        /// Each with the name after which its records begin.
+        terms: Vec<(String, String)>,
+    },
+    /// Reads the listings that the index has named.
+    Indexed(Portion),
+}
+
+/// Records of the index for one term.
+#[derive(Debug)]
+struct Portion {
+    term: String,
+    /// The names of the records, without those of rooms in the head.
+    keys: Vec<Box<str>>,
+    /// The name of the last record, if more follow.
+    last: Option<Box<str>>,
+    /// The rooms that match, each with its position as its id.
+    found: Vec<(String, Listing)>,
+}
+
+impl Finder {
+    /// # Errors
+    /// The page is named by a position that belongs to another search.
+    pub(super) fn new(search: Search, service: &BareJid, index: &Index) -> Result<Self, Condition> {
+        let locals = || search.words.iter().map(|word| localpart(word));
+        let mut terms: Vec<&str> = locals().flat_map(words::split).collect();
+        terms.sort_unstable_by_key(|term| (usize::MAX - term.len(), *term));
+        terms.dedup();
+        terms.truncate(TERMS_MAX);
+        let terms = match (search.page.after.as_deref().and_then(position), index.public()) {
+            (Some((term, key)), _) if terms.contains(&term) && key.starts_with(term) => {
+                vec![(term.to_owned(), key.to_owned())]
+            }
+            (Some(_), _) => return Err(Condition::ItemNotFound),
+            (None, Some(..=HEAD_MAX)) => Vec::new(),
+            (None, _) => terms.into_iter().map(|term| (term.to_owned(), term.to_owned())).collect(),
+        };
+        let exact = locals().filter_map(|local| BareJid::new(Some(local), service.domain()).ok());
+        let exact = exact.map(|room| room.to_string()).collect();
+        let stage = if index.is_built() { Stage::Head { exact, terms } } else { Stage::Unindexed(None) };
+        Ok(Self { search, stage, found: BTreeMap::new(), count: 0 })
+    }
+
+    /// The next questions to the store.
+    pub(super) fn queries(&self) -> Vec<Query> {
+        match &self.stage {
+            Stage::Unindexed(after) => vec![following(LISTED, after.as_deref(), HEAD_MAX)],
+            Stage::Head { exact, terms } => {
+                let order = if self.search.is_by_users { RANKED } else { PUBLIC };
+                let of_term = |(term, after): &(String, String)| {
+                    between(WORDS, after, &format!("{term}{}", char::MAX), PORTION + 1)
+                };
+                let head = [following(order, None, HEAD_MAX)].into_iter();
+                terms.iter().map(of_term).chain(head).chain(named(PUBLIC, exact.clone())).collect()
+            }
+            Stage::Indexed(portion) => {
+                named(PUBLIC, portion.keys.iter().map(|key| address_in(key))).into_iter().collect()
+            }
+        }
+    }
+
+    /// Takes the answers to [`Finder::queries`]. Returns whether the search is complete.
+    pub(super) fn take(&mut self, answers: Vec<Vec<Record>>) -> bool {
+        let mut answers = answers.into_iter();
+        match &mut self.stage {
+            Stage::Unindexed(after) => {
+                let records = answers.next().unwrap_or_default();
+                *after = records.last().map(|last| last.key.clone());
+                listings(&records).into_iter().for_each(|(room, listing)| self.examine(&room, listing));
+                records.len() < HEAD_MAX
+            }
+            Stage::Head { terms, .. } => {
+                let rarest = std::mem::take(terms).into_iter().zip(&mut answers).min_by_key(commonness);
+                let mut head = HashSet::new();
+                for (key, listing) in answers.flat_map(|records| listings(&records)) {
+                    if head.insert(address_in(&key).to_owned()) {
+                        self.examine(address_in(&key), listing);
+                    }
+                }
+                let Some(((term, _), records)) = rarest else { return true };
+                let last = records.get(PORTION).and(records.get(PORTION - 1)).map(|last| last.key.clone());
+                let keys = records.into_iter().take(PORTION).map(|record| record.key);
+                let keys: Vec<Box<str>> = keys.filter(|key| !head.contains(address_in(key))).collect();
+                let is_complete = keys.is_empty();
+                self.stage = Stage::Indexed(Portion { term, keys, last, found: Vec::new() });
+                is_complete
+            }
+            Stage::Indexed(portion) => {
+                portion.examine(&self.search, listings(&answers.next().unwrap_or_default()));
+                true
+            }
+        }
+    }
+
+    /// Counts a room if it matches, and keeps it if it belongs on the page.
+    fn examine(&mut self, room: &str, listing: Listing) {
+        if !listing.is_public || !self.search.fits(room, &listing) {
+            return;
+        }
+        self.count += 1;
+        let (id, page) =
+            (if self.search.is_by_users { rank(room, &listing) } else { room.to_owned() }, &self.search.page);
+        let is_after = page.after.as_deref().is_none_or(|after| position(after).is_none() && *id > *after);
+        if is_after && page.before.as_deref().is_none_or(|before| *id < *before) {
+            self.found.insert(id, listing);
+        }
+        if self.found.len() > page.max {
+            if page.is_backward {
+                self.found.pop_first()
+            } else {
+                self.found.pop_last()
+            };
+        }
+    }
+
+    /// The page.
+    ///
+    /// # Errors
+    /// The result is read in portions, and the request asks for a page before an id.
+    pub(super) fn finish(mut self) -> Result<Element, StanzaError> {
+        if let Stage::Indexed(portion) = std::mem::replace(&mut self.stage, Stage::Unindexed(None)) {
+            if portion.last.is_some() || self.search.page.after.as_deref().and_then(position).is_some() {
+                return self.finish_portion(portion);
+            }
+            portion.found.into_iter().for_each(|(id, listing)| self.examine(address_in(&id), listing));
+        }
+        let edges = self.found.keys().next().cloned().zip(self.found.keys().next_back().cloned());
+        let rooms = self.found.iter().map(|(id, listing)| (address_in(id), listing));
+        Ok(result(rooms, &set(edges, Some(self.count))))
+    }
+
+    fn finish_portion(self, portion: Portion) -> Result<Element, StanzaError> {
+        let page = &self.search.page;
+        if page.is_backward || page.before.is_some() {
+            let text = "So many rooms have these words that the result can only be read forwards.";
+            return Err(StanzaError::new(Condition::FeatureNotImplemented).with_text(text));
+        }
+        let rooms: Vec<_> = self.found.into_iter().chain(portion.found).take(page.max).collect();
+        // A page that is not full ends where the portion does. Unlike in XEP-0059 2.2, even an empty page has that id.
+        // Otherwise, nobody could reach the rooms behind it.
+        let end = portion.last.filter(|_| rooms.len() < page.max);
+        let last = end.map(|key| format!("{POSITION} {} {key}", portion.term));
+        let last = last.or_else(|| rooms.last().map(|(id, _)| id.clone()));
+        let first =
+            rooms.first().filter(|_| rooms.len() > 1).map(|(id, _)| id.clone()).or_else(|| last.clone());
+        Ok(result(rooms.iter().map(|(id, listing)| (address_in(id), listing)), &set(first.zip(last), None)))
+    }
+}
+
+impl Portion {
+    /// Keeps the rooms that match. If several words of a room begin with the term, it is found at the first of them.
+    fn examine(&mut self, search: &Search, listings: BTreeMap<Box<str>, Listing>) {
+        for key in &self.keys {
+            let Some((word, room)) = key.split_once(' ') else { continue };
+            let Some(listing) = listings.get(room).filter(|listing| search.fits(room, listing)) else {
+                continue;
+            };
+            if words::of(room, listing)
+                .iter()
+                .find(|own| own.starts_with(&self.term))
+                .is_some_and(|own| own == word)
+            {
+                self.found.push((format!("{POSITION} {} {key}", self.term), listing.clone()));
+            }
+        }
+    }
+}
+
+/// The term and the name of the record in an id, if it is a position in the index.
+fn position(id: &str) -> Option<(&str, &str)> {
+    id.strip_prefix(POSITION)?.strip_prefix(' ')?.split_once(' ')
+}
+
+/// Orders terms from rare to common. If two fill a portion, the one that is a whole word in fewer rooms is better,
+/// since those rooms come first.
+fn commonness(((term, _), records): &((String, String), Vec<Record>)) -> (usize, usize) {
+    let is_whole = |record: &&Record| record.key.split(' ').next() == Some(term);
+    (records.len(), records.iter().filter(is_whole).count())
+}

@@ -1,0 +1,218 @@
+//! The directories of rooms and nodes, at two sizes, and while their index is built.
+//!
+//! Unlike a scene, the bench has no users, counts the rows that it reads, and can stop between any two events.
+
+mod nodes;
+mod rooms;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use stentor_engine::{
+    Batch, Collection, Epoch, Event, Expect, Key, Now, Output, Query, Reply, Rows, Sent, Shell, Write,
+    WriteSet,
+};
+use stentor_entities::{Archive, Host, Hosts, Resident, UserLimits};
+use stentor_store::{Memory, Row};
+use stentor_xmpp::{BareJid, Stanza};
+
+const ALICE: &str = "alice@a.example";
+
+struct Bench {
+    hosts: Arc<Hosts>,
+    memory: Memory,
+    shells: BTreeMap<Key, Shell<Resident>>,
+    events: VecDeque<(Key, Event)>,
+    timers: BTreeMap<(u64, usize), (Key, u64)>,
+    serial: usize,
+    now: Now,
+    /// The stanzas for people and the operator.
+    answers: Vec<String>,
+    /// Other events for rooms and people.
+    others: Vec<Event>,
+    /// The rows that services have read, the commits of each entity, and the loads of nodes.
+    rows: usize,
+    commits: BTreeMap<Key, usize>,
+    nodes_loaded: usize,
+    /// True if questions to the store fail, once their entity is loaded.
+    fails: bool,
+}
+
+fn jid(text: &str) -> BareJid {
+    BareJid::parse(text).unwrap()
+}
+
+fn set(inner: &str) -> String {
+    format!("<set xmlns='http://jabber.org/protocol/rsm'>{inner}</set>")
+}
+
+fn items(inner: &str) -> String {
+    format!("<query xmlns='http://jabber.org/protocol/disco#items'>{}</query>", set(inner))
+}
+
+/// All texts that follow `start`, each up to the character `end`.
+fn all_after<'a>(text: &'a str, start: &str, end: char) -> Vec<&'a str> {
+    text.split(start).skip(1).map(|rest| rest.split(end).next().unwrap()).collect()
+}
+
+impl Bench {
+    fn new() -> Self {
+        let domain = "a.example".into();
+        let host =
+            Host { domain, keep: true, archive: Archive::Off, contacts: Vec::new(), registration: false };
+        Self {
+            hosts: Arc::new(Hosts::new(vec![host], UserLimits::default(), "1", 0)),
+            memory: Memory::new(),
+            shells: BTreeMap::new(),
+            events: VecDeque::new(),
+            timers: BTreeMap::new(),
+            serial: 0,
+            now: Now { monotonic: 1_000, unix: 1_700_000_000_000 },
+            answers: Vec::new(),
+            others: Vec::new(),
+            rows: 0,
+            commits: BTreeMap::new(),
+            nodes_loaded: 0,
+            fails: false,
+        }
+    }
+
+    /// Stores records, as an earlier version did.
+    fn stores(
+        &mut self,
+        owner: &Key,
+        collection: &'static str,
+        records: impl IntoIterator<Item = (String, String)>,
+    ) {
+        let put = |(key, value): (String, String)| Write::Put {
+            collection: Collection(collection),
+            key: key.into(),
+            value: value.into(),
+            expect: Expect::Any,
+        };
+        let writes = records.into_iter().map(put).collect();
+        self.commit(WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 0, writes });
+    }
+
+    fn commit(&mut self, set: WriteSet) {
+        self.serial += 1;
+        let refused = self.memory.commit(&Batch { number: self.serial as u64, sets: vec![set] });
+        assert!(refused.is_empty(), "{refused:?}");
+    }
+
+    /// The keys and values of a collection, of all owners.
+    fn records(&self, wanted: &str) -> Vec<String> {
+        let record = |row| match row {
+            Row::Record { collection, key, value, .. } if *collection == *wanted => {
+                Some(format!("{key}={}", String::from_utf8_lossy(&value)))
+            }
+            _ => None,
+        };
+        self.memory.rows().filter_map(|row| record(row.row)).collect()
+    }
+
+    /// Only the store is left.
+    fn crashes(&mut self) {
+        self.shells.clear();
+        self.events.clear();
+        self.timers.clear();
+    }
+
+    /// Queues a request of a person.
+    fn sends(&mut self, from: &str, to: &Key, kind: &str, payload: &str) {
+        let service = to.jid().domain();
+        let xml = format!("<iq type='{kind}' id='1' from='{from}/r' to='{service}'>{payload}</iq>");
+        self.events.push_back((to.clone(), Event::Relay(Stanza::parse(&xml).unwrap())));
+    }
+
+    /// Sends a request, and returns the answer as soon as it is there.
+    fn asks(&mut self, from: &str, to: &Key, kind: &str, payload: &str) -> String {
+        self.answers.clear();
+        self.sends(from, to, kind, payload);
+        while self.answers.is_empty() {
+            assert!(self.step(), "no answer to {payload}");
+        }
+        self.answers.remove(0)
+    }
+
+    /// The rows that services read for something, from their loading on.
+    fn cost(&mut self, work: impl FnOnce(&mut Self)) -> usize {
+        self.crashes();
+        self.rows = 0;
+        work(self);
+        self.run();
+        self.rows
+    }
+
+    fn run(&mut self) {
+        while self.step() {}
+    }
+
+    fn passes(&mut self, seconds: u64) {
+        let end = self.now.monotonic + seconds * 1_000;
+        loop {
+            self.run();
+            let timer = self.timers.first_entry().filter(|timer| timer.key().0 <= end);
+            let at = timer.as_ref().map_or(end, |timer| timer.key().0);
+            self.now = Now { monotonic: at, unix: self.now.unix + at - self.now.monotonic };
+            let Some((key, token)) = timer.map(|timer| timer.remove()) else { return };
+            self.events.push_back((key, Event::Timer(token)));
+        }
+    }
+
+    /// Handles one event. Returns whether there was one.
+    fn step(&mut self) -> bool {
+        let Some((key, event)) = self.events.pop_front() else { return false };
+        let mut out = Vec::new();
+        let load = || Shell::new(key.clone(), Epoch(1), &self.hosts, &mut out);
+        self.shells.entry(key.clone()).or_insert_with(load).handle(self.now, event, &mut out);
+        let mut out = VecDeque::from(out);
+        while let Some(output) = out.pop_front() {
+            out.extend(self.carry_out(&key, output));
+        }
+        true
+    }
+
+    fn carry_out(&mut self, key: &Key, output: Output) -> Vec<Output> {
+        let mut more = Vec::new();
+        match output {
+            Output::Write(set) => {
+                self.shells.get_mut(key).unwrap().committed(set.ticket, &mut more);
+                *self.commits.entry(key.clone()).or_default() += 1;
+                self.commit(set);
+            }
+            Output::Load(queries) => {
+                self.nodes_loaded += usize::from(matches!(key, Key::Node(_)));
+                let rows = self.read(key, &queries);
+                self.shells.get_mut(key).unwrap().loaded(self.now, rows, &mut more);
+            }
+            Output::Timer(after, token) => {
+                self.serial += 1;
+                self.timers.insert((self.now.monotonic + after, self.serial), (key.clone(), token));
+            }
+            Output::Sent(Sent::Query(token, queries)) => {
+                let rows =
+                    if self.fails { vec![Rows::Failed("a test".into())] } else { self.read(key, &queries) };
+                self.events.push_back((key.clone(), Event::Rows(token, rows)));
+            }
+            Output::Sent(Sent::Event(to @ (Key::Service(_) | Key::Node(_)), event)) => {
+                self.events.push_back((to, event))
+            }
+            Output::Sent(Sent::Event(_, Event::Relay(stanza)) | Sent::Reply(_, Reply::Answer(stanza))) => {
+                self.answers.push(String::from_utf8_lossy(&stanza.to_bytes()).into_owned());
+            }
+            Output::Sent(Sent::Event(_, event)) => self.others.push(event),
+            Output::Sent(_) => {}
+        }
+        more
+    }
+
+    fn read(&mut self, key: &Key, queries: &[Query]) -> Vec<Rows> {
+        let answers: Vec<Rows> = queries.iter().map(|query| self.memory.query(key, query)).collect();
+        for rows in &answers {
+            if let (Key::Service(_), Rows::Records(records)) = (key, rows) {
+                self.rows += records.len();
+            }
+        }
+        answers
+    }
+}

@@ -1,0 +1,221 @@
+//! The directory of rooms: pages (XEP-0045 6.3, XEP-0059) and searches (XEP-0433).
+
+use super::*;
+use std::collections::BTreeSet;
+use stentor_engine::{Ask, Command, Forward, ForwardName, LogId};
+
+fn service() -> Key {
+    Key::Service(jid("rooms.a.example"))
+}
+
+fn listing(name: &str, is_public: bool, users: usize) -> String {
+    format!(r#"{{"name":"{name}","is_public":{is_public},"users":{users}}}"#)
+}
+
+/// A store of an earlier version. The hidden rooms `h…` come before the public rooms `p…`.
+fn stored(hidden: usize, public: usize) -> Bench {
+    let mut bench = Bench::new();
+    let hidden = (0..hidden).map(|n| (format!("h{n:06}@rooms.a.example"), listing("Chat", false, 0)));
+    let name = |n| format!("Chat {} n{n:06}", if n % 4 == 0 { "chatter" } else { "" });
+    let public = (0..public).map(|n| (format!("p{n:06}@rooms.a.example"), listing(&name(n), true, n % 7)));
+    bench.stores(&service(), "listed", hidden.chain(public));
+    bench
+}
+
+fn indexed(hidden: usize, public: usize) -> Bench {
+    let mut bench = stored(hidden, public);
+    bench.events.push_back((service(), Event::Command(Ask(1), Command::Settle)));
+    bench.run();
+    bench
+}
+
+/// Queues the report of a room. It is empty if the room has ended.
+fn reports(bench: &mut Bench, room: &str, id: u64, listing: &str) {
+    let xml = format!("<message><listing xmlns='urn:stentor:rooms:1'>{listing}</listing></message>");
+    let name = ForwardName { sender: Key::Room(jid(&format!("{room}@rooms.a.example"))), id: LogId(id) };
+    let forward = Forward { name, previous: None, stanza: Stanza::parse(&xml).unwrap() };
+    bench.events.push_back((service(), Event::Forward(forward)));
+}
+
+/// The localparts on a page, its position and the count.
+fn page(bench: &mut Bench, inner: &str) -> String {
+    shown(&bench.asks(ALICE, &service(), "get", &items(inner)))
+}
+
+fn shown(answer: &str) -> String {
+    let [rooms, index, count] = [("<item jid='", '@'), (" index='", '\''), ("<count>", '<')]
+        .map(|(start, end)| all_after(answer, start, end).join(" "));
+    format!("{rooms} [{index}/{count}]")
+}
+
+fn operator_page(bench: &mut Bench, inner: &str) -> String {
+    let xml = format!("<iq type='get' id='1' to='rooms.a.example'>{}</iq>", items(inner));
+    bench
+        .events
+        .push_back((service(), Event::Command(Ask(1), Command::Request(Stanza::parse(&xml).unwrap()))));
+    bench.run();
+    shown(&bench.answers.pop().unwrap())
+}
+
+fn search(field: &str, value: &str, inner: &str) -> String {
+    let form = format!(
+        "<x xmlns='jabber:x:data' type='submit'><field var='{field}'><value>{value}</value></field></x>"
+    );
+    format!("<search xmlns='urn:xmpp:channel-search:0:search'>{form}{}</search>", set(inner))
+}
+
+fn finds(bench: &mut Bench, words: &str) -> String {
+    all_after(&bench.asks(ALICE, &service(), "get", &search("q", words, "")), "<item address='", '@')
+        .join(" ")
+}
+
+/// The rooms on all pages of a search.
+fn finds_all(bench: &mut Bench, field: &str, value: &str) -> Vec<String> {
+    let (mut found, mut after) = (Vec::new(), String::new());
+    loop {
+        let answer = bench.asks(ALICE, &service(), "get", &search(field, value, &after));
+        found.extend(all_after(&answer, "<item address='", '@').into_iter().map(str::to_owned));
+        let Some(last) = all_after(&answer, "<last>", '<').pop() else { return found };
+        after = format!("<after>{last}</after>");
+    }
+}
+
+#[test]
+fn cost_does_not_depend_on_the_size() {
+    let [small, large] = [(300, 700), (100_000, 2_000)].map(|(hidden, public)| {
+        let mut bench = indexed(hidden, public);
+        let (all, last) = (hidden + public, format!("p{:06}", public - 1));
+        let mut costs = Vec::new();
+        let mut check = |work: &dyn Fn(&mut Bench) -> String, expected: &str| {
+            costs.push(bench.cost(|bench| assert_eq!(work(bench), expected)));
+        };
+        check(&|bench| page(bench, "<max>1</max>"), &format!("p000000 [0/{public}]"));
+        check(&|bench| page(bench, "<max>1</max><before/>"), &format!("{last} [{}/{public}]", public - 1));
+        check(&|bench| page(bench, "<max>0</max>"), &format!(" [/{public}]"));
+        check(&|bench| operator_page(bench, "<max>1</max>"), &format!("h000000 [0/{all}]"));
+        check(&|bench| operator_page(bench, "<max>1</max><before/>"), &format!("{last} [{}/{all}]", all - 1));
+        // It has no people, so it is not among the first rooms.
+        check(&|bench| finds(bench, "chat n000693"), "p000693");
+        check(&|bench| finds(bench, "p000693@rooms.a.example"), "p000693");
+        check(&|bench| finds(bench, "nothing"), "");
+        let renames = |bench: &mut Bench| {
+            reports(bench, "p000000", 1, &listing("Wine", true, 3));
+            page(bench, "<max>1</max>")
+        };
+        check(&renames, &format!("p000000 [0/{public}]"));
+        assert_eq!(finds(&mut bench, "wine"), "p000000");
+        let common = bench.cost(|bench| assert_eq!(finds(bench, "chat").split(' ').count(), 100));
+        assert!(common < 1_000, "{common} rows");
+        costs
+    });
+    assert_eq!(small, large);
+    assert!(small[0] < 10, "{small:?}");
+}
+
+#[test]
+fn pages_go_both_ways() {
+    let at = |n: usize| format!("p{n:06}@rooms.a.example");
+    for (inner, expected) in [
+        ("<max>2</max>".to_owned(), "p000000 p000001 [0/5]"),
+        (format!("<max>2</max><after>{}</after>", at(1)), "p000002 p000003 [/5]"),
+        (format!("<max>2</max><after>{}</after>", at(3)), "p000004 [4/5]"),
+        (format!("<after>{}</after>", at(4)), " [/5]"),
+        ("<max>2</max><before/>".to_owned(), "p000003 p000004 [3/5]"),
+        (format!("<max>2</max><before>{}</before>", at(3)), "p000001 p000002 [/5]"),
+        (format!("<max>2</max><before>{}</before>", at(1)), "p000000 [0/5]"),
+        (format!("<after>{}</after><before>{}</before>", at(1), at(3)), "p000002 [/5]"),
+    ] {
+        assert_eq!(page(&mut indexed(3, 5), &inner), expected, "{inner}");
+    }
+}
+
+/// Each room comes once, although some have two words that begin alike.
+#[test]
+fn search_reaches_every_room() {
+    let mut bench = indexed(10, 1_200);
+    for (field, value, count) in
+        [("all", "1", 1_200), ("q", "chat", 1_200), ("q", "chatter n00", 300), ("q", "n0011", 100)]
+    {
+        let found = finds_all(&mut bench, field, value);
+        let users = |room: &String| room[1..].parse::<usize>().unwrap() % 7;
+        assert_eq!((found.len(), found.iter().collect::<BTreeSet<_>>().len()), (count, count), "{value}");
+        assert!(found[..100].is_sorted_by_key(|room| 7 - users(room)), "{value}: {found:?}");
+    }
+    let mut refusal = |inner| bench.asks(ALICE, &service(), "get", &search("q", "chat", inner));
+    assert!(refusal("<before/>").contains("can only be read forwards"));
+    assert!(refusal("<after>word wine wine x</after>").contains("item-not-found"));
+}
+
+/// Rooms change before and behind the position of the build. The server dies after each few portions.
+#[test]
+fn build_survives_crashes_and_changes() {
+    let changes =
+        [("a", listing("New", true, 1)), ("h000001", listing("Shown", true, 0)), ("p000001", String::new())];
+    let changes = changes
+        .into_iter()
+        .chain([("p000590", listing("Wine", true, 2)), ("p000591", listing("", false, 0))]);
+    let (mut bench, mut calm) = (stored(1_400, 600), indexed(1_400, 600));
+    assert_eq!(page(&mut bench, "<max>1</max>"), "p000000 [0/]");
+    bench.crashes();
+    for (room, listing) in changes {
+        for bench in [&mut bench, &mut calm] {
+            reports(bench, room, 1, &listing);
+            while bench.others.pop().is_none() {
+                assert!(bench.step());
+            }
+            bench.crashes();
+        }
+    }
+    assert!(
+        bench.records("directory")[0].contains(r#""is_built":false"#),
+        "{:?}",
+        bench.records("directory")
+    );
+    bench.sends(ALICE, &service(), "get", &search("q", "wine", ""));
+    assert!(page(&mut bench, "<max>3</max>").starts_with("a h000001 p000000 "));
+    bench.run();
+    assert_eq!(all_after(&bench.answers.concat(), "<item address='", '@'), ["p000590"]);
+    for collection in ["listed", "public", "ranked", "words", "directory"] {
+        assert_eq!(bench.records(collection), calm.records(collection), "{collection}");
+    }
+    assert_eq!(page(&mut bench, "<max>0</max>"), " [/600]");
+}
+
+#[test]
+fn ended_room_stays_unlisted_after_a_repeat() {
+    let mut bench = Bench::new();
+    reports(&mut bench, "cave", 1, &listing("The Cave", true, 1));
+    reports(&mut bench, "cave", 2, &listing("Grotto", true, 2));
+    // The request is answered after the reports before it.
+    assert_eq!(finds(&mut bench, "grotto"), "cave");
+    reports(&mut bench, "cave", 3, "");
+    bench.run();
+    bench.crashes();
+    reports(&mut bench, "cave", 2, &listing("Grotto", true, 2));
+    assert_eq!(page(&mut bench, ""), " [/0]");
+    assert_eq!(["listed", "public", "ranked", "words"].map(|name| bench.records(name).len()), [0; 4]);
+}
+
+#[test]
+fn failed_store_gives_an_error_and_recovers() {
+    let mut bench = stored(0, 300);
+    bench.fails = true;
+    reports(&mut bench, "cave", 1, &listing("", true, 1));
+    assert!(bench.asks(ALICE, &service(), "get", &items("")).contains("type='wait'"));
+    bench.run();
+    assert!(bench.others.is_empty(), "the report is not confirmed");
+    bench.fails = false;
+    bench.passes(60);
+    assert_eq!(page(&mut bench, "<max>0</max>"), " [/300]");
+}
+
+/// S131
+#[test]
+fn flood_of_searches_leaves_room_for_others() {
+    let mut bench = indexed(0, 1);
+    (0..2_000).for_each(|_| bench.sends("mallory@a.example", &service(), "get", &search("q", "x", "")));
+    bench.sends(ALICE, &service(), "get", &search("q", "chat", ""));
+    bench.run();
+    let count = |text| bench.answers.iter().filter(|answer| answer.contains(text)).count();
+    assert_eq!((count("<rate-limit "), count("p000000")), (2_000 - 32, 1));
+}
