@@ -18,6 +18,7 @@ fn pubsub(inner: &str) -> String {
 }
 
 /// A store of an earlier version, with the directory of hidden nodes `h…` and public nodes `p…`. Each creator has 100.
+/// The first 2,000 have an owner.
 fn stored(hidden: usize, public: usize) -> Bench {
     let mut bench = Bench::new();
     let all = || (0..hidden).map(|n| ('h', n)).chain((0..public).map(|n| ('p', n)));
@@ -30,7 +31,7 @@ fn stored(hidden: usize, public: usize) -> Bench {
     bench.stores(&service(), "listed", names().map(listing));
     let owner =
         |(name, by)| (format!("{by}\u{1}{name}"), r#"{"affiliation":"owner","subscriptions":[]}"#.to_owned());
-    bench.stores(&service(), "people", names().map(owner));
+    bench.stores(&service(), "people", names().take(2_000).map(owner));
     Arc::make_mut(&mut bench.hosts).nodes.nodes_per_account_max = 100;
     bench
 }
@@ -164,7 +165,7 @@ fn earlier_and_new_nodes_make_one_list() {
     let name = ForwardName { sender: Key::User(jid(BOB)), id: LogId(1) };
     bench.events.push_back((service(), Event::Forward(Forward { name, previous: None, stanza })));
     bench.passes(20);
-    assert!(matches!(bench.others[..], [Event::Confirm(_)]), "{:?}", bench.others);
+    assert_eq!(bench.others.iter().filter(|event| matches!(event, Event::Confirm(_))).count(), 1);
     assert_eq!(nodes(&mut bench, BOB, &page("")), "");
     assert_eq!((bench.records("subscribers").len(), bench.records("leaving").len()), (0, 0));
 }

@@ -154,7 +154,7 @@ fn build_survives_crashes_and_changes() {
     let changes = changes
         .into_iter()
         .chain([("p000590", listing("Wine", true, 2)), ("p000591", listing("", false, 0))]);
-    let (mut bench, mut calm) = (stored(1_400, 600), indexed(1_400, 600));
+    let (mut bench, mut calm) = (stored(4_000, 600), indexed(4_000, 600));
     assert_eq!(page(&mut bench, "<max>1</max>"), "p000000 [0/]");
     bench.crashes();
     for (room, listing) in changes {
@@ -213,7 +213,7 @@ fn failed_store_gives_an_error_and_recovers() {
 #[test]
 fn flood_of_searches_leaves_room_for_others() {
     let mut bench = indexed(0, 1);
-    (0..2_000).for_each(|_| bench.sends("mallory@a.example", &service(), "get", &search("q", "x", "")));
+    (0..2_000).for_each(|_| bench.sends("mallory@a.example", &service(), "get", &search("q", "zz", "")));
     bench.sends(ALICE, &service(), "get", &search("q", "chat", ""));
     bench.run();
     let count = |text| bench.answers.iter().filter(|answer| answer.contains(text)).count();
