@@ -339,6 +339,8 @@ pub enum Command {
     Settle,
     /// Remove these entries from the archive. Messages that are not delivered yet stay.
     RemoveArchived(Vec<LogId>),
+    /// Remove the messages that are older than the archive keeps them. Then answer.
+    Expire,
     /// Handle this stanza from another server or a component. [`Reply::Done`] means that it is stored, passed on, or
     /// refused by an error, and so are those before it. After any other answer, its stream repeats it.
     Deliver(Delivery),

@@ -43,7 +43,7 @@ pub use planted::Planted;
 pub use register::{RegisterReply, RegisterRequest};
 pub use shell::{Output, Shell};
 pub use storage::{
-    Append, Collection, CommitError, Expect, LOG, LogId, LogRow, OPEN, OpenRuns, QUIET, Query, Record, Rows,
-    Write, WriteSet,
+    Append, CHECKED, Collection, CommitError, Expect, LOG, LogId, LogRow, OPEN, OpenRuns, QUIET, Query,
+    Record, Rows, Write, WriteSet,
 };
 pub use table::{Member, MemberInfo, Owner, StaleChange, Table, TableChange};

@@ -18,15 +18,25 @@ impl LogId {
 impl LogId {
     /// Greater than any id, and within the range of every engine.
     pub const END: Self = Self(i64::MAX as u64);
+    /// The low bits of an id. The others are a time in milliseconds since 1970 UTC, which is not before that of its entry.
+    pub const SERIAL_BITS: u32 = 10;
+
+    /// The day of its time, counted from 1970 UTC.
+    pub fn day(self) -> u32 {
+        u32::try_from((self.0 >> Self::SERIAL_BITS) / (24 * 3_600 * 1_000)).unwrap_or(u32::MAX)
+    }
 }
 
-/// Records about an owner's log that the store itself reads: [`OPEN`] and [`QUIET`].
+/// Records about an owner's log that the store itself reads: [`OPEN`], [`QUIET`] and [`CHECKED`].
 pub const LOG: Collection = Collection("log");
 /// The record of [`LOG`] that names the entries that are not settled: an [`OpenRuns`]. Without it, all entries count
 /// as open.
 pub const OPEN: &str = "open";
 /// The record of [`LOG`] that exists while no entry has to be sent. An owner with this record is not loaded at start.
 pub const QUIET: &str = "quiet";
+/// The record of [`LOG`] that says how far old entries were removed: `{"v":1,"before":ID}`. The entries before this id
+/// have to stay for now, so their age does not make the owner due for [`Command::Expire`](crate::Command::Expire).
+pub const CHECKED: &str = "checked";
 
 /// The entries of a log that are not settled, as they are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

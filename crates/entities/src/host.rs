@@ -272,7 +272,7 @@ impl Hosts {
     }
 
     /// The host whose room service has this domain.
-    pub(crate) fn host_of_rooms(&self, service: &str) -> Option<&Arc<Host>> {
+    pub fn host_of_rooms(&self, service: &str) -> Option<&Arc<Host>> {
         self.get(self.rooms.get(service)?)
     }
 

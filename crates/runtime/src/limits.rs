@@ -21,18 +21,21 @@ pub const MEMBER_QUESTIONS_MAX: usize = 16;
 pub const RELAYED_MAX: usize = 256;
 /// How long such a request may take, which is longer than a BOSH client waits.
 pub const RELAYED_TIME: Duration = Duration::from_secs(70);
-/// Senders whose names are read from the store in one go, when all of them are loaded.
-pub const SENDERS_PAGE: usize = 1_024;
-/// Accounts whose names are read from the store in one go, when a name is compared with all of them.
-pub const NAMES_PAGE: usize = 1_024;
+/// Owners whose names are read from the store in one go, when all of a list are loaded.
+pub const OWNERS_PAGE: usize = 1_024;
 /// Users of gained slots that are loaded at the same time. Each needs a read of the store.
 pub const WAKING_MAX: usize = 16;
 /// The pause before users that could not be loaded are tried again. The next limit is the number of attempts.
 pub const WAKE_AGAIN: Duration = Duration::from_secs(5);
 /// See [`WAKE_AGAIN`].
 pub const WAKE_ATTEMPTS_MAX: u32 = 5;
-/// The pause after each account or room that is loaded to delete its old messages. So 100,000 accounts take three hours.
-pub const SWEEP_PAUSE: Duration = Duration::from_millis(100);
+/// The time between two searches for owners of old messages. With nothing due, a search reads no row.
+pub const RETENTION_PAUSE: Duration = Duration::from_secs(3_600);
+/// Accounts and rooms that remove old messages at the same time. The next limit is the pause after each. So a member
+/// visits up to 17 million a day, and keeps at most 12,000 loaded for it.
+pub const EXPIRING_MAX: usize = 8;
+/// See [`EXPIRING_MAX`].
+pub const EXPIRING_PAUSE: Duration = Duration::from_millis(40);
 /// How long a command to an entity waits for its answer.
 pub const ASK_TIME: Duration = Duration::from_secs(30);
 /// The shortest time between two log messages about an event that can happen many times a second, such as a

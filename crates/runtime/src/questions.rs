@@ -8,11 +8,12 @@ use crate::router::Router;
 use crate::start::{Administration, Shared};
 use actix::{Handler, Message, MessageResult};
 use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use stentor_cluster::arbiter::{Driver, ToMember};
-use stentor_engine::{Ask, Key, MemberId};
+use stentor_engine::{Ask, Key, MemberId, Slot, Table};
 use stentor_xmpp::BareJid;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -75,14 +76,17 @@ impl Local {
         // spoil the whole answer.
         let has_slots = |member: MemberId| table.slots_of(member).next().is_some();
         let others = table.members().iter().filter(|(member, _)| **member != me && has_slots(**member));
-        let asked = others.map(|(member, entry)| {
-            let (answer, answered) = oneshot::channel();
-            self.decide().ask_member(*member, Asker::Member(answer), question.clone());
-            (entry.info.name.clone(), answered)
-        });
+        let asked = others
+            .map(|(member, entry)| (entry.info.name.clone(), self.ask_member(*member, question.clone())));
         let asked: Asked = asked.collect();
         self.flush();
         asked
+    }
+
+    fn ask_member(&mut self, member: MemberId, question: Bytes) -> oneshot::Receiver<Bytes> {
+        let (answer, answered) = oneshot::channel();
+        self.decide().ask_member(member, Asker::Member(answer), question);
+        answered
     }
 
     /// Handles a question of another member. It always gets an answer, if only an empty one.
@@ -118,6 +122,17 @@ pub(crate) fn answer_later(
 }
 
 impl Shared {
+    /// Runs `work` on an arbiter, and returns its result. `None` if the arbiter has ended.
+    pub(crate) async fn on_arbiter<R: Send + 'static>(
+        &self,
+        arbiter: u16,
+        work: impl FnOnce(&mut Local) -> R + Send + 'static,
+    ) -> Option<R> {
+        let (answer, answered) = oneshot::channel();
+        self.place_on(arbiter.into(), move || drop(answer.send(local::with(work))));
+        answered.await.ok().flatten()
+    }
+
     /// Sets the function that answers questions of other members. Until then all answers are empty.
     pub fn answer_by(&self, answer: Answer) {
         // Only the first call counts.
@@ -139,17 +154,76 @@ impl Administration {
         users
     }
 
+    /// Those of these users whose entities are loaded at this member.
+    pub async fn loaded_among(&self, users: &[BareJid]) -> BTreeSet<BareJid> {
+        let keys: Arc<[Key]> = users.iter().cloned().map(Key::User).collect();
+        let mut found = BTreeSet::new();
+        for arbiter in 0..self.shared.arbiters() {
+            let keys = Arc::clone(&keys);
+            let loaded = self.shared.on_arbiter(arbiter, move |local| {
+                let loaded = keys.iter().filter(|key| local.entities.contains_key(*key));
+                loaded.map(|key| key.jid().clone()).collect::<Vec<_>>()
+            });
+            found.extend(loaded.await.unwrap_or_default());
+        }
+        found
+    }
+
+    /// Those of these users whose slots other members own, by member.
+    pub async fn by_other_member(&self, users: &[BareJid]) -> BTreeMap<MemberId, Vec<BareJid>> {
+        let mut shares = BTreeMap::<_, Vec<_>>::new();
+        let Some(table) = self.table().await else { return shares };
+        for user in users {
+            let owner = table.owner(Key::User(user.clone()).slot()).member;
+            if let Some(member) = owner.filter(|member| *member != self.shared.member) {
+                shares.entry(member).or_default().push(user.clone());
+            }
+        }
+        shares
+    }
+
+    /// True if this member owns the slot of this name. Work that one member does for all uses this to choose it. While
+    /// a slot moves, two members or none may believe that they own it.
+    pub async fn is_in_charge_of(&self, name: &str) -> bool {
+        self.table()
+            .await
+            .is_some_and(|table| table.owner(Slot::of(b's', name)).member == Some(self.shared.member))
+    }
+
+    async fn table(&self) -> Option<Arc<Table>> {
+        self.shared.on_arbiter(0, |local| Arc::clone(local.state.table())).await
+    }
+
+    /// Asks each of these members a question of its own. Returns the answers in order, as [`Self::ask_members`] does.
+    pub async fn ask_each(&self, questions: Vec<(MemberId, Bytes)>) -> Vec<Option<Bytes>> {
+        let count = questions.len();
+        let asked = self.shared.on_arbiter(0, |local| {
+            let asked = questions.into_iter().map(|(member, question)| local.ask_member(member, question));
+            let asked: Vec<_> = asked.collect();
+            local.flush();
+            asked
+        });
+        let mut answers = answers(asked.await.unwrap_or_default()).await;
+        answers.resize(count, None);
+        answers
+    }
+
     /// Asks every other member that has slots. Returns their names and answers. The answer is `None` if it is empty
     /// or did not arrive.
     pub async fn ask_members(&self, question: Bytes) -> Vec<(Box<str>, Option<Bytes>)> {
         let Some(router) = self.shared.routers.first() else { return Vec::new() };
         let asked = router.0.send(AskMembers(question)).await.unwrap_or_default();
-        let mut answers = Vec::new();
-        let end = tokio::time::Instant::now() + MEMBER_ANSWER_TIME;
-        for (name, answered) in asked {
-            let answer = tokio::time::timeout_at(end, answered).await.ok().and_then(Result::ok);
-            answers.push((name, answer.filter(|answer| !answer.is_empty())));
-        }
-        answers
+        let (names, asked): (Vec<_>, Vec<_>) = asked.into_iter().unzip();
+        names.into_iter().zip(answers(asked).await).collect()
     }
+}
+
+/// Waits for the answers of members, all within one time limit.
+async fn answers(asked: Vec<oneshot::Receiver<Bytes>>) -> Vec<Option<Bytes>> {
+    let (mut answers, end) = (Vec::new(), tokio::time::Instant::now() + MEMBER_ANSWER_TIME);
+    for answered in asked {
+        let answer = tokio::time::timeout_at(end, answered).await.ok().and_then(Result::ok);
+        answers.push(answer.filter(|answer| !answer.is_empty()));
+    }
+    answers
 }

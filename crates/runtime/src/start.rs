@@ -17,8 +17,7 @@ use std::sync::{Arc, OnceLock};
 use stentor_cluster::arbiter::{Report, ToArbiter, ToMember, arbiter_of};
 use stentor_engine::{Command, Event, Key, MemberId, Query, Reply, Rows, Slot, Table};
 use stentor_entities::Hosts;
-use stentor_entities::user::collection;
-use stentor_store::{Failure, Fault, Having, Owner, Question, Store};
+use stentor_store::{Failure, Question, Store};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 /// Computes an account's keys from a password, with random salts. This blocks for a while. `None` if the text cannot
@@ -156,17 +155,6 @@ impl Administration {
         self.shared.dispatch(key, Event::Command(ask, command));
         // The answer may never come, if another member was lost with the question.
         tokio::time::timeout(ASK_TIME, answered).await.ok()?.ok()
-    }
-
-    /// Existing accounts, in the order of their addresses: at most `limit` after `after`. If there are fewer, the
-    /// list is complete.
-    ///
-    /// # Errors
-    /// The store could not be read.
-    pub async fn accounts(&self, after: Option<Owner>, limit: usize) -> Result<Vec<Owner>, Fault> {
-        let store = self.shared.store.clone();
-        let page = move || store.owners(after.as_ref(), limit, Having::Record(collection::ACCOUNT));
-        tokio::task::spawn_blocking(page).await.map_err(|error| Fault::Engine(error.to_string()))?
     }
 
     /// Reads an entity's data from the store. Empty if the store has no room for the question.
@@ -328,6 +316,7 @@ impl Runtime {
         }
         let ours = Slot::all().filter(|slot| shared.table.owner(*slot).member == Some(member));
         preload::wake(&shared, ours);
+        crate::retention::start(&shared);
         Ok(Self { shared })
     }
 

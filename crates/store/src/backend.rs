@@ -1,10 +1,11 @@
 //! The interface of a storage engine: commit a batch, answer questions, export all rows, and restore them.
 
-use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, OWNERS_PAGE, VALUE_BYTES_MAX};
-use crate::row::{OwnedRow, Owner};
-use std::collections::{HashMap, HashSet};
+use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, VALUE_BYTES_MAX};
+use crate::marks::{List, Mark};
+use crate::row::OwnedRow;
+use std::collections::HashMap;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
-use stentor_engine::{Batch, Collection, CommitError, Key, LogId, OpenRuns, Query, Rows, Slot, Write};
+use stentor_engine::{Batch, CommitError, Key, LogId, OpenRuns, Query, Rows, Write};
 
 /// An owner whose write sets in a batch were not committed, and the reason.
 pub type Refusal = (Key, CommitError);
@@ -76,50 +77,12 @@ pub trait Reader: Send {
     /// The engine failed, or a row is damaged. The rows are then incomplete.
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault>;
 
-    /// Owners with such a row, in the order of [`Owner`]: at most `limit` after `after`. If there are fewer, the list
-    /// is complete. Other rows of an owner are skipped.
+    /// A page of a list: at most `limit` owners after `after`. If there are fewer, the list is complete. No other
+    /// owner is read.
     ///
     /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault>;
-
-    /// The same as [`Reader::owners`], for some slots only. This reads all owners. An engine that can find owners by
-    /// slot should replace it.
-    ///
-    /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    fn owners_of(
-        &self,
-        slots: &[Slot],
-        after: Option<&Owner>,
-        limit: usize,
-        having: Having,
-    ) -> Result<Vec<Owner>, Fault> {
-        let slots: HashSet<Slot> = slots.iter().copied().collect();
-        let mut found = Vec::new();
-        let mut after = after.cloned();
-        while found.len() < limit {
-            let page = self.owners(after.as_ref(), OWNERS_PAGE, having)?;
-            let is_last = page.len() < OWNERS_PAGE;
-            after = page.last().cloned();
-            found.extend(page.into_iter().filter(|owner| slots.contains(&owner.slot())));
-            if is_last {
-                break;
-            }
-        }
-        found.truncate(limit);
-        Ok(found)
-    }
-}
-
-/// A kind of row that an owner must have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Having {
-    /// A record of this collection.
-    Record(Collection),
-    /// A log entry that was not removed, and no record [`QUIET`](stentor_engine::QUIET). The owner may have something
-    /// to send.
-    Sending,
+    /// The engine failed, or a mark is damaged.
+    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault>;
 }
 
 /// Checks a write for what no engine accepts. The fault is in the entity that wrote it, so only that entity is

@@ -10,9 +10,10 @@ const MODE: u32 = 0o700;
 const MARKER: &str = "store.json";
 const LOCK: &str = "lock";
 /// The format that this program writes: the layout of rows, and the kinds of values in them.
-const FORMAT: u32 = 3;
-/// The oldest format that it reads. Format 3 only adds records and fields, which older programs would overlook or drop.
-/// So the migration changes nothing but the number.
+const FORMAT: u32 = 4;
+/// The oldest format that it reads. Format 3 adds records and fields, which older programs would overlook or drop.
+/// Format 4 adds marks, which they would not keep up to date. So the number changes first, and `ordered/migrate.rs`
+/// builds the marks afterwards.
 const FORMAT_MIN: u32 = 2;
 
 /// Why a directory cannot be used. Nothing in it was changed except its mode.

@@ -44,11 +44,14 @@ mod directory;
 mod export;
 mod export_format;
 pub mod limits;
+mod marks;
 mod memory;
 #[cfg(any(feature = "fjall", feature = "sled"))]
 mod ordered;
 #[cfg(feature = "postgres")]
 pub mod postgres;
+#[cfg(any(feature = "fjall", feature = "sled", feature = "postgres"))]
+mod progress;
 mod queue;
 mod readers;
 mod register;
@@ -58,10 +61,11 @@ mod store;
 mod unsynced;
 mod writer;
 
-pub use backend::{Backend, Failure, Fault, Having, Reader, Refusal};
+pub use backend::{Backend, Failure, Fault, Reader, Refusal};
 pub use directory::DirectoryError;
 pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;
+pub use marks::{Having, List, Mark};
 pub use memory::{Memory, MemoryBackend};
 pub use register::{LaneId, Register, Shared};
 pub use restore::{ImportError, Imported, import, restore};

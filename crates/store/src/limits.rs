@@ -16,8 +16,11 @@ pub const SETS_WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub const QUESTIONS_WAITING_MAX: usize = 16_384;
 /// Threads that answer questions. There are two, so that one long read does not delay all others.
 pub const READERS: usize = 2;
-/// Owners that are read in one go, when those of some slots are selected from all.
-pub const OWNERS_PAGE: usize = 1_024;
+/// Owners that get their marks in one commit of a migration. A slow database does this well within the time limit of a
+/// statement.
+pub const MIGRATED_OWNERS_MAX: u32 = 1_000;
+/// The time between two log messages about the progress of a migration.
+pub const PROGRESS_PAUSE: std::time::Duration = std::time::Duration::from_secs(5);
 /// Rows in one commit of a restore.
 pub const RESTORE_ROWS_MAX: usize = 1_024;
 /// The bytes of their values. Above this, a commit gets no further row. A database can store this many within the

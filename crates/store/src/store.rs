@@ -1,18 +1,18 @@
 //! The open store: one thread that writes, others that read, and the arbiters that get the results.
 
-use crate::backend::{Backend, Failure, Fault, Having, Reader};
+use crate::backend::{Backend, Failure, Fault, Reader};
 use crate::directory::{Directory, DirectoryError};
 use crate::export_format::Secret;
 use crate::limits::{QUESTIONS_WAITING_MAX, READERS, SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
+use crate::marks::{List, Mark};
 use crate::memory::MemoryBackend;
 use crate::queue::{NotTaken, Queue};
-use crate::row::Owner;
 use crate::{readers, writer};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
-use stentor_engine::{CommitError, Epoch, Key, Query, Refused, Rows, Slot, Write, WriteSet};
+use stentor_engine::{CommitError, Epoch, Key, Query, Refused, Rows, Write, WriteSet};
 
 /// The storage engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,12 +110,12 @@ fn open_engine(config: &Config, directory: Directory) -> Result<Box<dyn Backend>
             #[cfg(feature = "fjall")]
             Engine::Fjall => {
                 let table = crate::ordered::fjall::Fjall::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::new(table)))
+                Ok(Box::new(crate::ordered::Ordered::open(table)?))
             }
             #[cfg(feature = "sled")]
             Engine::Sled => {
                 let table = crate::ordered::sled::Sled::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::new(table)))
+                Ok(Box::new(crate::ordered::Ordered::open(table)?))
             }
             #[cfg(not(all(feature = "fjall", feature = "sled")))]
             _ => Err(Fault::Engine(format!("not built: {directory:?}"))),
@@ -309,26 +309,12 @@ impl Store {
         }
     }
 
-    /// A page of owners with such a row, see [`Reader::owners`]. This blocks the calling thread.
+    /// A page of a list, see [`Reader::marks`]. This blocks the calling thread.
     ///
     /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    pub fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault> {
-        self.lister().owners(after, limit, having)
-    }
-
-    /// A page of the owners of some slots, see [`Reader::owners_of`]. This blocks the calling thread.
-    ///
-    /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    pub fn owners_of(
-        &self,
-        slots: &[Slot],
-        after: Option<&Owner>,
-        limit: usize,
-        having: Having,
-    ) -> Result<Vec<Owner>, Fault> {
-        self.lister().owners_of(slots, after, limit, having)
+    /// The engine failed, or a mark is damaged.
+    pub fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
+        self.lister().marks(list, after, limit)
     }
 
     fn lister(&self) -> MutexGuard<'_, Box<dyn Reader>> {

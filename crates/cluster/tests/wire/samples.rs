@@ -225,7 +225,7 @@ fn command() -> BoxedStrategy<Command> {
         LazyJust::new(|| Command::Sessions),
         LazyJust::new(|| Command::Describe),
         (resource(), ".{0,8}").prop_map(|(resource, text)| Command::Kick(resource, text)),
-        LazyJust::new(|| Command::Settle),
+        prop_oneof![LazyJust::new(|| Command::Settle), LazyJust::new(|| Command::Expire)],
         vec(any::<u64>().prop_map(LogId), 0..3).prop_map(Command::RemoveArchived),
     ]
     .boxed()

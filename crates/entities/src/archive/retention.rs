@@ -1,23 +1,40 @@
 //! Removes messages that are older than the archive should keep them (XEP-0313 3.2), the oldest first and a few at a
-//! time. This happens when the entity is loaded, and then once a day. Entries that are not settled stay.
+//! time. Entries that are not settled stay. The store knows who has such messages, and the runtime sends those entities
+//! [`Command::Expire`](stentor_engine::Command::Expire). So no entity needs a timer for it.
 
 use crate::Archive;
-use crate::mail::first_of;
-use stentor_engine::{Effects, LogId, LogRow, Now, Query, Rows};
+use crate::mail::{Mail, first_of};
+use stentor_engine::{Ask, Effects, LogId, Now, Query, Reply, Rows};
 
 /// Entries that are removed together.
 const ENTRIES: u32 = 100;
 /// Milliseconds between two removals.
-const PAUSE: u64 = 1_000;
-const HOUR: u64 = 3_600 * 1_000;
-const DAY: u64 = 24 * HOUR;
+const PAUSE: u64 = 100;
+const DAY: u64 = 24 * 3_600 * 1_000;
 
-/// The tokens with which an entity removes old entries from its log.
-pub(crate) struct Expiry {
-    /// The token of the store's answers.
-    pub token: u64,
-    /// The token of the timer for the next removal.
-    pub timer: u64,
+/// The removal of old entries from an entity's log, while one is under way.
+#[derive(Debug, Default)]
+pub(crate) struct Expiry(Option<Box<Run>>);
+
+#[derive(Debug)]
+struct Run {
+    /// The last entry that was looked at.
+    after: LogId,
+    /// The first entry that is kept.
+    before: LogId,
+    /// The command that waits for the end.
+    ask: Option<Ask>,
+    step: Step,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// The store reads the next entries.
+    Reading,
+    /// The store reads entries for limits that have changed since.
+    Outdated,
+    /// The timer runs.
+    Pausing,
 }
 
 impl Archive {
@@ -31,45 +48,77 @@ impl Archive {
 }
 
 impl Expiry {
-    /// Asks the store for entries before the first that is kept.
-    pub(crate) fn ask(&self, oldest_kept: LogId, effects: &mut Effects) {
-        let (after, before, limit) = (LogId(0), oldest_kept, ENTRIES);
-        let query = Query::LogBetween { contact: None, after, before, is_backward: false, limit };
-        effects.query(self.token, vec![query]);
+    /// Begins to remove the entries before the first that is kept. This replaces a removal under way. The store's
+    /// answers come with `token`.
+    pub(crate) fn begin(&mut self, oldest_kept: LogId, ask: Option<Ask>, token: u64, effects: &mut Effects) {
+        let is_under_way = self.0.is_some();
+        self.cancel(effects);
+        let step = self.0.as_ref().map_or(Step::Pausing, |run| run.step);
+        self.0 = Some(Box::new(Run { after: LogId(0), before: oldest_kept, ask, step }));
+        if !is_under_way {
+            self.go_on(token, effects);
+        }
     }
 
-    /// True if a timer that has run out has an effect. `asked` is the time when the entity last asked the store, on
-    /// the monotonic clock. The entity does so when it is loaded. Of several timers that expire together, only the
-    /// first one has an effect.
-    pub(crate) fn is_due(now: Now, asked: u64) -> bool {
-        now.monotonic >= asked + PAUSE
+    /// Removes no further entry. A command that waits is answered.
+    pub(crate) fn cancel(&mut self, effects: &mut Effects) {
+        let Some(run) = &mut self.0 else { return };
+        run.before = LogId(0);
+        if run.step == Step::Reading {
+            run.step = Step::Outdated;
+        }
+        run.ask.take().into_iter().for_each(|ask| effects.reply(ask, Reply::Done));
     }
 
-    /// Removes the old entries that the store has read, and returns them. Then it sets the timer: to a short pause if
-    /// there may be more, else to the next day. `daily` is any time at which the daily search could take place, in
-    /// milliseconds since 1970 UTC. It must stay the same for an entity.
+    /// The timer has run out: asks the store for the next entries.
+    pub(crate) fn go_on(&mut self, token: u64, effects: &mut Effects) {
+        let Some(run) = self.0.as_mut().filter(|run| run.step == Step::Pausing) else { return };
+        run.step = Step::Reading;
+        let (after, before, limit) = (run.after, run.before, ENTRIES);
+        effects.query(
+            token,
+            vec![Query::LogBetween { contact: None, after, before, is_backward: false, limit }],
+        );
+    }
+
+    /// Removes the old entries that the store has read, and returns them. If there may be more, it sets `timer`.
     pub(crate) fn remove(
-        &self,
-        (now, daily): (Now, u64),
+        &mut self,
         rows: &[Rows],
         is_under_way: impl Fn(LogId) -> bool,
+        mail: &Mail,
+        timer: u64,
         effects: &mut Effects,
     ) -> Vec<LogId> {
-        let rows: &[LogRow] = if let Some(Rows::Log(rows)) = rows.first() { rows } else { &[] };
-        let removed: Vec<LogId> = rows.iter().map(|row| row.id).filter(|id| !is_under_way(*id)).collect();
-        removed.iter().for_each(|id| effects.remove(*id));
-        // If no old entry is settled, the next search would only find the same entries.
-        let is_more = rows.len() == ENTRIES as usize && !removed.is_empty();
-        effects.timer(if is_more { PAUSE } else { until_next(now, daily) }, self.timer);
+        let Some(mut run) = self.0.take_if(|run| run.step != Step::Pausing) else { return Vec::new() };
+        let mut removed = Vec::new();
+        let reply = match rows {
+            _ if run.step == Step::Outdated => None,
+            [Rows::Log(rows)] => {
+                // An answer to an earlier entity with this address can have other entries.
+                removed.extend(
+                    rows.iter().map(|row| row.id).filter(|id| *id < run.before && !is_under_way(*id)),
+                );
+                removed.iter().for_each(|id| effects.remove(*id));
+                run.after = rows.last().map_or(run.after, |row| row.id);
+                (rows.len() < ENTRIES as usize).then_some(Reply::Done)
+            }
+            _ => Some(Reply::Failed),
+        };
+        match (reply, run.ask) {
+            (None, _) => {
+                effects.timer(PAUSE, timer);
+                run.step = Step::Pausing;
+                self.0 = Some(run);
+            }
+            (Some(reply), Some(ask)) => {
+                if reply == Reply::Done {
+                    mail.end_check(effects);
+                }
+                effects.reply(ask, reply);
+            }
+            (Some(_), None) => {}
+        }
         removed
     }
-}
-
-/// Milliseconds until the next daily search. An entity sets a timer each time that it is loaded, and cannot remove the
-/// earlier ones. So all of them expire at the same time of the day. Otherwise, their number would grow, and each would
-/// load the entity once a day.
-fn until_next(now: Now, daily: u64) -> u64 {
-    let left = DAY - now.unix.saturating_sub(daily) % DAY;
-    // The entity has just searched.
-    if left < HOUR { left + DAY } else { left }
 }

@@ -10,8 +10,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Append, Effects, LOG, LogId};
 
-/// The low bits of an id, below the time.
-const ID_BITS: u32 = 10;
 /// The last millisecond that has ids. It is after the year 10,000.
 const TIME_MAX: u64 = 1 << 48;
 /// The record of [`LOG`] with the lead.
@@ -108,11 +106,11 @@ impl Mail {
 
 /// The first id of a millisecond since 1970 UTC.
 pub(crate) fn first_of(unix: u64) -> LogId {
-    LogId(unix.min(TIME_MAX) << ID_BITS)
+    LogId(unix.min(TIME_MAX) << LogId::SERIAL_BITS)
 }
 
 /// The latest time that the entry with this id can have, in milliseconds since 1970 UTC. The ids of the first version
 /// contain no time, but its entries are in no archive.
 pub(crate) fn time_of(id: LogId) -> u64 {
-    id.0 >> ID_BITS
+    id.0 >> LogId::SERIAL_BITS
 }

@@ -3,12 +3,15 @@
 //!
 //! Both facts are records in [`LOG`]. The last run of open entries has no end, so an appended entry is open without a
 //! further write. The runs shrink with the writes that settle entries.
+//!
+//! A third record says how far retention has checked the log. So an old entry that cannot be removed yet does not make
+//! its owner due again each day. When such an entry is settled, the record goes.
 
 use super::Mail;
 use super::ids::LEAD;
 use crate::stored;
 use core::ops::RangeInclusive;
-use stentor_engine::{Effects, LOG, LogId, OPEN, OpenRuns, QUIET, Record};
+use stentor_engine::{CHECKED, Effects, LOG, LogId, OPEN, OpenRuns, QUIET, Record};
 
 /// See the module.
 #[derive(Debug)]
@@ -20,11 +23,22 @@ pub(super) struct Open {
     is_quiet: bool,
     /// The log may have entries.
     pub(super) is_used: bool,
+    /// Retention has looked at all entries before this one, or is doing so. Zero without a record.
+    checked: LogId,
+    /// An entry before `checked` was settled, and the store does not know yet.
+    is_check_outdated: bool,
 }
 
 impl Default for Open {
     fn default() -> Self {
-        Self { runs: vec![(0, LogId::END.0)], is_changed: false, is_quiet: false, is_used: false }
+        Self {
+            runs: vec![(0, LogId::END.0)],
+            is_changed: false,
+            is_quiet: false,
+            is_used: false,
+            checked: LogId(0),
+            is_check_outdated: false,
+        }
     }
 }
 
@@ -51,6 +65,11 @@ impl Mail {
         for record in records {
             match &*record.key {
                 QUIET => self.open.is_quiet = true,
+                CHECKED => {
+                    let before = stored::read::<serde_json::Value>(&record.value);
+                    self.open.checked =
+                        LogId(before.and_then(|it| it.get("before")?.as_u64()).unwrap_or_default());
+                }
                 LEAD => self.recover_lead(&record.value),
                 OPEN => {
                     if let Some(OpenRuns { runs, .. }) = stored::read(&record.value) {
@@ -60,7 +79,7 @@ impl Mail {
                 _ => {}
             }
         }
-        self.open.is_used = has_entries || !records.is_empty();
+        self.open.is_used = has_entries || !records.is_empty() || self.tail() > LogId(0);
     }
 
     /// Marks an archived entry as settled. It stays in the log, but is not loaded again. `has_open` reports open
@@ -68,6 +87,29 @@ impl Mail {
     pub(crate) fn close(&mut self, id: LogId, has_open: impl Fn(&RangeInclusive<LogId>) -> bool) {
         let outbox = &self.outbox;
         self.open.close(id, |range| has_open(&range) || outbox.has_open(&range));
+        if id < self.open.checked {
+            (self.open.checked, self.open.is_check_outdated) = (LogId(0), true);
+        }
+    }
+
+    /// Retention begins to look at the entries before this id. Later entries are never among them, whatever the clock
+    /// says.
+    pub(crate) fn begin_check(&mut self, before: LogId) {
+        self.open.checked = self.open.checked.max(before.min(self.tail().next()));
+    }
+
+    /// Stores how far retention has looked, unless one of those entries was settled meanwhile.
+    pub(crate) fn end_check(&self, effects: &mut Effects) {
+        if self.open.checked > LogId(0) {
+            effects.put(LOG, CHECKED, format!("{{\"v\":1,\"before\":{}}}", self.open.checked.0));
+        }
+    }
+
+    /// Makes all entries count for retention again.
+    pub(crate) fn forget_check(&mut self, effects: &mut Effects) {
+        if std::mem::take(&mut self.open.checked) > LogId(0) {
+            effects.delete(LOG, CHECKED);
+        }
     }
 
     /// True if an entry of the outbox is under way, or its end is not stored yet.
@@ -77,6 +119,9 @@ impl Mail {
 
     /// Stores which entries are open, if that has changed.
     pub(crate) fn record_open(&mut self, effects: &mut Effects) {
+        if std::mem::take(&mut self.open.is_check_outdated) {
+            effects.delete(LOG, CHECKED);
+        }
         if std::mem::take(&mut self.open.is_changed) {
             let record = OpenRuns { v: 1, runs: self.open.runs.clone() };
             effects.put(LOG, OPEN, serde_json::to_vec(&record).unwrap_or_default());

@@ -76,8 +76,8 @@ use resting::Untold;
 use restored::Asked;
 use std::sync::Arc;
 use stentor_engine::{
-    Collection, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query, Retirement,
-    Rows,
+    Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query,
+    Retirement, Rows,
 };
 use stentor_xmpp::{BareJid, Kind, Stanza};
 use voice::Voices;
@@ -143,8 +143,7 @@ pub struct Room {
     jid: BareJid,
     hosts: Arc<Hosts>,
     stage: Stage,
-    /// When it last asked the store for old log entries, on the monotonic clock.
-    asked_for_old: u64,
+    expiry: Expiry,
     /// When it was created, in milliseconds since 1970 UTC.
     founded: u64,
     config: Config,
@@ -193,7 +192,7 @@ impl Entity for Room {
             jid: key.jid().clone(),
             hosts: Arc::clone(hosts),
             stage: Stage::Vacant,
-            asked_for_old: 0,
+            expiry: Expiry::default(),
             founded: 0,
             config: Config::default(),
             secret: Secret::default(),
@@ -230,7 +229,6 @@ impl Entity for Room {
     }
 
     fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        self.asked_for_old = now.monotonic;
         self.load(now, rows, effects);
     }
 
@@ -248,7 +246,7 @@ impl Entity for Room {
                 self.mail.confirmed(now, confirm, effects);
                 self.clear_mail(now, effects);
             }
-            Event::Rows(EXPIRED, rows) => self.remove_expired(now, &rows, effects),
+            Event::Rows(EXPIRED, rows) => self.remove_expired(&rows, effects),
             Event::Rows(token, rows) if token & ASKED != 0 => self.question_goes_on(token, rows, effects),
             Event::Rows(token, rows) if token & xep_0486_avatar::ASKED != 0 => {
                 self.vcard_goes_on(token, &rows, effects);
@@ -262,10 +260,7 @@ impl Entity for Room {
             Event::Timer(timer::SETTLED) => self.settled(now, effects),
             Event::Timer(timer::ASK_AGAIN) => self.ask_again(effects),
             Event::Timer(timer::UNLOCK) => self.unlock(now, effects),
-            Event::Timer(timer::EXPIRE) if Expiry::is_due(now, self.asked_for_old) => {
-                self.asked_for_old = now.monotonic;
-                self.expire(now, effects);
-            }
+            Event::Timer(timer::EXPIRE) => self.expiry.go_on(EXPIRED, effects),
             Event::Timer(timer::FOREIGN) => self.look_at_foreign(effects),
             Event::Timer(timer::OWED) => self.show_owed(effects),
             Event::Timer(timer::COUNT) => self.tell_count(now, effects),
@@ -274,6 +269,7 @@ impl Entity for Room {
             Event::Timer(timer::MISSED) => self.remind_missed(effects),
             Event::Timer(timer::DOMAINS) => self.ask_domains(effects),
             Event::Timer(timer::CHANGES) => self.forget_changes(now, effects),
+            Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
             Event::Command(ask, command) => {
                 let reply = self.command(now, command, effects);
                 effects.reply(ask, reply);

@@ -125,6 +125,7 @@ impl Room {
         }
         self.put_config(effects);
         if (before.is_archived, before.archive_days) != (self.config.is_archived, self.config.archive_days) {
+            self.mail.forget_check(effects);
             self.expire(now, effects);
         }
         if matches!(self.stage, Stage::Open) {

@@ -7,12 +7,12 @@ use super::privileges::Role;
 use super::requests::Answer;
 use super::{Room, timer};
 use crate::Archive;
-use crate::archive::{Archived, Expiry, Ids, Question, Step};
+use crate::archive::{Archived, Ids, Question, Step};
 use crate::mail::entry::{Entry, Way, contact};
 use crate::stay::plain;
 use crate::user::strip_own;
 use std::collections::VecDeque;
-use stentor_engine::{Effects, LogId, LogRow, Now, Rows};
+use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Reply, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError, ns};
 
@@ -24,7 +24,6 @@ const WAITING_MAX: usize = 5_000;
 pub(super) const ASKED: u64 = 1 << 63;
 /// The token of the store's answer with old entries to be removed.
 pub(super) const EXPIRED: u64 = 1 << 62;
-const EXPIRY: Expiry = Expiry { token: EXPIRED, timer: timer::EXPIRE };
 
 /// Requests to the archive.
 #[derive(Default)]
@@ -200,21 +199,36 @@ impl Room {
         }
     }
 
-    /// Asks the store for old entries. Without an archive, these are the entries that nobody can get any more.
-    pub(super) fn expire(&self, now: Now, effects: &mut Effects) {
+    /// Begins to remove old entries. Without an archive, these are the entries that nobody can get any more.
+    pub(super) fn expire(&mut self, now: Now, effects: &mut Effects) {
         let oldest = match self.archive() {
             Archive::Off => self.oldest_needed(),
             archive => archive.oldest_kept(now),
         };
-        if let Some(oldest) = oldest.filter(|_| self.stage.exists()) {
-            EXPIRY.ask(oldest, effects);
+        match oldest.filter(|_| self.stage.exists()) {
+            Some(oldest) => self.expiry.begin(oldest, None, EXPIRED, effects),
+            None => self.expiry.cancel(effects),
         }
     }
 
+    /// Removes old entries because the store lists the room as due, and answers when that is done.
+    pub(super) fn expire_and_answer(&mut self, now: Now, ask: Ask, effects: &mut Effects) {
+        if let Some(oldest) = self.archive().oldest_kept(now).filter(|_| self.stage.exists()) {
+            self.mail.begin_check(oldest);
+            return self.expiry.begin(oldest, Some(ask), EXPIRED, effects);
+        }
+        if self.stage.exists() && !self.config.is_archived {
+            // The age of the history does not matter. Loading the room has begun to remove all else.
+            self.mail.begin_check(LogId::END);
+            self.mail.end_check(effects);
+        }
+        effects.reply(ask, Reply::Done);
+    }
+
     /// Removes old entries, also from the history.
-    pub(super) fn remove_expired(&mut self, now: Now, rows: &[Rows], effects: &mut Effects) {
-        let is_open = |id: LogId| self.mail.has_open(id);
-        let removed = EXPIRY.remove((now, self.founded), rows, is_open, effects);
+    pub(super) fn remove_expired(&mut self, rows: &[Rows], effects: &mut Effects) {
+        let removed =
+            self.expiry.remove(rows, |id| self.mail.has_open(id), &self.mail, timer::EXPIRE, effects);
         removed.into_iter().for_each(|id| self.recent.remove(id));
     }
 }

@@ -103,7 +103,6 @@ fn field(value: &[u8], name: &str) -> Option<u64> {
 impl User {
     /// Takes the state from the store's answers, in the order of [`queries`].
     pub(crate) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        self.asked_for_old = now.monotonic;
         self.attachments = attachments_from(self.epoch, now);
         if rows.iter().any(|rows| matches!(rows, Rows::Failed(_))) {
             return self.is_unreadable = true;
@@ -147,7 +146,6 @@ impl User {
                     self.load_resting(now, &resting, effects);
                 }
                 self.mail.repeat(now, None, effects);
-                self.expire(now, effects);
             }
             _ => self.is_unreadable = true,
         }

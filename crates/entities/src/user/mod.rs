@@ -26,7 +26,7 @@ mod services;
 mod sessions;
 mod timer;
 
-use crate::archive::Ids;
+use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
 use crate::{Host, Hosts};
@@ -107,8 +107,7 @@ pub struct User {
     ended: Vec<FullJid>,
     owed: Owed,
     gone: Gone,
-    /// When it last asked the store for old log entries, on the monotonic clock.
-    asked_for_old: u64,
+    expiry: Expiry,
     /// The last number given to an attachment.
     attachments: u64,
     mail: Mail,
@@ -167,7 +166,7 @@ impl Entity for User {
             ended: Vec::new(),
             owed: Owed::default(),
             gone: Gone::default(),
-            asked_for_old: 0,
+            expiry: Expiry::default(),
             attachments: 0,
             mail,
             paced: Seldom::default(),
@@ -291,7 +290,7 @@ impl User {
     /// Handles rows from the log, for a resource that catches up, or for another question.
     fn rows(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
         match token {
-            messages::EXPIRED => return self.remove_expired(now, &rows, effects),
+            messages::EXPIRED => return self.remove_expired(&rows, effects),
             _ if token & messages::EXPIRED != 0 => {
                 return self.considered(now, token, &rows, effects);
             }

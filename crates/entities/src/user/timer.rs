@@ -35,7 +35,7 @@ pub(crate) enum Timer {
     ResyncAll,
     /// Exchanges presence with contacts that may have missed some.
     Resync,
-    /// Removes old entries from the archive.
+    /// Continues to remove old entries from the archive.
     Retention,
     /// Begins the next round of publications at services.
     Round,

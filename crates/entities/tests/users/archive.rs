@@ -297,23 +297,29 @@ fn old_messages_are_deleted_except_waiting_ones() {
     scene.passes(3_600);
     scene.account("dave@b.example");
     scene.sends(ALICE, "<message to='dave@b.example' type='chat'><body>waits</body></message>");
-    scene.passes(23 * 3_600);
-    assert_eq!(scene.log(BOB).len(), 250);
-    scene.passes(25 * 3_600);
+    scene.passes(22 * 3_600);
+    assert_eq!((scene.expires().len(), scene.log(BOB).len()), (0, 250));
+    scene.passes(27 * 3_600);
+    assert_eq!(scene.expires().len(), 3);
     assert_eq!((scene.log(ALICE).len(), scene.log(BOB).len(), scene.log("dave@b.example").len()), (0, 0, 1));
+
+    // The waiting message does not make its account due again, until it is delivered.
+    scene.passes(48 * 3_600);
+    assert_eq!(scene.expires(), [""; 0]);
+    scene.drops_idle();
+    scene.come_online(&["dave@b.example/x"]);
+    scene.passes(20);
+    assert_eq!(scene.expires(), ["dave@b.example"]);
+    assert_eq!(scene.log("dave@b.example").len(), 0);
 }
 
-/// An account plans its next daily search each time that it is loaded. The number of timers must not grow.
 #[test]
-fn timers_of_a_sleeping_account_do_not_multiply() {
+fn sleeping_account_has_no_timer() {
     const CAROL: &str = "carol@b.example";
     let mut scene = Scene::archiving_for(1);
     scene.account(CAROL);
-    for _ in 0..100 {
-        scene.drops_idle();
-        scene.command(CAROL, stentor_engine::Command::Settle);
-        scene.passes(3 * 3_600);
-    }
-    let count = scene.timers_of(&stentor_engine::Key::User(crate::scene::bare(CAROL)));
-    assert!(count <= 20, "{count} timers");
+    scene.drops_idle();
+    scene.command(CAROL, stentor_engine::Command::Settle);
+    scene.command(CAROL, stentor_engine::Command::Expire);
+    assert_eq!(scene.timers_of(&stentor_engine::Key::User(crate::scene::bare(CAROL))), 0);
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use stentor_engine::LogId;
 use stentor_engine::{Batch, Command, CommitError, Key, Query, Reply, Rows};
 use stentor_entities::{Archive, Host, Hosts, UserLimits};
@@ -123,30 +123,45 @@ async fn unsent_message_leaves_after_a_restart() {
 const OLD: &str = "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='1' way='in' archive='1' \
     to='any'><message from='bob@a.example/x' to='alice@a.example' type='chat'><body>hi</body></message></log:entry>";
 
-#[actix_rt::test]
-async fn unused_account_deletes_old_messages() {
-    let row = |row: Row| OwnedRow { owner: Owner::from(&user("alice")), row };
-    let record = |collection: &str, key: &str, value: &'static str| {
-        let (collection, key) = (collection.into(), key.into());
-        row(Row::Record { collection, key, version: 1, value: value.into() })
+/// The rows of an account whose only message has this id. Nothing waits, and nothing has to be sent.
+fn idle(name: &str, id: LogId) -> Vec<OwnedRow> {
+    let record = |collection: &str, key: &str, value: String| Row::Record {
+        collection: collection.into(),
+        key: key.into(),
+        version: 1,
+        value: value.into(),
     };
-    let mut backend = MemoryBackend::new();
-    let rows = vec![
-        record("account", "credentials", "{\"v\":1}"),
-        // Nothing waits, and nothing has to be sent.
-        record("log", "open", "{\"v\":1,\"runs\":[[8,9223372036854775807]]}"),
-        record("log", "quiet", "{\"v\":1}"),
-        row(Row::Entry { id: LogId(7), contact: Some("bob@a.example".into()), value: OLD.into() }),
-        row(Row::Tail(LogId(7))),
+    let rows = [
+        record("account", "credentials", "{\"v\":1}".to_owned()),
+        record("log", "open", format!("{{\"v\":1,\"runs\":[[{},{}]]}}", id.0 + 1, LogId::END.0)),
+        record("log", "quiet", "{\"v\":1}".to_owned()),
+        Row::Entry { id, contact: Some("bob@a.example".into()), value: OLD.into() },
+        Row::Tail(id),
     ];
-    backend.restore(rows).expect("an empty store takes rows");
-    let reader = backend.reader();
-    let runtime = over(Box::new(backend), Archive::Days(30)).await;
-    let all = [Query::LogAfter { after: LogId(0), limit: 9 }];
-    while reader.query(&user("alice"), &all) != [Rows::Log(Vec::new())] {
-        tokio::task::yield_now().await;
+    rows.map(|row| OwnedRow { owner: Owner::from(&user(name)), row }).into()
+}
+
+/// The setting changes between the starts. The accounts with newer messages are never loaded, however many there are.
+#[actix_rt::test]
+async fn only_accounts_with_old_messages_are_loaded() {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as u64;
+    let days_ago = |days: u64| LogId((now - days * 86_400_000) << LogId::SERIAL_BITS);
+    for others in [10, 1_000] {
+        let mut backend = MemoryBackend::new();
+        let others = (0..others).flat_map(|number| idle(&format!("user{number}"), days_ago(2)));
+        let rows = others.chain(idle("alice", days_ago(40))).chain(idle("bob", days_ago(20)));
+        backend.restore(rows.collect()).expect("an empty store takes rows");
+        let reader = backend.reader();
+        for (days, due) in [(30, "alice"), (10, "bob")] {
+            let runtime = over(Box::new(backend.clone()), Archive::Days(days)).await;
+            let all = [Query::LogAfter { after: LogId(0), limit: 9 }];
+            while reader.query(&user(due), &all) != [Rows::Log(Vec::new())] {
+                tokio::task::yield_now().await;
+            }
+            assert_eq!(runtime.administration().loaded(None, 9).await, [user(due).jid().clone()]);
+            runtime.stop().await;
+        }
     }
-    runtime.stop().await;
 }
 
 #[actix_rt::test]

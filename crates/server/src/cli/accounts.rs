@@ -71,7 +71,8 @@ fn user_row(user: &UserEntry) -> Vec<String> {
         Some(seconds) => format!("{} ago", duration(seconds)),
         None => "-".to_owned(),
     };
-    vec![user.jid.to_string(), user.sessions.to_string(), state.to_owned(), seen]
+    let sessions = if user.is_sessions_unknown { "?".to_owned() } else { user.sessions.to_string() };
+    vec![user.jid.to_string(), sessions, state.to_owned(), seen]
 }
 
 pub(super) fn user_show(client: &mut ControlClient, jid: BareJid, output: &Output) -> Result<(), Failure> {

@@ -9,10 +9,9 @@ use std::path::Path;
 
 use stentor_config::Config;
 use stentor_engine::MemberId;
-use stentor_entities::user::collection;
 use stentor_files::TextReader;
 use stentor_store::postgres::Postgres;
-use stentor_store::{Backend, Having, ImportError, Imported, LaneId, Secret, Shared, Store};
+use stentor_store::{Backend, ImportError, Imported, LaneId, List, Secret, Shared, Store};
 
 use super::files::failure;
 use super::output::{Failure, Output};
@@ -171,10 +170,10 @@ fn not_served(config: &Config) -> Result<BTreeMap<String, u64>, Failure> {
     let mut domains = BTreeMap::new();
     let mut last = None;
     loop {
-        let page = store.owners(last.as_ref(), ACCOUNTS_PAGE, Having::Record(collection::ACCOUNT));
+        let page = store.marks(&List::Accounts, last.as_ref(), ACCOUNTS_PAGE);
         let page = page.map_err(|error| unavailable(&error))?;
         for account in &page {
-            let domain = account.address.rsplit('@').next().unwrap_or_default();
+            let domain = account.owner.address.rsplit('@').next().unwrap_or_default();
             if !config.hosts.iter().any(|host| host.domain == domain) {
                 *domains.entry(domain.to_owned()).or_default() += 1;
             }

@@ -325,8 +325,11 @@ pub struct UserEntry {
     /// Its address.
     #[serde(with = "address")]
     pub jid: BareJid,
-    /// Its bound sessions.
+    /// Its bound sessions. Zero if they are not known.
     pub sessions: u64,
+    /// True if the member that serves it did not answer. Only then is the key written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sessions_unknown: bool,
     /// True if it is disabled.
     #[serde(default)]
     pub is_disabled: bool,

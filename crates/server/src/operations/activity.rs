@@ -15,11 +15,11 @@ const LAST: &str = "last";
 /// More devices than an account can have.
 const DEVICES_MAX: u32 = 1_000;
 
-/// The entry of an account that has so many sessions.
+/// The entry of an account that has so many sessions, if that is known.
 pub(super) async fn entry(
     administration: &Administration,
     jid: BareJid,
-    sessions: u64,
+    sessions: Option<u64>,
 ) -> Result<UserEntry, ControlError> {
     let state = |key: &str| Query::Record { collection: collection::STATE, key: key.into() };
     let devices = Query::Records { collection: collection::CLIENTS, after: None, limit: DEVICES_MAX };
@@ -31,6 +31,7 @@ pub(super) async fn entry(
     let logins = devices.iter().filter_map(|device| Some(KnownClient::from_json(&device.value)?.seen));
     let seen = logins.chain(last.and_then(|last| last.get("at")?.as_u64())).max();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    let (is_sessions_unknown, sessions) = (sessions.is_none(), sessions.unwrap_or_default());
     let seen_seconds = if sessions > 0 { Some(0) } else { seen.map(|seen| now.saturating_sub(seen) / 1_000) };
-    Ok(UserEntry { jid, sessions, is_disabled: disabled.is_some(), seen_seconds })
+    Ok(UserEntry { jid, sessions, is_sessions_unknown, is_disabled: disabled.is_some(), seen_seconds })
 }

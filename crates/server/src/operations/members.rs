@@ -1,16 +1,17 @@
 //! Questions between members of a cluster on behalf of an operator, as JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::Administration;
 use stentor_xmpp::BareJid;
 
 use crate::control::{ControlError, ControlErrorKind};
-use crate::limits::LOADED_PAGE;
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
 
 /// A question. A member of an older version does not answer one that it does not know.
 #[derive(Debug, Serialize, Deserialize)]
@@ -18,6 +19,8 @@ use crate::limits::LOADED_PAGE;
 enum Question {
     /// See [`Administration::loaded`]; the answer is a list of addresses.
     Loaded { after: Option<String>, limit: usize },
+    /// See [`count_here`]; the answer is a list of numbers and nulls.
+    Sessions { accounts: Vec<String> },
 }
 
 /// Answers another member.
@@ -26,14 +29,62 @@ pub(crate) fn answer_members(
     question: Bytes,
 ) -> Pin<Box<dyn Future<Output = Bytes> + Send>> {
     Box::pin(async move {
-        let Ok(Question::Loaded { after, limit }) = serde_json::from_slice(&question) else {
-            return Bytes::new();
+        let answer = match serde_json::from_slice(&question) {
+            Ok(Question::Loaded { after, limit }) => {
+                let after = after.and_then(|after| BareJid::parse(&after).ok());
+                let users = administration.loaded(after, limit.min(LOADED_PAGE)).await;
+                serde_json::to_vec(&users.iter().map(BareJid::as_str).collect::<Vec<_>>())
+            }
+            Ok(Question::Sessions { accounts }) => {
+                let accounts = accounts.iter().take(CONTROL_PAGE_ENTRIES_MAX);
+                let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
+                serde_json::to_vec(&count_here(&administration, &accounts.unwrap_or_default()).await)
+            }
+            Err(_) => return Bytes::new(),
         };
-        let after = after.and_then(|after| BareJid::parse(&after).ok());
-        let users = administration.loaded(after, limit.min(LOADED_PAGE)).await;
-        let users: Vec<_> = users.iter().map(BareJid::to_string).collect();
-        serde_json::to_vec(&users).unwrap_or_default().into()
+        answer.unwrap_or_default().into()
     })
+}
+
+/// The number of sessions of each account. `None` if its member does not answer. Each member is asked only for its own
+/// accounts, and no account is loaded.
+pub(crate) async fn count_sessions(
+    administration: &Administration,
+    accounts: &[BareJid],
+) -> Vec<Option<u64>> {
+    let shares = administration.by_other_member(accounts).await;
+    let question = |accounts: &[BareJid]| {
+        let question = Question::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() };
+        Bytes::from(serde_json::to_vec(&question).unwrap_or_default())
+    };
+    let questions = shares.iter().map(|(member, accounts)| (*member, question(accounts))).collect();
+    let (here, answers) =
+        tokio::join!(count_here(administration, accounts), administration.ask_each(questions));
+    let mut there = BTreeMap::new();
+    for (accounts, answer) in shares.values().zip(answers) {
+        let counts: Option<Vec<Option<u64>>> = answer.and_then(|answer| serde_json::from_slice(&answer).ok());
+        let counts = counts.into_iter().flatten().chain(std::iter::repeat(None));
+        there.extend(accounts.iter().zip(counts));
+    }
+    accounts.iter().zip(here).map(|(account, here)| there.get(account).copied().unwrap_or(here)).collect()
+}
+
+/// The number of sessions of each account at this member. An account that is not loaded has none.
+async fn count_here(administration: &Administration, accounts: &[BareJid]) -> Vec<Option<u64>> {
+    let loaded = administration.loaded_among(accounts).await;
+    let mut counts = Vec::with_capacity(accounts.len());
+    for account in accounts {
+        let reply = match loaded.contains(account) {
+            true => administration.ask(Key::User(account.clone()), Command::Sessions).await,
+            false => Some(Reply::NotFound),
+        };
+        counts.push(match reply {
+            Some(Reply::Sessions(sessions)) => Some(sessions.len() as u64),
+            Some(Reply::NotFound) => Some(0),
+            _ => None,
+        });
+    }
+    counts
 }
 
 /// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most [`LOADED_PAGE`].

@@ -1,6 +1,5 @@
 //! Requests on the control socket about accounts, sessions and the store.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -10,7 +9,6 @@ use stentor_engine::{Command, Key, LogId, Reply, SessionInfo};
 use stentor_entities::Archived;
 use stentor_runtime::Administration;
 use stentor_runtime::limits::ASK_TIME;
-use stentor_store::Owner;
 use stentor_xmpp::{BareJid, FullJid, Jid};
 
 use super::{archives, devices, members, rooms};
@@ -177,60 +175,22 @@ impl Operator {
         }
     }
 
-    /// Accounts that exist, in the order of their addresses.
-    async fn accounts(&self, after: Option<BareJid>, limit: usize) -> Result<Vec<BareJid>, ControlError> {
-        let after = after.map(|jid| Owner::from(&Key::User(jid)));
-        let owners = self.administration.accounts(after, limit).await;
-        let owners = owners.map_err(|fault| error(ControlErrorKind::Fault, fault.to_string()))?;
-        Ok(owners.iter().filter_map(|owner| BareJid::parse(&owner.address).ok()).collect())
-    }
-
-    /// A page of the accounts.
+    /// A page of the accounts of one host, or of all.
     pub(crate) async fn list(&self, host: Option<String>, after: Option<BareJid>) -> Answer {
         if let Some(host) = &host {
             self.expect_served(host)?;
         }
-        let mut entries = Vec::new();
-        let mut after = after;
-        loop {
-            let accounts = self.accounts(after.clone(), CONTROL_PAGE_ENTRIES_MAX + 1).await?;
-            let loaded = self.loaded_among(after, &accounts).await?;
-            after = accounts.last().cloned();
-            let is_last = accounts.len() <= CONTROL_PAGE_ENTRIES_MAX;
-            for jid in accounts {
-                if host.as_deref().is_some_and(|host| host != jid.domain()) {
-                    continue;
-                }
-                if entries.len() == CONTROL_PAGE_ENTRIES_MAX {
-                    return Ok(ControlResponse::Users(UserPage { entries, has_more: true }));
-                }
-                // Other accounts have no sessions, and are not loaded just for this.
-                let sessions = if loaded.contains(&jid) { self.sessions_of(&jid).await?.len() } else { 0 };
-                entries.push(super::activity::entry(&self.administration, jid, sessions as u64).await?);
-            }
-            if is_last {
-                return Ok(ControlResponse::Users(UserPage { entries, has_more: false }));
-            }
+        let owners = self.administration.accounts(host.as_deref(), after, CONTROL_PAGE_ENTRIES_MAX + 1).await;
+        let owners = owners.map_err(|fault| error(ControlErrorKind::Fault, fault.to_string()))?;
+        let has_more = owners.len() > CONTROL_PAGE_ENTRIES_MAX;
+        let owners = owners.iter().take(CONTROL_PAGE_ENTRIES_MAX);
+        let accounts: Vec<_> = owners.filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
+        let sessions = members::count_sessions(&self.administration, &accounts).await;
+        let mut entries = Vec::with_capacity(accounts.len());
+        for (jid, sessions) in accounts.into_iter().zip(sessions) {
+            entries.push(super::activity::entry(&self.administration, jid, sessions).await?);
         }
-    }
-
-    /// The accounts that some member has loaded. `accounts` is sorted, and all of it comes after `after`.
-    async fn loaded_among(
-        &self,
-        mut after: Option<BareJid>,
-        accounts: &[BareJid],
-    ) -> Result<BTreeSet<BareJid>, ControlError> {
-        let mut found = BTreeSet::new();
-        let Some(last) = accounts.last() else { return Ok(found) };
-        loop {
-            let page = members::loaded(&self.administration, after, LOADED_PAGE).await?;
-            let is_last = page.len() < LOADED_PAGE || page.last().is_some_and(|user| user >= last);
-            after = page.last().cloned();
-            found.extend(page);
-            if is_last {
-                return Ok(found);
-            }
-        }
+        Ok(ControlResponse::Users(UserPage { entries, has_more }))
     }
 
     /// One account.

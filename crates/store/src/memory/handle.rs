@@ -1,10 +1,10 @@
 //! [`Memory`] as a storage engine.
 
 use super::Memory;
-use crate::backend::{Backend, Failure, Fault, Having, Reader, Refusal};
+use crate::backend::{Backend, Failure, Fault, Reader, Refusal};
+use crate::marks::{List, Mark};
 use crate::register::{LaneId, Register, Shared};
-use crate::row::{OwnedRow, Owner};
-use std::ops::Bound;
+use crate::row::OwnedRow;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use stentor_engine::{Batch, Key, Query, RegisterReply, RegisterRequest, Rows};
 
@@ -83,10 +83,7 @@ impl Reader for MemoryBackend {
         Ok(())
     }
 
-    fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault> {
-        let memory = self.read();
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let owners = memory.owners.range((start, Bound::Unbounded)).filter(|(_, stored)| stored.has(having));
-        Ok(owners.take(limit).map(|(owner, _)| owner.clone()).collect())
+    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
+        Ok(self.read().marks(list, after, limit))
     }
 }

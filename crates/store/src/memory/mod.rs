@@ -1,12 +1,15 @@
 //! The store as plain maps. It is for servers that save nothing and for the simulator, and tests compare the engines
-//! with it. It shares no code with their layout.
+//! with it. It shares the rules for marks with them, and no code of their layout.
 
 mod handle;
+mod marks;
 mod members;
 
 pub use handle::MemoryBackend;
 
-use crate::backend::{self, Having, Refusal, by_owner};
+use crate::backend::{self, Refusal, by_owner};
+use crate::marks::Mark;
+use crate::marks::facts::{Changed, Facts};
 use crate::register::LaneId;
 use crate::row::{OwnedRow, Owner, Row};
 use bytes::Bytes;
@@ -15,8 +18,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use stentor_engine::{
-    Append, Batch, Collection, CommitError, Expect, Key, LOG, LogId, LogRow, OPEN, OpenRuns, QUIET, Query,
-    Record, Rows, Write, WriteSet,
+    Append, Batch, CommitError, Expect, Key, LOG, LogId, LogRow, OPEN, OpenRuns, Query, Record, Rows, Write,
+    WriteSet,
 };
 
 type Names<T> = BTreeMap<Box<str>, T>;
@@ -27,6 +30,8 @@ type Names<T> = BTreeMap<Box<str>, T>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
     owners: BTreeMap<Owner, Stored>,
+    /// The marks by their keys.
+    marks: BTreeMap<Vec<u8>, Mark>,
     members: Members,
 }
 
@@ -35,6 +40,7 @@ struct Stored {
     collections: Names<Names<(u64, Bytes)>>,
     log: BTreeMap<LogId, Entry>,
     tail: LogId,
+    facts: Facts,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +87,10 @@ impl Memory {
             let stored = self.owners.entry(Owner::from(owner)).or_default();
             let writes = || sets.iter().flat_map(|set| set.iter());
             match stored.check(owner, writes()) {
-                Ok(()) => writes().for_each(|write| stored.write(write)),
+                Ok(()) => {
+                    writes().for_each(|write| stored.write(write));
+                    self.update_marks(&Owner::from(owner), &Changed::by(writes()));
+                }
                 Err(error) => refused.push((owner.clone(), error)),
             }
         }
@@ -105,7 +114,10 @@ impl Memory {
 
     /// Adds a row of an export.
     pub fn restore(&mut self, row: OwnedRow) {
-        self.owners.entry(row.owner).or_default().restore(row.row);
+        let mut changed = Changed::default();
+        changed.restored(&row.row);
+        self.owners.entry(row.owner.clone()).or_default().restore(row.row);
+        self.update_marks(&row.owner, &changed);
     }
 }
 
@@ -164,7 +176,7 @@ impl Stored {
             }
             Write::Append(append) => self.append(append),
             Write::Amend { id, value } => self.amend(*id, value.as_ref()),
-            Write::Erase => *self = Self::default(),
+            Write::Erase => *self = Self { facts: self.facts, ..Self::default() },
         }
     }
 
@@ -227,15 +239,6 @@ impl Stored {
                 Err(fault) => Rows::Failed(fault.to_string()),
             },
             Query::Tail => Rows::Tail(self.tail),
-        }
-    }
-
-    fn has(&self, having: Having) -> bool {
-        match having {
-            Having::Record(Collection(name)) => {
-                self.collections.get(name).is_some_and(|names| !names.is_empty())
-            }
-            Having::Sending => !self.log.is_empty() && self.log_record(QUIET).is_none(),
         }
     }
 

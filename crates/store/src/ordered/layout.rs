@@ -8,11 +8,21 @@
 //! | `l`, the log | id, 8 bytes big-endian | the entry's value; of format 2, before it the contact's length, 2 bytes, and the contact |
 //! | `r`, records | collection, NUL, name | version, 8 bytes big-endian, the record's value |
 //! | `t`, the tail | nothing | id, 8 bytes big-endian |
+//! | `u`, the facts behind the owner's marks | nothing | flags, 1 byte; skeleton, 16; oldest id, 8; days, 4 |
 //!
 //! Addresses have no NUL (RFC 7622 forbids control characters), and names of collections have none either. So the
 //! rows of different owners are never mixed.
+//!
+//! Behind all owners are the keys that begin with the byte 255:
+//!
+//! | rest of the key | value, after the byte of the format |
+//! |---|---|
+//! | NUL: how far the marks are built | the number of owners, 8 bytes; the first key that is left, or 255 |
+//! | a mark: its kind, its place, the letter of the owner's kind, the address | the length of kind and place, 4 bytes |
 
 use crate::backend::Fault;
+use crate::marks::Mark;
+use crate::marks::facts::Facts;
 use crate::row::Owner;
 use bytes::{BufMut, Bytes};
 use stentor_engine::{Key, LogId};
@@ -21,6 +31,10 @@ use stentor_engine::{Key, LogId};
 const FORMAT: u8 = 1;
 /// The format of a log entry with a contact.
 const WITH_CONTACT: u8 = 2;
+/// The first key after the rows of all owners.
+pub(crate) const OWNERS_END: &[u8] = &[u8::MAX];
+/// The key of the row that says how far the marks are built.
+pub(crate) const MIGRATED: &[u8] = &[u8::MAX, 0];
 
 /// The place of a row among those of its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +43,7 @@ pub(crate) enum Place<'a> {
     Log(LogId),
     Record(&'a str, &'a str),
     Tail,
+    Facts,
 }
 
 /// Creates the keys of one owner's rows.
@@ -86,6 +101,7 @@ impl Keys {
             }
             Place::Record(collection, key) => (b'r', [collection.as_bytes(), b"\0", key.as_bytes()]),
             Place::Tail => (b't', [b"", b"", b""]),
+            Place::Facts => (b'u', [b"", b"", b""]),
         };
         let length = parts.iter().map(|part| part.len()).sum::<usize>();
         let mut row = Vec::with_capacity(self.prefix.len() + 1 + length);
@@ -133,6 +149,7 @@ pub(crate) fn parse(row: &[u8]) -> Result<(Owner, Place<'_>), Fault> {
             Place::Record(text(collection)?, text(key)?)
         }
         b't' if rest.is_empty() => Place::Tail,
+        b'u' if rest.is_empty() => Place::Facts,
         _ => return Err(Fault::Corrupt("a key of an unknown table")),
     };
     Ok((Owner { kind: *kind, address: text(address)?.into() }, place))
@@ -209,6 +226,70 @@ pub(crate) fn read_entry(row: &[u8]) -> Result<(Option<&str>, &[u8]), Fault> {
     let (contact, value) =
         rest.split_at_checked(length).ok_or(Fault::Corrupt("a contact that is cut off"))?;
     Ok((Some(text(contact)?), value))
+}
+
+/// The value of the row with an owner's facts. The flags are those of `having` from the lowest bit, then whether there
+/// is a skeleton, and whether there is an oldest entry.
+pub(crate) fn facts_value(facts: &Facts) -> Vec<u8> {
+    let flags = facts.having.into_iter().chain([facts.skeleton.is_some(), facts.oldest.is_some()]);
+    let mut row = vec![FORMAT, flags.rev().fold(0, |bits, flag| bits << 1 | u8::from(flag))];
+    row.extend(facts.skeleton.unwrap_or_default());
+    row.put_u64(facts.oldest.unwrap_or_default().0);
+    row.put_u32(facts.days);
+    row
+}
+
+/// Reads [`facts_value`].
+pub(crate) fn read_facts(row: &[u8]) -> Result<Facts, Fault> {
+    let read = |row: &[u8]| {
+        let (flags, row) = row.split_first()?;
+        let (skeleton, row) = row.split_first_chunk()?;
+        let (oldest, days) = row.split_first_chunk()?;
+        let has = |bit: u8| flags >> bit & 1 == 1;
+        Some(Facts {
+            having: [0, 1, 2, 3].map(has),
+            skeleton: has(4).then_some(*skeleton),
+            oldest: has(5).then_some(LogId(u64::from_be_bytes(*oldest))),
+            days: u32::from_be_bytes(days.try_into().ok()?),
+        })
+    };
+    read(unframed(row)?).ok_or(Fault::Corrupt("the facts of an owner"))
+}
+
+/// The key of the row for a [`Mark::key`].
+pub(crate) fn mark_key(key: &[u8]) -> Vec<u8> {
+    [OWNERS_END, key].concat()
+}
+
+/// The value of a mark's row.
+pub(crate) fn mark_value(mark: &Mark) -> Vec<u8> {
+    let mut row = vec![FORMAT];
+    row.put_u32(u32::try_from(mark.prefix.len()).unwrap_or(u32::MAX));
+    row
+}
+
+/// Reads the row of a mark.
+pub(crate) fn read_mark(key: &[u8], row: &[u8]) -> Result<Mark, Fault> {
+    let read = |length: &[u8]| {
+        let length = usize::try_from(u32::from_be_bytes(length.try_into().ok()?)).ok()?;
+        let (prefix, name) = key.strip_prefix(OWNERS_END)?.split_at_checked(length)?;
+        let (kind, address) = name.split_first()?;
+        Some(Mark {
+            prefix: prefix.into(),
+            owner: Owner { kind: *kind, address: text(address).ok()?.into() },
+        })
+    };
+    read(unframed(row)?).ok_or(Fault::Corrupt("a mark"))
+}
+
+/// The value of the row [`MIGRATED`].
+pub(crate) fn migrated_value(done: u64, next: &[u8]) -> Vec<u8> {
+    record_value(done, next)
+}
+
+/// Reads [`migrated_value`].
+pub(crate) fn read_migrated(row: &[u8]) -> Result<(u64, Vec<u8>), Fault> {
+    read_record(row).map(|(done, next)| (done, next.into()))
 }
 
 fn unframed(row: &[u8]) -> Result<&[u8], Fault> {

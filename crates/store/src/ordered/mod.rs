@@ -5,6 +5,8 @@ pub(crate) mod fjall;
 #[cfg(feature = "fjall")]
 mod journal;
 mod layout;
+mod marks;
+mod migrate;
 mod read;
 #[cfg(feature = "sled")]
 pub(crate) mod sled;
@@ -12,7 +14,9 @@ mod staged;
 #[cfg(test)]
 mod tests;
 
-use crate::backend::{Backend, Failure, Fault, Having, Reader, Refusal, by_owner};
+use crate::backend::{Backend, Failure, Fault, Reader, Refusal, by_owner};
+use crate::marks::facts::Changed;
+use crate::marks::{List, Mark};
 use crate::row::{OwnedRow, Owner, Row};
 use layout::{Keys, Place};
 use staged::Staged;
@@ -67,7 +71,13 @@ pub(crate) struct Ordered<T> {
 }
 
 impl<T: Table> Ordered<T> {
-    pub(crate) fn new(table: T) -> Self {
+    /// The store in this table. If the table lacks marks, this builds them first.
+    pub(crate) fn open(table: T) -> Result<Self, Fault> {
+        migrate::run(&table)?;
+        Ok(Self::new(table))
+    }
+
+    fn new(table: T) -> Self {
         Self { table, failure: Arc::new(OnceLock::new()) }
     }
 
@@ -77,8 +87,14 @@ impl<T: Table> Ordered<T> {
         let (mut changes, mut refused) = (Changes::new(), Vec::new());
         for (owner, sets) in by_owner(batch) {
             let mut staged = Staged::new(&view, owner);
-            match sets.iter().flat_map(|set| set.iter()).try_for_each(|write| staged.write(write)) {
-                Ok(()) => changes.extend(staged.into_changes()),
+            let writes = || sets.iter().flat_map(|set| set.iter());
+            let staged = writes().try_for_each(|write| staged.write(write)).and_then(|()| {
+                let mut own = staged.into_changes();
+                marks::update(&view, &Owner::from(owner), &Changed::by(writes()), &mut own)?;
+                Ok(own)
+            });
+            match staged {
+                Ok(own) => changes.extend(own),
                 Err(error) => refused.push((owner.clone(), error)),
             }
         }
@@ -122,9 +138,10 @@ impl<T: Table> Backend for Ordered<T> {
     }
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
-        let mut changes = Changes::new();
+        let (mut changes, mut changed) = (Changes::new(), BTreeMap::<Owner, Changed>::new());
         for OwnedRow { owner, row } in rows {
             let keys = Keys::from(&owner);
+            changed.entry(owner).or_default().restored(&row);
             let mut put = |place: Place<'_>, value| changes.insert(keys.row(place), Some(value));
             match row {
                 Row::Record { collection, key, version, value } => {
@@ -141,6 +158,9 @@ impl<T: Table> Backend for Ordered<T> {
                 }
             }
         }
+        let view = self.table.view();
+        changed.iter().try_for_each(|(owner, changed)| marks::update(&view, owner, changed, &mut changes))?;
+        drop(view);
         self.apply(changes)
     }
 }
@@ -166,10 +186,10 @@ impl<T: Table> Reader for Ordered<T> {
         read::rows(&self.table.view(), each)
     }
 
-    fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault> {
+    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
         if let Some(failure) = self.failure.get() {
             return Err(Fault::Engine(failure.clone()));
         }
-        read::owners(&self.table.view(), after, limit, having)
+        marks::list(&self.table.view(), list, after, limit)
     }
 }

@@ -2,11 +2,11 @@
 
 use super::layout::{self, Keys, Place};
 use super::{Order, Span, View};
-use crate::backend::{Fault, Having, open_runs};
-use crate::row::{OwnedRow, Owner, Row};
+use crate::backend::{Fault, open_runs};
+use crate::row::{OwnedRow, Row};
 use bytes::Bytes;
 use std::ops::{Bound, ControlFlow};
-use stentor_engine::{Collection, LOG, LogId, LogRow, OPEN, QUIET, Query, Record, Rows};
+use stentor_engine::{LOG, LogId, LogRow, OPEN, Query, Record, Rows};
 
 /// The answer to one question.
 pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows, Fault> {
@@ -155,7 +155,7 @@ fn at_most(
 
 /// Passes every row to `each`, in the order of keys, until `each` returns false.
 pub(super) fn rows(view: &impl View, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
-    view.scan((Bound::Unbounded, Bound::Unbounded), Order::Up, &mut |key, value| {
+    view.scan((Bound::Unbounded, Bound::Excluded(layout::OWNERS_END)), Order::Up, &mut |key, value| {
         let (owner, place) = layout::parse(key)?;
         let row = match place {
             Place::Record(collection, key) => {
@@ -166,50 +166,10 @@ pub(super) fn rows(view: &impl View, each: &mut dyn FnMut(OwnedRow) -> bool) -> 
                 let (contact, value) = layout::read_entry(value)?;
                 Row::Entry { id, contact: contact.map(Into::into), value: Bytes::copy_from_slice(value) }
             }
-            // This row only repeats a part of the entry.
-            Place::Contact(..) => return Ok(ControlFlow::Continue(())),
+            // These rows only repeat parts of others.
+            Place::Contact(..) | Place::Facts => return Ok(ControlFlow::Continue(())),
             Place::Tail => Row::Tail(layout::read_id(value)?),
         };
         Ok(if each(OwnedRow { owner, row }) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     })
-}
-
-/// Lists owners. Each needs only two seeks, however many rows it has: to its first row, and to one of the requested
-/// kind.
-pub(super) fn owners(
-    view: &impl View,
-    after: Option<&Owner>,
-    limit: usize,
-    having: Having,
-) -> Result<Vec<Owner>, Fault> {
-    let mut owners = Vec::new();
-    let mut start = after.map(|owner| Keys::from(owner).end()).unwrap_or_default();
-    while owners.len() < limit {
-        let Some(first) = first_key(view, (Bound::Included(&start), Bound::Unbounded))? else { break };
-        let (owner, _) = layout::parse(&first)?;
-        let keys = Keys::from(&owner);
-        let (first, last) = match having {
-            Having::Record(Collection(name)) => {
-                let first = keys.row(Place::Record(name, ""));
-                (first.clone(), layout::after_prefix(first))
-            }
-            Having::Sending => (keys.row(Place::Log(LogId(0))), keys.row(Place::Log(LogId(u64::MAX)))),
-        };
-        let is_quiet =
-            having == Having::Sending && view.get(&keys.row(Place::Record(LOG.0, QUIET)))?.is_some();
-        if !is_quiet && first_key(view, (Bound::Included(&first), Bound::Included(&last)))?.is_some() {
-            owners.push(owner);
-        }
-        start = keys.end();
-    }
-    Ok(owners)
-}
-
-fn first_key(view: &impl View, span: Span<'_>) -> Result<Option<Vec<u8>>, Fault> {
-    let mut found = None;
-    at_most(view, span, Order::Up, 1, |key, _| {
-        found = Some(key.to_vec());
-        Ok(())
-    })?;
-    Ok(found)
 }

@@ -1,7 +1,10 @@
 //! Tests of rare behaviour of engines: failures, and damaged rows.
 
+mod marks;
+
 use super::{Changes, Order, Ordered, Span, Table, View, Visit};
-use crate::backend::{Backend, Failure, Fault, Having};
+use crate::backend::{Backend, Failure, Fault};
+use crate::marks::List;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
@@ -110,7 +113,7 @@ fn failed_store_refuses_everything_until_reopened() {
         assert_eq!(rows, Rows::Failed("fsync: EIO".to_owned()));
     }
     assert_eq!(reader.rows(&mut |_| true), Err(Fault::Engine("fsync: EIO".to_owned())));
-    assert_eq!(reader.owners(None, 9, Having::Sending), Err(Fault::Engine("fsync: EIO".to_owned())));
+    assert_eq!(reader.marks(&List::Accounts, None, 9), Err(Fault::Engine("fsync: EIO".to_owned())));
 
     let mut reopened = Ordered::new(table);
     assert_eq!(reopened.commit(&batch(&["c@x.org"], 1)), []);
@@ -127,6 +130,7 @@ fn damaged_row_affects_only_its_owner() {
     // Rows that only refer to another row have no content that could be damaged.
     let says_something = |value: &[u8]| value != super::layout::contact_value();
     for (key, value) in whole.iter().filter(|(key, v)| key.starts_with(b"ua@x.org") && says_something(v)) {
+        let is_derived = key.ends_with(b"\0u");
         for damaged in damages(value) {
             // Only the engine's checksums protect the value itself.
             let framing = value.len() - if value.ends_with(b"value") { 5 } else { 0 };
@@ -136,7 +140,7 @@ fn damaged_row_affects_only_its_owner() {
             let mut backend = Ordered::new(table.clone());
             let answers = backend.reader().query(&user("a@x.org"), &questions());
             let failed = answers.iter().filter(|rows| matches!(rows, Rows::Failed(_))).count();
-            if !is_readable {
+            if !is_readable && !is_derived {
                 assert!(failed > 0, "{key:?}");
                 seen += 1;
             }
@@ -144,7 +148,7 @@ fn damaged_row_affects_only_its_owner() {
                 assert!(!matches!(rows, Rows::Failed(_)));
             }
             let _ = backend.reader().rows(&mut |_| true);
-            let _ = backend.reader().owners(None, 9, Having::Sending);
+            let _ = backend.reader().marks(&List::Accounts, None, 9);
             let refused = backend.commit(&batch(&["a@x.org", "b@x.org"], 2));
             assert!(refused.iter().all(|(owner, _)| *owner == user("a@x.org")), "{refused:?}");
             assert_eq!(backend.failure(), None);
@@ -174,21 +178,5 @@ fn unknown_key_ends_an_export() {
         table.rows.lock().unwrap().insert(key.into(), vec![1, 0, 0, 0, 0, 0, 0, 0, 0]);
         let answer = Ordered::new(table).reader().rows(&mut |_| true);
         assert!(matches!(answer, Err(Fault::Corrupt(_))), "{key:?}: {answer:?}");
-    }
-}
-
-/// Other rows of an owner are not read: here such a row would cause an error.
-#[test]
-fn listing_owners_skips_their_rows() {
-    let table = Map::default();
-    let mut backend = Ordered::new(table.clone());
-    backend.commit(&batch(&["a@x.org", "b@x.org", "c@x.org"], 1));
-    table.rows.lock().unwrap().insert("ub@x.org\0x".into(), vec![]);
-    let reader = backend.reader();
-    assert!(reader.rows(&mut |_| true).is_err());
-    for having in [Having::Sending, Having::Record(COLLECTION)] {
-        let owners = reader.owners(None, 9, having).unwrap();
-        let owners: Vec<&str> = owners.iter().map(|owner| &*owner.address).collect();
-        assert_eq!(owners, ["a@x.org", "b@x.org", "c@x.org"]);
     }
 }

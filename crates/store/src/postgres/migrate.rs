@@ -11,6 +11,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sql/0002.sql"),
     include_str!("sql/0003.sql"),
     include_str!("sql/0004.sql"),
+    include_str!("sql/0005.sql"),
 ];
 
 /// The longest time for the update of the tables to a new version. It may have to create an index of all messages.
@@ -49,7 +50,10 @@ pub(super) fn run(session: &mut Session, target: &Target) -> Result<(), Postgres
     let time = if is_behind { TIME_MAX } else { target.answer_time };
     let found =
         session.retry_each(target.patience, time, async |live| migrate(live).await).map_err(failed)?;
-    if found > known { Err(PostgresError::Newer { found, known }) } else { Ok(()) }
+    if found > known {
+        return Err(PostgresError::Newer { found, known });
+    }
+    super::marks::migrate(session, target).map_err(failed)
 }
 
 async fn make_versions(live: &mut Live, schema: &str) -> Result<(), Error> {

@@ -16,6 +16,7 @@ mod dial;
 mod export;
 mod fold;
 mod lane;
+mod marks;
 mod migrate;
 mod names;
 mod reader;

@@ -4,13 +4,14 @@ use super::config::Target;
 use super::export;
 use super::names;
 use super::session::{Live, Purpose, Session, Trouble, outside};
-use crate::backend::{Fault, Having, Reader};
-use crate::row::{OwnedRow, Owner};
+use crate::backend::{Fault, Reader};
+use crate::marks::{List, Mark};
+use crate::row::OwnedRow;
 use bytes::Bytes;
 use futures_util::future::{join_all, join3};
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
-use stentor_engine::{Collection, Key, LogId, LogRow, Query, Record, Rows, Slot};
+use stentor_engine::{Key, LogId, LogRow, Query, Record, Rows};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Error, Row, Statement};
 
@@ -41,19 +42,6 @@ const LOG_OPEN: &str = "WITH open AS (\
         SELECT id, value FROM log WHERE owner = $1 AND id >= first AND id <= last ORDER BY id LIMIT $2\
     ) AS entries ORDER BY entries.id LIMIT $2";
 const TAIL: &str = "SELECT tail FROM owners WHERE owner = $1";
-
-const OWNERS_SENDING: &str = "SELECT name FROM owners o WHERE owner > $1 \
-    AND EXISTS (SELECT 1 FROM log l WHERE l.owner = o.owner) \
-    AND NOT EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = 'log' AND r.key = 'quiet') \
-    ORDER BY owner LIMIT $2";
-const OWNERS_WITH_RECORD: &str = "SELECT name FROM owners o WHERE owner > $1 \
-    AND EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = $3) ORDER BY owner LIMIT $2";
-const OWNERS_OF_SENDING: &str = "SELECT name FROM owners o WHERE owner > $1 AND slot = ANY ($3) \
-    AND EXISTS (SELECT 1 FROM log l WHERE l.owner = o.owner) \
-    AND NOT EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = 'log' AND r.key = 'quiet') \
-    ORDER BY owner LIMIT $2";
-const OWNERS_OF_WITH_RECORD: &str = "SELECT name FROM owners o WHERE owner > $1 AND slot = ANY ($3) \
-    AND EXISTS (SELECT 1 FROM records r WHERE r.owner = o.owner AND r.collection = $4) ORDER BY owner LIMIT $2";
 
 /// Queries that are sent without waiting for answers. With more, `join_all` would not start all of them in order.
 const PIPELINED_MAX: usize = 30;
@@ -87,19 +75,6 @@ impl PostgresReader {
             answer
         })
     }
-
-    fn page(&self, sql: &'static str, parameters: &[&(dyn ToSql + Sync)]) -> Result<Vec<Owner>, Fault> {
-        let rows = self.with(|session| {
-            session.retry(self.target.patience, async |live| {
-                let statement = live.prepared(sql).await?;
-                live.client.query(&statement, parameters).await
-            })
-        });
-        let rows = rows.map_err(|trouble| Fault::Engine(trouble.to_string()))?;
-        let owner = |row: &Row| names::parsed(row.try_get(0).unwrap_or_default());
-        let owners: Option<Vec<_>> = rows.iter().map(owner).collect();
-        owners.ok_or(Fault::Corrupt("the name of an owner"))
-    }
 }
 
 impl Reader for PostgresReader {
@@ -120,41 +95,13 @@ impl Reader for PostgresReader {
         export::rows(&self.target, each)
     }
 
-    fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault> {
-        let (after, limit) = (position(after), count(limit));
-        match having {
-            Having::Sending => self.page(OWNERS_SENDING, &[&after, &limit]),
-            Having::Record(Collection(name)) => {
-                self.page(OWNERS_WITH_RECORD, &[&after, &limit, &name.as_bytes()])
-            }
-        }
+    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
+        let page = self.with(|session| {
+            session
+                .retry(self.target.patience, async |live| super::marks::page(live, list, after, limit).await)
+        });
+        page.map_err(|trouble| Fault::Engine(trouble.to_string()))?
     }
-
-    fn owners_of(
-        &self,
-        slots: &[Slot],
-        after: Option<&Owner>,
-        limit: usize,
-        having: Having,
-    ) -> Result<Vec<Owner>, Fault> {
-        let slots: Vec<i32> = slots.iter().map(|slot| slot.number().into()).collect();
-        let (after, limit) = (position(after), count(limit));
-        match having {
-            Having::Sending => self.page(OWNERS_OF_SENDING, &[&after, &limit, &slots]),
-            Having::Record(Collection(name)) => {
-                self.page(OWNERS_OF_WITH_RECORD, &[&after, &limit, &slots, &name.as_bytes()])
-            }
-        }
-    }
-}
-
-/// The stored name of the owner after which a page begins. The empty name comes before all others.
-fn position(after: Option<&Owner>) -> Vec<u8> {
-    after.map(|owner| names::owner(&names::name(owner.kind, &owner.address)).into_owned()).unwrap_or_default()
-}
-
-fn count(limit: usize) -> i64 {
-    i64::try_from(limit).unwrap_or(i64::MAX)
 }
 
 /// A query as SQL.

@@ -1,4 +1,4 @@
-//! Writes rows of an export into an empty store. A portion needs three statements, however many rows it has. So it is
+//! Writes rows of an export into an empty store. A portion needs four statements, however many rows it has. So it is
 //! also fast with a database far away.
 
 use super::names;
@@ -29,6 +29,7 @@ pub(super) struct Restored {
     owners: BTreeMap<Vec<u8>, Owner>,
     records: BTreeMap<RecordKey, (i64, Bytes)>,
     entries: BTreeMap<(Vec<u8>, i64), Entry>,
+    marks: super::marks::Restored,
 }
 
 /// The owner, the collection and the name.
@@ -51,7 +52,7 @@ impl Restored {
     /// # Errors
     /// A name is too long, or an id is too high for this engine.
     pub(super) fn of(rows: Vec<OwnedRow>) -> Result<Self, Fault> {
-        let mut restored = Self::default();
+        let mut restored = Self { marks: super::marks::Restored::of(&rows), ..Self::default() };
         for OwnedRow { owner, row } in rows {
             let (id, bytes) = match &row {
                 Row::Record { collection, key, .. } if collection.len() <= names::COLLECTION_BYTES_MAX => {
@@ -90,6 +91,7 @@ impl Restored {
         self.put_owners(&transaction).await?;
         self.put_records(&transaction).await?;
         self.put_entries(&transaction).await?;
+        self.marks.put(&transaction).await?;
         transaction.commit().await
     }
 

@@ -4,6 +4,7 @@ use super::fold::{Change, Folded, Version};
 use super::names;
 use super::statement::Shape;
 use crate::backend::by_owner;
+use crate::marks::{ACCOUNT, skeleton};
 use bytes::BytesMut;
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -31,6 +32,8 @@ pub(super) struct Rows<'a> {
     deleted: Named<'a>,
     erased: Erased,
     guards: Guards<'a>,
+    /// The owners that write the record of an account, and the skeletons of their names.
+    accounts: (Whose, Vec<Vec<u8>>),
 }
 
 /// The owner of each row: its position in the batch, and its stored name.
@@ -154,6 +157,10 @@ impl<'a> Rows<'a> {
             self.named.push(ix, owner, slot, name);
         }
         for ((collection, key), cell) in folded.records {
+            if collection == ACCOUNT.0 && matches!(cell.change, Change::Put(_)) {
+                self.accounts.0.push(ix, owner);
+                self.accounts.1.push(skeleton::digest(address).into());
+            }
             if let Some(expected) = cell.expected {
                 self.guards.named.push(ix, owner, collection, key);
                 self.guards.version.push(number(expected));
@@ -194,6 +201,7 @@ impl<'a> Rows<'a> {
             || !self.replaced.version.is_empty()
             || !self.deleted.key.is_empty()
             || !self.erased.first.is_empty()
+            || !self.accounts.1.is_empty()
             || !self.guards.version.is_empty();
         if is_rare {
             return Shape { has_rare: true, ..Shape::default() };
@@ -249,6 +257,8 @@ impl<'a> Rows<'a> {
             to.column(&self.erased.is_kept);
             self.guards.named.give(&mut to);
             to.column(&self.guards.version);
+            self.accounts.0.give(&mut to);
+            to.column(&self.accounts.1);
         }
         to.all
     }

@@ -64,6 +64,7 @@ const PARTS: &[Part] = &[
     (Group::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
     (Group::Rare, "erased", "x", &[IX, OWNER, FIRST_ID, ("is_kept", "boolean")]),
     (Group::Rare, "guards", "g", &[IX, OWNER, COLLECTION, KEY, VERSION]),
+    (Group::Rare, "accounts", "k", &[IX, OWNER, ("skeleton", "bytea")]),
 ];
 
 static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| Shape::all().map(Shape::render).collect());

@@ -1,12 +1,13 @@
 //! The program can open the data of released versions. `golden/README.md` describes it.
 
 use crate::engines::{Bench, ROSTER, record, user};
+use crate::owners::{assert_marks_follow_rows, everywhere, listed};
 use crate::postgres::Server;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use stentor_engine::{Collection, Query, Rows};
+use stentor_engine::{Query, Rows};
 use stentor_store::postgres::Postgres;
-use stentor_store::{Config, Engine, Having, Reader, export, import, open_backend};
+use stentor_store::{Config, Engine, Having, List, Reader, export, import, open_backend};
 use tokio_postgres::NoTls;
 
 const RELEASES: [&str; 2] = ["f09b3d7", "2da2d77"];
@@ -32,10 +33,18 @@ fn rows(backup: &str) -> Vec<&str> {
 }
 
 fn check(release: &str, engine: &str, reader: &dyn Reader) {
+    assert_marks_follow_rows(engine, reader);
     if release == "f09b3d7" {
         // Each engine had a run of its own, so the times and ids in the rows differ.
         return check_first(engine, reader);
     }
+    let occupied = listed(reader, &everywhere(Having::Occupants));
+    assert!(occupied.iter().any(|room| room.starts_with("hall@")), "{engine}: {occupied:?}");
+    assert_eq!(
+        listed(reader, &List::Lookalikes("a1ice@example.org".into())),
+        ["alice@example.org"],
+        "{engine}"
+    );
     let mut found = Vec::new();
     export(reader, None, &mut found).unwrap();
     let (found, expected) = (String::from_utf8(found).unwrap(), text(release, "backup.jsonl"));
@@ -45,16 +54,11 @@ fn check(release: &str, engine: &str, reader: &dyn Reader) {
 }
 
 fn check_first(engine: &str, reader: &dyn Reader) {
-    let owners = |having| -> Vec<String> {
-        reader.owners(None, 9, having).unwrap().iter().map(|owner| owner.address.to_string()).collect()
-    };
     let accounts = ["alice@a.example", "bob@a.example", "carol@a.example"];
-    assert_eq!(owners(Having::Record(Collection("account"))), accounts, "{engine}");
-    assert_eq!(
-        owners(Having::Sending),
-        ["alice@a.example", "carol@a.example"],
-        "{engine}: all with entries are woken"
-    );
+    assert_eq!(listed(reader, &List::Accounts), accounts, "{engine}");
+    let mut sending = listed(reader, &everywhere(Having::Sending));
+    sending.sort();
+    assert_eq!(sending, ["alice@a.example", "carol@a.example"], "{engine}: all with entries are woken");
     let Rows::Record(Some(bob)) =
         reader.query(&user("alice@a.example"), &[record(ROSTER, "bob@a.example")]).remove(0)
     else {
@@ -90,7 +94,7 @@ fn old_engine_folders_are_migrated() {
             let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
             assert!(unpacked.unwrap().success());
             let config = Config::new(engine, folder.path().join("store"));
-            for format in [2, 3] {
+            for format in [2, 4] {
                 let marker = std::fs::read_to_string(config.directory.join("store.json")).unwrap();
                 assert!(marker.contains(&format!("\"format\":{format},")), "{release}: {marker}");
                 check(release, engine.name(), &*open_backend(&config).unwrap().reader());

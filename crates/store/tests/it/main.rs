@@ -14,6 +14,7 @@ mod faults;
 mod golden;
 mod kill;
 mod log;
+mod marks_in_postgres;
 mod members;
 mod migrations;
 mod model;

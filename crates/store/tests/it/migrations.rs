@@ -39,15 +39,15 @@ const MEMBERS: &str = r#"
 "#;
 
 /// Executes statements on the tables, without the program under test.
-fn execute(server: &Server, config: &PostgresConfig, sql: &str) {
+pub(crate) fn execute(server: &Server, config: &PostgresConfig, sql: &str) {
     on_tables(server, config, async |client| client.batch_execute(sql).await.unwrap());
 }
 
-fn one_row(server: &Server, config: &PostgresConfig, sql: &str) -> Row {
+pub(crate) fn one_row(server: &Server, config: &PostgresConfig, sql: &str) -> Row {
     on_tables(server, config, async |client| client.query_one(sql, &[]).await.unwrap())
 }
 
-fn on_tables<T>(
+pub(crate) fn on_tables<T>(
     server: &Server,
     config: &PostgresConfig,
     run: impl AsyncFnOnce(&tokio_postgres::Client) -> T,
@@ -63,7 +63,7 @@ fn on_tables<T>(
 }
 
 /// Creates tables of version 1 with these rows.
-fn of_version_1(server: &Server, rows: &str) -> PostgresConfig {
+pub(crate) fn of_version_1(server: &Server, rows: &str) -> PostgresConfig {
     let config = server.config();
     let schema = format!(
         "CREATE SCHEMA \"{}\";

@@ -2,6 +2,7 @@
 //! same after the engine is opened again.
 
 use crate::engines::*;
+use crate::owners::{everywhere, listed};
 use crate::postgres::Server;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -11,7 +12,7 @@ use stentor_store::limits::LOG_ID_MAX;
 use stentor_store::{Engine, Having, Memory, OwnedRow, Owner, Row};
 
 const OWNERS: [&str; 4] = ["a@b.org", "a@b.orga", "b.org", "aa@b.org"];
-const COLLECTIONS: [Collection; 2] = [Collection("c"), Collection("cc")];
+const COLLECTIONS: [Collection; 2] = [Collection("online"), Collection("onlinee")];
 const NAMES: [&str; 5] = ["", "a", "aa", "a\0", "b"];
 const CONTACTS: [Option<&str>; 4] = [None, Some("a@b.org"), Some("a@b.orga"), Some("")];
 const CASES: u32 = 16;
@@ -206,27 +207,21 @@ fn check_owners(bench: &mut Bench, model: &Memory) -> Result<(), TestCaseError> 
         let key = Key::from_parts(owner.kind, &owner.address).unwrap();
         model.query(&key, &record(LOG, QUIET)) != stentor_engine::Rows::Record(None)
     };
-    for having in [Having::Sending, Having::Record(COLLECTIONS[0]), Having::Record(COLLECTIONS[1])] {
+    for having in [Having::Sending, Having::Online] {
         let mut expected: Vec<Owner> = Vec::new();
         for OwnedRow { owner, row } in model.rows() {
             let is_had = match (&row, having) {
                 (Row::Entry { .. }, Having::Sending) => !is_quiet(&owner),
-                (Row::Record { collection, .. }, Having::Record(wanted)) => **collection == *wanted.0,
+                (Row::Record { collection, .. }, Having::Online) => **collection == *COLLECTIONS[0].0,
                 _ => false,
             };
             if is_had && expected.last() != Some(&owner) {
                 expected.push(owner);
             }
         }
-        let mut owners: Vec<Owner> = Vec::new();
-        loop {
-            let page = reader.owners(owners.last(), 2, having).unwrap();
-            let is_last = page.len() < 2;
-            owners.extend(page);
-            if is_last {
-                break;
-            }
-        }
+        expected.sort_by_key(Owner::slot);
+        let expected: Vec<String> = expected.into_iter().map(|owner| owner.address.into()).collect();
+        let owners = listed(&*reader, &everywhere(having));
         prop_assert_eq!(owners, expected, "{:?}", having);
     }
     Ok(())

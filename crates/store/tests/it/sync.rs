@@ -69,7 +69,8 @@ fn failed_sync_stops_the_store() {
     for engine in [Engine::Fjall, Engine::Sled] {
         let parent = tempfile::tempdir().unwrap();
         let directory = parent.path().join("store");
-        let Some((kept, _)) = traced(engine, &directory, "inject=fdatasync:error=EIO:when=5") else { return };
+        // The first commit is that of the new store itself.
+        let Some((kept, _)) = traced(engine, &directory, "inject=fdatasync:error=EIO:when=6") else { return };
         assert_eq!(kept, [1, 2, 3, 4], "{}", engine.name());
         // The disk works again. Everything that was acknowledged is there, and the store accepts further writes.
         let mut backend = open_backend(&Config::new(engine, &directory)).unwrap();

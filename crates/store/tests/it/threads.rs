@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use stentor_engine::{Batch, CommitError, Expect, Key, Query, Refused, Rows, WriteSet};
 use stentor_store::limits::SETS_WAITING_MAX;
 use stentor_store::{
-    Backend, Committed, Completion, Config, Engine, Failure, Fault, Having, MemoryBackend, OwnedRow,
-    Question, Reader, Refusal, Store,
+    Backend, Committed, Completion, Config, Engine, Failure, Fault, List, MemoryBackend, OwnedRow, Question,
+    Reader, Refusal, Store,
 };
 
 /// A backend that reports each batch, and then waits for an instruction.
@@ -219,7 +219,7 @@ struct Asked(Store);
 impl std::io::Write for Asked {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let (store, (answer, answered)) = (self.0.clone(), channel());
-        std::thread::spawn(move || answer.send(store.owners(None, 9, Having::Sending).map(|all| all.len())));
+        std::thread::spawn(move || answer.send(store.marks(&List::Accounts, None, 9).map(|all| all.len())));
         assert_eq!(answered.recv_timeout(std::time::Duration::from_secs(30)), Ok(Ok(0)));
         Ok(bytes.len())
     }

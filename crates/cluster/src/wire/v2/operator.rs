@@ -21,6 +21,7 @@ const DELIVER: u8 = 9;
 const CALLED: u8 = 10;
 const REQUEST: u8 = 11;
 const REMOVE_ARCHIVED: u8 = 12;
+const EXPIRE: u8 = 13;
 
 const DONE: u8 = 1;
 const NOT_FOUND: u8 = 2;
@@ -92,6 +93,7 @@ pub(super) fn put_command(Ask(ask): Ask, command: &Command, writer: &mut Writer)
         Command::Called => CALLED,
         Command::Request(_) => REQUEST,
         Command::RemoveArchived(_) => REMOVE_ARCHIVED,
+        Command::Expire => EXPIRE,
     };
     writer.put(&Head { ask, what });
     match command {
@@ -113,6 +115,7 @@ pub(super) fn put_command(Ask(ask): Ask, command: &Command, writer: &mut Writer)
         | Command::Sessions
         | Command::Describe
         | Command::Settle
+        | Command::Expire
         | Command::Called => {}
     }
 }
@@ -142,6 +145,7 @@ pub(super) fn get_command(reader: &mut Reader<'_>) -> Result<(Ask, Command), Wir
             Command::Kick(resource.map(Box::from), text.to_owned())
         }
         SETTLE => Command::Settle,
+        EXPIRE => Command::Expire,
         CALLED => Command::Called,
         DELIVER => {
             let Place { stream, number, previous } = reader.get()?;

@@ -44,6 +44,7 @@ impl User {
                 self.write_settled(now, effects);
                 Reply::Done
             }
+            Command::Expire => return self.expire(now, ask, effects),
             Command::RemoveArchived(_) if self.account.is_none() => Reply::NotFound,
             Command::RemoveArchived(ids) => {
                 self.remove_archived(&ids, effects);
@@ -63,7 +64,6 @@ impl User {
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{}}}", now.unix));
         self.account = Some(Account);
         self.mail.begin_at(now.unix);
-        self.expire(now, effects);
         self.roster.version = now.unix;
         self.put_roster_version(effects);
         Reply::Done

@@ -7,7 +7,7 @@
 
 use super::xep_0359_stanza_ids::strip_own;
 use super::xep_0441_preferences::preferences;
-use crate::archive::{self, Archived, Expiry, IDS, Ids, Question, Step};
+use crate::archive::{self, Archived, IDS, Ids, Question, Step};
 use crate::mail::entry::{Entry, contact};
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -16,7 +16,7 @@ use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::sessions::Source;
 use crate::user::timer::Timer;
 use crate::{Archive, Host};
-use stentor_engine::{Effects, LogId, LogRow, Now, Rows};
+use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Rows};
 use stentor_xmpp::{Condition, Jid, Stanza, ns};
 
 /// See the module. Some clients look for the features at the account, some at the server.
@@ -30,19 +30,20 @@ pub(crate) const FEATURE: Feature = Feature {
     }),
     is_on: Host::has_archive,
     records: &[(IDS, |user, record| user.ids = Ids::recover(record))],
-    on_timer: |user, now, timer, effects| {
-        if timer == Timer::Retention && Expiry::is_due(now, user.asked_for_old) {
-            user.asked_for_old = now.monotonic;
-            user.expire(now, effects);
+    on_timer: |user, _, timer, effects| {
+        if timer == Timer::Retention {
+            user.expiry.go_on(EXPIRED, effects);
         }
     },
-    on_removed: |user, _, _| user.ids = Ids::default(),
+    on_removed: |user, _, effects| {
+        user.ids = Ids::default();
+        user.expiry.cancel(effects);
+    },
     ..Feature::named("XEP-0313", "Message Archive Management", "1.1.3")
 };
 
 /// The token of the store's answer with old entries. No attachment and no request has it.
 pub(crate) const EXPIRED: u64 = 1 << 62;
-const EXPIRY: Expiry = Expiry { token: EXPIRED, timer: Timer::Retention.token() };
 
 fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     if request.payload.name() == "prefs" {
@@ -153,20 +154,24 @@ impl User {
             && other.is_some_and(|other| self.wants_archived(other) && !self.is_blocked(other))
     }
 
-    /// Asks the store for old entries.
-    pub(crate) fn expire(&self, now: Now, effects: &mut Effects) {
+    /// Begins to remove old entries, and answers when that is done.
+    pub(crate) fn expire(&mut self, now: Now, ask: Ask, effects: &mut Effects) {
         let archive =
             self.host.as_ref().filter(|host| host.has_archive()).map_or(Archive::Off, |h| h.archive);
-        if let Some(oldest) = archive.oldest_kept(now).filter(|_| self.account.is_some()) {
-            EXPIRY.ask(oldest, effects);
+        match archive.oldest_kept(now).filter(|_| self.account.is_some()) {
+            Some(oldest) => {
+                self.mail.begin_check(oldest);
+                self.expiry.begin(oldest, Some(ask), EXPIRED, effects);
+            }
+            None => effects.reply(ask, stentor_engine::Reply::Done),
         }
     }
 
     /// Removes old entries, except those that are not delivered yet.
-    pub(crate) fn remove_expired(&mut self, now: Now, rows: &[Rows], effects: &mut Effects) {
-        // The accounts of a server do this at different times of the day.
-        let daily = u64::from(self.key.slot().number()) * 20_000;
-        EXPIRY.remove((now, daily), rows, |id| self.is_under_way(id), effects);
+    pub(crate) fn remove_expired(&mut self, rows: &[Rows], effects: &mut Effects) {
+        let mut expiry = std::mem::take(&mut self.expiry);
+        expiry.remove(rows, |id| self.is_under_way(id), &self.mail, Timer::Retention.token(), effects);
+        self.expiry = expiry;
     }
 
     /// Removes entries by order of an operator.

@@ -190,19 +190,30 @@ fn retracted_subject_is_shown_no_more() {
 /// The room sets how long messages stay. The host has an upper limit.
 #[test]
 fn old_messages_are_deleted_from_the_room() {
-    for (host, room, left) in [(None, "0", 3), (None, "2", 1), (Some(1), "2", 0), (Some(5), "2", 1)] {
+    for (host, room, left) in [(None, "0", 3), (None, "4", 1), (Some(1), "4", 0), (Some(9), "4", 1)] {
         let scene = host.map_or_else(Scene::archiving, Scene::archiving_for);
         let mut scene = opened(scene, &[("archivedays", room)]);
         for number in 0..3 {
             scene.sends(A, &says(&number.to_string()));
-            scene.passes(22 * 3_600);
+            scene.passes(60 * 3_600);
         }
-        scene.passes(8 * 3_600);
+        assert_eq!(scene.expires().iter().any(|due| due == R), left < 3, "host {host:?}, room {room}");
+        assert_eq!(scene.expires(), [""; 0]);
         let got = asks(&mut scene, C, "").expect("an answer");
         assert_eq!(got.len(), left, "host {host:?}, room {room}: {got:?}");
         scene.sends(C, &join("carol"));
         assert_eq!(heard(&scene.take(C)).len(), left, "the history is the same");
     }
+}
+
+#[test]
+fn history_without_archive_is_due_only_once() {
+    let mut scene = opened(Scene::archiving_for(1), &[("enablearchiving", "0")]);
+    scene.sends(A, &says("stays"));
+    scene.passes(72 * 3_600);
+    assert!(scene.expires().iter().any(|due| due == R));
+    scene.passes(72 * 3_600);
+    assert_eq!((scene.expires().len(), scene.log_of_room(R).len()), (0, 1));
 }
 
 /// At the start of the server, only rooms with occupants or unsent messages are loaded. Of the log, such a room reads

@@ -90,6 +90,13 @@ WITH lane AS (
     WHERE r.owner = d.owner AND r.collection = d.collection AND r.key = d.key
         AND d.ix <> ALL ((SELECT refused FROM lane)::integer[])
 )
+-- All other marks come from triggers, which also remove this one.
+, skeletons_marked AS (
+    INSERT INTO marks (kind, owner, place)
+    SELECT 'k', k.owner, k.skeleton FROM {accounts}
+    WHERE k.ix <> ALL ((SELECT refused FROM lane)::integer[])
+    ON CONFLICT DO NOTHING
+)
 , records_erased AS (
     DELETE FROM records r USING {erased}
     WHERE r.owner = x.owner AND x.ix <> ALL ((SELECT refused FROM lane)::integer[]) AND NOT EXISTS (

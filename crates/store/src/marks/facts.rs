@@ -1,0 +1,174 @@
+//! The facts about an owner from which its marks follow, and the rows on which each fact depends.
+
+use super::skeleton::{self, Skeleton};
+use super::{ACCOUNT, Having, Mark, day_place, domain_place, kind, slot_place, split};
+use crate::backend::Fault;
+use crate::row::{Owner, Row};
+use stentor_engine::{CHECKED, Collection, LOG, LogId, QUIET, Write};
+
+/// The record with a room's configuration.
+const ROOM_CONFIG: (Collection, &str) = (Collection("room"), "config");
+
+/// The rows of one owner, after its writes.
+pub(crate) trait Source {
+    /// True if the collection has a record.
+    fn has_records(&self, collection: Collection) -> Result<bool, Fault>;
+
+    /// The value of a record.
+    fn value(&self, collection: Collection, key: &str) -> Result<Option<Vec<u8>>, Fault>;
+
+    /// The first log entry with this id or a greater one.
+    fn first_entry(&self, from: LogId) -> Result<Option<LogId>, Fault>;
+}
+
+/// See the module.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Facts {
+    /// One flag for each of [`Having::ALL`].
+    pub(crate) having: [bool; 4],
+    /// `None` without an account.
+    pub(crate) skeleton: Option<Skeleton>,
+    /// No entry before this one is left to check. `None` if there is none at all.
+    pub(crate) oldest: Option<LogId>,
+    /// The days for which a room keeps its messages, or zero.
+    pub(crate) days: u32,
+}
+
+/// The rows that have changed, as far as facts depend on them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Changed {
+    has_account: bool,
+    /// One flag for each of [`Having::ALL`]. That of [`Having::Sending`] stands for the record [`QUIET`].
+    having: [bool; 4],
+    has_config: bool,
+    /// The first appended entry.
+    appended: Option<LogId>,
+    has_removed: bool,
+    /// True if an older entry than before may be the oldest.
+    has_older: bool,
+}
+
+impl Changed {
+    /// Any row may have changed.
+    pub(crate) const ALL: Self = Self {
+        has_account: true,
+        having: [true; 4],
+        has_config: true,
+        appended: None,
+        has_removed: true,
+        has_older: true,
+    };
+
+    /// The changes of an owner's writes.
+    pub(crate) fn by<'a>(writes: impl Iterator<Item = &'a Write>) -> Self {
+        let mut changed = Self::default();
+        for write in writes {
+            match write {
+                Write::Put { collection, key, .. } | Write::Delete { collection, key } => {
+                    changed.record(collection.0, key);
+                }
+                Write::Append(append) => changed.appended = changed.appended.or(Some(append.id)),
+                Write::Amend { value, .. } => changed.has_removed |= value.is_none(),
+                Write::Erase => return Self::ALL,
+            }
+        }
+        changed
+    }
+
+    /// Adds a restored row.
+    pub(crate) fn restored(&mut self, row: &Row) {
+        match row {
+            Row::Record { collection, key, .. } => self.record(collection, key),
+            Row::Entry { .. } => self.has_older = true,
+            Row::Tail(_) => {}
+        }
+    }
+
+    fn record(&mut self, collection: &str, key: &str) {
+        self.has_account |= collection == ACCOUNT.0;
+        self.has_config |= (collection, key) == (ROOM_CONFIG.0.0, ROOM_CONFIG.1);
+        self.has_older |= (collection, key) == (LOG.0, CHECKED);
+        for (is_changed, having) in self.having.iter_mut().zip(Having::ALL) {
+            *is_changed |= match having.collection() {
+                Some(Collection(name)) => collection == name,
+                None => (collection, key) == (LOG.0, QUIET),
+            };
+        }
+    }
+
+    /// True if no fact depends on the changed rows.
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Facts {
+    /// The facts after a change. An ordinary message of an account reads no row here.
+    pub(crate) fn after(
+        mut self,
+        owner: &Owner,
+        changed: &Changed,
+        rows: &impl Source,
+    ) -> Result<Self, Fault> {
+        if changed.has_account {
+            self.skeleton = rows.has_records(ACCOUNT)?.then(|| skeleton::digest(&owner.address));
+        }
+        if changed.has_config {
+            let days = number(rows, ROOM_CONFIG, "archive_days")?;
+            self.days = u32::try_from(days).unwrap_or_default();
+        }
+        let is_log_changed = changed.has_older
+            || changed.has_account
+            || changed.appended.is_some() && self.oldest.is_none()
+            || changed.has_removed && self.skeleton.is_none();
+        let [.., is_quiet_changed] = changed.having;
+        let mut checked = LogId(0);
+        if is_log_changed || is_quiet_changed {
+            checked = LogId(number(rows, (LOG, CHECKED), "before")?);
+            // An engine steps over removed entries one by one. So the search begins as late as it can.
+            let from = if changed.has_older { Some(checked) } else { self.oldest.or(changed.appended) };
+            self.oldest = from.map(|from| rows.first_entry(from.max(checked))).transpose()?.flatten();
+        }
+        for ((is_so, is_changed), having) in self.having.iter_mut().zip(changed.having).zip(Having::ALL) {
+            match having.collection() {
+                Some(collection) if is_changed => *is_so = rows.has_records(collection)?,
+                None if is_changed || is_log_changed => {
+                    *is_so = rows.value(LOG, QUIET)?.is_none()
+                        && (self.oldest.is_some()
+                            || checked > LogId(0) && rows.first_entry(LogId(0))?.is_some());
+                }
+                _ => {}
+            }
+        }
+        Ok(self)
+    }
+
+    /// The marks of an owner with these facts.
+    pub(crate) fn marks(&self, owner: &Owner) -> Vec<Mark> {
+        let (domain, slot) = (domain_place(split(&owner.address).1), slot_place(owner.slot()));
+        let mut marks = Vec::new();
+        let mut add = |kind, place: &[u8]| marks.push(Mark::new(kind, place, owner.clone()));
+        for (_, having) in self.having.iter().zip(Having::ALL).filter(|(is_so, _)| **is_so) {
+            add(having.kind(), &slot);
+        }
+        if let Some(skeleton) = self.skeleton {
+            add(kind::ACCOUNT, &[]);
+            add(kind::DOMAIN, &domain);
+            add(kind::SKELETON, &skeleton);
+        }
+        if let Some(day) = self.oldest.map(LogId::day).filter(|_| matches!(owner.kind, b'u' | b'r')) {
+            add(kind::OLDEST, &day_place(&domain, day));
+            if self.days > 0 {
+                add(kind::DUE, &day_place(&[], day.saturating_add(self.days)));
+            }
+        }
+        marks
+    }
+}
+
+/// A number in a record of JSON. Zero if it is missing, or if the record is damaged.
+fn number(rows: &impl Source, (collection, key): (Collection, &str), field: &str) -> Result<u64, Fault> {
+    let value = rows.value(collection, key)?;
+    let value = value.and_then(|value| serde_json::from_slice::<serde_json::Value>(&value).ok());
+    Ok(value.and_then(|value| value.get(field)?.as_u64()).unwrap_or_default())
+}
