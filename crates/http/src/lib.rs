@@ -19,8 +19,8 @@ mod source;
 pub use metrics::{Kind, Metric};
 pub use public::{
     AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Guest,
-    GuestError, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, Share, Site, UploadPlace,
-    UploadSettings, Visit, check_bucket,
+    GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, Share, Site,
+    UploadPlace, UploadSettings, Visit, check_bucket,
 };
 pub use server::HttpServer;
 pub use source::{Source, Told};

@@ -39,8 +39,14 @@ pub const FORM_TIME: Duration = Duration::from_secs(15);
 /// How often expired files are removed.
 pub const CLEANING_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// The same after a failure, and with a limit for all files. Each cleaning counts them, also those of other members.
+/// The same after a failure. Members also tell each other this often how much they have stored.
 pub const CLEANING_PAUSE_SHORT: Duration = Duration::from_secs(300);
+
+/// After a count of all files, the next one waits an hour for each so many files. The next limit is the longest wait.
+pub const CENSUS_FILES_AN_HOUR: u64 = 1_000;
+
+/// See [`CENSUS_FILES_AN_HOUR`].
+pub const CENSUS_PAUSE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// How often the free space of the disk is measured, and the access key of a bucket is read again.
 pub const REFRESH_PAUSE: Duration = Duration::from_secs(10);

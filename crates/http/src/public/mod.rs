@@ -20,7 +20,7 @@ pub use bosh::{Answering, BoshRequests};
 pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
 pub use site::{Domain, Site};
 pub use uploads::{
-    AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings,
+    AccessKey, Bucket, BucketError, InCharge, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings,
     check_bucket,
 };
 

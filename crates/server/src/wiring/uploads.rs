@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_config::{Config, HostConfig, UploadConfig, uploads_at};
-use stentor_http::{Kind, Metric, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings};
+use stentor_http::{InCharge, Kind, Metric, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings};
 use stentor_runtime::Administration;
 use stentor_upload::SlotKey;
 use stentor_xmpp::BareJid;
@@ -51,7 +51,15 @@ pub(crate) fn settings(
         reserve_bytes: config.web.disk_reserve_bytes,
         space: Arc::clone(&administration.hosts().upload_space),
         removed: removed_accounts(administration.clone()),
+        in_charge: in_charge(administration.clone()),
         read_key: config.s3.credentials_file.is_some().then_some(read_key),
+    }))
+}
+
+fn in_charge(administration: Administration) -> InCharge {
+    InCharge(Arc::new(move || {
+        let administration = administration.clone();
+        Box::pin(async move { administration.is_in_charge_of("uploads").await })
     }))
 }
 

@@ -1,6 +1,6 @@
 //! The uploaded files in a bucket of an S3 server. `files/` has them by name, as in the folder. `owners/` has an empty
 //! object for each upload, which names the account, the time and the size. So a list of names is enough to find an
-//! account's oldest files.
+//! account's oldest files. `notes/` has the notes.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use super::ReadKey;
 use super::body::Body;
 use super::s3::{BucketError, S3, body};
-use super::storage::{Doing, File, Refusal, Storage, path};
+use super::storage::{Doing, File, NOTES, Refusal, Storage, path};
 
 /// The headers of a request that the S3 server obeys.
 const ASKED: [HeaderName; 5] = [RANGE, IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
@@ -43,11 +43,11 @@ impl Storage for BucketStorage {
     }
 
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {
-        Box::pin(self.list(owner(account)).try_concat())
+        Box::pin(self.list(owner(account), read_marker).try_concat())
     }
 
     fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<File>, Refusal>> {
-        self.list(OWNERS.to_owned())
+        self.list(OWNERS.to_owned(), read_marker)
     }
 
     fn remove<'a>(&'a self, file: &'a File) -> Doing<'a, ()> {
@@ -57,6 +57,19 @@ impl Storage for BucketStorage {
             }
             Ok(())
         })
+    }
+
+    fn note(&self, path: String) -> Doing<'_, ()> {
+        Box::pin(async move { Ok(self.s3.create(&format!("{NOTES}/{path}")).await?) })
+    }
+
+    fn forget(&self, path: String) -> Doing<'_, ()> {
+        Box::pin(async move { Ok(self.s3.remove(&format!("{NOTES}/{path}")).await?) })
+    }
+
+    fn notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, Refusal>> {
+        let prefix = format!("{NOTES}/{folder}/");
+        self.list(prefix.clone(), move |object| object.strip_prefix(&prefix).map(str::to_owned))
     }
 
     fn refresh(&self) {
@@ -119,15 +132,19 @@ impl BucketStorage {
         }
     }
 
-    /// The files whose markers begin with `prefix`, page by page. The list ends at the first error.
-    fn list(&self, prefix: String) -> LocalBoxStream<'_, Result<Vec<File>, Refusal>> {
+    /// What `read` finds in the names of the objects that begin with `prefix`, page by page. The list ends at the first
+    /// error.
+    fn list<T: 'static>(
+        &self,
+        prefix: String,
+        read: impl Fn(&str) -> Option<T> + 'static,
+    ) -> LocalBoxStream<'_, Result<Vec<T>, Refusal>> {
         let pages = stream::try_unfold(Some((prefix, None::<String>)), move |asked| async move {
             let Some((prefix, next)) = asked else { return Ok(None) };
             let page = self.s3.list(&prefix, next.as_deref()).await?;
-            let files = page.objects.iter().filter_map(|object| read_marker(object)).collect();
-            Ok(Some((files, page.next.map(|next| (prefix, Some(next))))))
+            Ok(Some((page.objects, page.next.map(|next| (prefix, Some(next))))))
         });
-        pages.boxed_local()
+        pages.map_ok(move |objects| objects.iter().filter_map(|object| read(object)).collect()).boxed_local()
     }
 }
 

@@ -1,26 +1,45 @@
-//! Deletes files that have expired, exceed their account's share, or belong to a removed account, and counts the rest.
+//! Deletes files that have expired, exceed their account's share, or belong to a removed account.
+//!
+//! One member deletes expired files, which it finds by their notes (`hours.rs`). Now and then it takes a census instead,
+//! which looks at all files. That corrects the count (`usage.rs`), and finds what a crash has left behind.
 
-use std::collections::HashSet;
-use std::time::Duration;
+use std::collections::{BTreeSet, HashSet};
+use std::time::Instant;
 
 use actix_web::rt::time::sleep;
 use actix_web::web::Data;
 use futures_util::StreamExt as _;
 use tokio::sync::mpsc;
 
-use super::{File, Refusal, Uploads, now};
-use crate::limits::{CLEANING_PAUSE_SHORT, REFRESH_PAUSE};
+use super::usage::Census;
+use super::{File, Refusal, Uploads, hours, now};
+use crate::limits::{CLEANING_PAUSE, CLEANING_PAUSE_SHORT, REFRESH_PAUSE};
 
 const SHARE_IS_USED: &str = "the account's share is used up";
 const IS_TOO_OLD: &str = "it is too old";
 pub(super) const ACCOUNT_IS_REMOVED: &str = "its account was removed";
 
-/// Looks at all files, at the start and after each pause.
-pub(super) async fn clean_regularly(uploads: Data<Uploads>, pause: Duration) {
+/// Keeps the count of all files up to date. If this member is in charge, it also deletes old files: at once, and then
+/// after each pause.
+pub(super) async fn clean_regularly(uploads: Data<Uploads>) {
+    let mut cleaned: Option<Instant> = None;
     loop {
-        let is_done = uploads.clean().await;
-        sleep(if is_done { pause } else { CLEANING_PAUSE_SHORT }).await;
+        match uploads.usage.exchange(&*uploads.storage).await {
+            Ok(used) => used.into_iter().for_each(|used| uploads.space.set_used(used)),
+            // Old files are deleted nevertheless. A full disk may be the reason.
+            Err(error) => failed(error),
+        }
+        if cleaned.is_none_or(|cleaned| cleaned.elapsed() >= CLEANING_PAUSE) && (uploads.in_charge.0)().await
+        {
+            let begun = Instant::now();
+            cleaned = uploads.clean().await.map_err(failed).ok().map(|()| begun);
+        }
+        sleep(CLEANING_PAUSE_SHORT).await;
     }
+}
+
+fn failed(error: Refusal) {
+    tracing::error!(%error, "could not look for old uploads");
 }
 
 /// Deletes the files of each account whose removal this process has recorded.
@@ -55,37 +74,80 @@ pub(super) async fn watch_space(uploads: Data<Uploads>) {
 }
 
 impl Uploads {
-    /// Deletes the files that are due, and counts the others. Returns false if some could not be listed.
-    async fn clean(&self) -> bool {
-        let failed = |error: Refusal| tracing::error!(%error, "could not look for old uploads");
-        let (mut kept, mut is_whole) = (0_u64, true);
+    /// Deletes the files that are due.
+    async fn clean(&self) -> Result<(), Refusal> {
+        let is_census_due = self.usage.census().is_none_or(|census| census.is_outdated());
+        if is_census_due {
+            self.take_census().await?;
+        }
+        for (domain, share) in &self.shares {
+            self.expire(domain, hours::hour(now().saturating_sub(share.keep))).await?;
+        }
+        self.storage.tidy(is_census_due).await
+    }
+
+    /// Looks at the accounts of a domain that have uploaded a file in this hour or before.
+    async fn expire(&self, domain: &str, last: u64) -> Result<(), Refusal> {
+        let mut portions = self.storage.notes(hours::folder(domain));
+        while let Some(notes) = portions.next().await {
+            for (hour, account) in notes?.iter().filter_map(|name| hours::read(name)) {
+                if hour > last {
+                    return Ok(());
+                }
+                let files = self.storage.files_of(&account).await?;
+                if self.sift(&files).await.iter().all(|kept| hours::hour(kept.time) > hour) && hour < last {
+                    self.storage.forget(hours::path(&account, hour)).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks at all files, and counts those that stay. The first census also writes the notes of their hours, which an
+    /// older version has not done. An account that cannot be listed does not stop the others.
+    async fn take_census(&self) -> Result<(), Refusal> {
+        let is_first = self.usage.census().is_none();
+        let (mut count, mut bytes, mut result) = (0, 0_u64, Ok(()));
         self.added.set(0);
         let mut portions = self.storage.all_files();
         while let Some(files) = portions.next().await {
-            let files = files.map_err(failed);
-            is_whole &= files.is_ok();
-            for files in files.unwrap_or_default().chunk_by(|one, next| one.account == next.account) {
-                kept = kept.saturating_add(self.sift(files).await);
+            let files = files.map_err(|error| result = Err(error)).unwrap_or_default();
+            for files in files.chunk_by(|one, next| one.account == next.account) {
+                let kept = self.sift(files).await;
+                count += kept.len() as u64;
+                bytes = kept.iter().fold(bytes, |bytes, file| bytes.saturating_add(file.bytes));
+                let notes = kept
+                    .iter()
+                    .filter(|_| is_first)
+                    .map(|file| hours::path(&file.account, hours::hour(file.time)));
+                for note in notes.collect::<BTreeSet<_>>() {
+                    // Without its note, a later census deletes the file.
+                    self.storage.note(note).await.unwrap_or_else(failed);
+                }
             }
         }
-        // A file that was stored meanwhile may count twice, until the next cleaning.
-        let counted = kept.saturating_add(self.added.get());
-        self.space.set_used(if is_whole { counted } else { counted.max(self.space.used()) });
-        self.storage.tidy().await.map_err(failed).is_ok() && is_whole
+        // A file that was stored meanwhile may count twice, until the next census.
+        let bytes = bytes.saturating_add(self.added.get());
+        if result.is_err() {
+            self.space.set_used(bytes.max(self.space.used()));
+            return result;
+        }
+        self.space.set_used(bytes);
+        self.usage.publish(&*self.storage, Census { time: now(), files: count, bytes }).await
     }
 
-    /// Deletes those of an account's files that are due. Returns the size of the others.
-    async fn sift(&self, files: &[File]) -> u64 {
-        let Some(File { account, .. }) = files.first() else { return 0 };
+    /// Deletes those of an account's files that are due. Returns the others.
+    async fn sift<'a>(&self, files: &'a [File]) -> Vec<&'a File> {
+        let Some(File { account, .. }) = files.first() else { return Vec::new() };
         let (removed, keep) = ((self.removed.0)(account).await, self.share(account).keep);
-        let mut kept = 0_u64;
+        let mut kept = Vec::new();
         for file in files {
             let is_gone = if removed >= Some(file.time) {
                 self.remove(file, ACCOUNT_IS_REMOVED).await
             } else {
                 now().saturating_sub(file.time) > keep && self.remove(file, IS_TOO_OLD).await
             };
-            kept = kept.saturating_add(if is_gone { 0 } else { file.bytes });
+            kept.extend((!is_gone).then_some(file));
         }
         kept
     }
@@ -108,7 +170,7 @@ impl Uploads {
             tracing::error!(%account, name, %error, why, "could not remove an uploaded file");
             return false;
         }
-        self.space.set_used(self.space.used().saturating_sub(*bytes));
+        self.count(bytes.cast_signed().saturating_neg());
         tracing::info!(%account, name, bytes, why, "removed an uploaded file");
         true
     }
@@ -129,6 +191,8 @@ fn surplus(files: &[File], bytes_max: u64) -> HashSet<&str> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

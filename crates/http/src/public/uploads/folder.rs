@@ -1,5 +1,5 @@
 //! The folder of uploaded files, which the members of a cluster share. `files/` has them by name. `owners/` has a
-//! link to each file by account, which is no copy. `incoming/` has incomplete files.
+//! link to each file by account, which is no copy. `incoming/` has incomplete files, and `notes/` the notes.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind, Write as _};
@@ -10,13 +10,13 @@ use std::time::SystemTime;
 
 use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
-use futures_util::StreamExt as _;
 use futures_util::stream::{self, LocalBoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use stentor_upload::Space;
 
 use super::body::Body;
 use super::now;
-use super::storage::{self, Doing, File, Refusal, Storage};
+use super::storage::{self, Doing, File, NOTES, Refusal, Storage};
 use crate::limits::{INCOMPLETE_TIME, RESERVE_BYTES, RESERVE_PARTS};
 
 /// The folder.
@@ -101,8 +101,47 @@ impl Storage for Arc<Folder> {
         }))
     }
 
-    fn tidy(&self) -> Doing<'_, ()> {
-        Box::pin(blocking(self, |folder| Ok(folder.remove_leftovers()?)))
+    fn note(&self, path: String) -> Doing<'_, ()> {
+        Box::pin(blocking(self, move |folder| {
+            let path = folder.path.join(NOTES).join(path);
+            path.parent().map_or(Ok(()), create)?;
+            Ok(fs::File::create(path).map(drop)?)
+        }))
+    }
+
+    fn forget(&self, path: String) -> Doing<'_, ()> {
+        Box::pin(blocking(self, move |folder| {
+            let path = folder.path.join(NOTES).join(path);
+            ignoring(ErrorKind::NotFound, fs::remove_file(&path))?;
+            // This fails if it has further notes.
+            let _ = path.parent().map(fs::remove_dir);
+            Ok(())
+        }))
+    }
+
+    fn notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, Refusal>> {
+        let root = self.path.join(NOTES).join(folder);
+        let parts = blocking(self, move |_| {
+            let mut parts = entries(&root)?;
+            parts.sort();
+            Ok(stream::iter(parts).map(Ok))
+        });
+        let read = move |part: PathBuf| {
+            blocking(self, move |_| match part.is_dir() {
+                true => {
+                    Ok(entries(&part)?.iter().map(|note| format!("{}/{}", name(&part), name(note))).collect())
+                }
+                false => Ok(vec![name(&part)]),
+            })
+        };
+        stream::once(parts).try_flatten().and_then(read).boxed_local()
+    }
+
+    fn tidy(&self, is_thorough: bool) -> Doing<'_, ()> {
+        Box::pin(blocking(self, move |folder| {
+            folder.remove_incomplete()?;
+            Ok(if is_thorough { folder.remove_empty_owners() } else { Ok(()) }?)
+        }))
     }
 
     fn refresh(&self) {
@@ -157,13 +196,18 @@ impl Folder {
         Ok(fs::File::open(shard)?.sync_all()?)
     }
 
-    /// Removes uploads that were never finished, and the empty folders of accounts.
-    fn remove_leftovers(&self) -> io::Result<()> {
+    /// Removes uploads that were never finished.
+    fn remove_incomplete(&self) -> io::Result<()> {
         let incoming = self.path.join("incoming");
         for file in files(&incoming)?.iter().filter(|file| now().saturating_sub(file.time) > INCOMPLETE_TIME)
         {
             ignoring(ErrorKind::NotFound, fs::remove_file(incoming.join(&file.name)))?;
         }
+        Ok(())
+    }
+
+    /// Removes the empty folders of accounts.
+    fn remove_empty_owners(&self) -> io::Result<()> {
         for owner in entries(&self.path.join("owners"))? {
             // A new folder is about to get its first file.
             let changed = owner.metadata().and_then(|about| about.modified());
@@ -198,7 +242,6 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// The files in the folder of an account.
 fn files(owner: &Path) -> io::Result<Vec<File>> {
-    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let mut files = Vec::new();
     for path in entries(owner)? {
         // Another member may have removed it meanwhile.
@@ -207,6 +250,10 @@ fn files(owner: &Path) -> io::Result<Vec<File>> {
         files.push(File { account: name(owner), name: name(&path), bytes: about.len(), time });
     }
     Ok(files)
+}
+
+fn name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 fn create(folder: &Path) -> io::Result<()> {

@@ -4,11 +4,13 @@ mod body;
 mod bucket;
 mod cleaning;
 mod folder;
+mod hours;
 mod replay;
 mod s3;
 mod settings;
 mod signing;
 mod storage;
+mod usage;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -21,16 +23,17 @@ use stentor_upload::{Slot, SlotKey, Space};
 use tokio::sync::{Notify, mpsc};
 
 pub use s3::BucketError;
-pub use settings::{ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings, check_bucket};
+pub use settings::{InCharge, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings, check_bucket};
 pub use signing::{AccessKey, Bucket};
 pub(super) use storage::Refusal;
 
-use crate::limits::{CLEANING_PAUSE, CLEANING_PAUSE_SHORT, UNSERVED_TIME};
+use crate::limits::UNSERVED_TIME;
 use body::Body;
 use bucket::BucketStorage;
 use folder::Folder;
 use s3::S3;
 use storage::{File, Storage};
+use usage::Usage;
 
 /// The uploaded files. They are used by one thread.
 pub(super) struct Uploads {
@@ -38,7 +41,9 @@ pub(super) struct Uploads {
     storage: Box<dyn Storage>,
     shares: BTreeMap<String, Share>,
     removed: RemovedAccounts,
+    in_charge: InCharge,
     space: Arc<Space>,
+    usage: Usage,
     /// The bytes that were stored since the last count of all files began.
     added: Cell<u64>,
     /// The uploads under way by their names, each with the signal that ends it.
@@ -62,12 +67,13 @@ impl Uploads {
             storage,
             shares: settings.domains,
             removed: settings.removed,
+            in_charge: settings.in_charge,
             space,
+            usage: Usage::new(),
             added: Cell::default(),
             attempts: RefCell::default(),
         });
-        let pause = if settings.bytes_max.is_some() { CLEANING_PAUSE_SHORT } else { CLEANING_PAUSE };
-        spawn(cleaning::clean_regularly(uploads.clone(), pause));
+        spawn(cleaning::clean_regularly(uploads.clone()));
         spawn(cleaning::clean_after_removals(uploads.clone(), removed));
         spawn(cleaning::watch_space(uploads.clone()));
         uploads
@@ -82,17 +88,27 @@ impl Uploads {
     pub(super) async fn store(&self, slot: Slot, name: String, payload: web::Payload) -> Result<(), Refusal> {
         let file = File { account: slot.account, name, bytes: slot.bytes, time: now() };
         self.receive(&file, payload).await?;
-        self.space.set_used(self.space.used().saturating_add(file.bytes));
+        self.count(file.bytes.cast_signed());
         self.added.set(self.added.get().saturating_add(file.bytes));
         // This is asked last, because the account can be removed during the upload.
         if (self.removed.0)(&file.account).await >= Some(Duration::from_millis(slot.given)) {
             self.remove(&file, cleaning::ACCOUNT_IS_REMOVED).await;
             return Err(Refusal::Removed);
         }
+        // The storage may have given the file a later time than that of its beginning.
+        if let Err(error) = self.storage.note(hours::path(&file.account, hours::hour(now()))).await {
+            tracing::error!(%error, "could not note the time of an upload; it may be deleted up to a week late");
+        }
         if let Err(error) = self.make_room(&file).await {
             tracing::error!(%error, "could not look for an account's oldest uploads");
         }
         Ok(())
+    }
+
+    /// Counts the bytes of a file that this process has stored, or has removed if they are negative.
+    fn count(&self, bytes: i64) {
+        self.space.set_used(self.space.used().saturating_add_signed(bytes));
+        self.usage.add(bytes);
     }
 
     /// Receives a file. This ends an older attempt, whose client has probably lost its network.
@@ -121,8 +137,10 @@ impl Uploads {
     /// The limits for the files of an account. If its domain is not served any more, the account cannot upload new
     /// files.
     fn share(&self, account: &str) -> Share {
-        let domain = account.rsplit_once('@').map_or(account, |(_, domain)| domain);
-        self.shares.get(domain).copied().unwrap_or(Share { bytes_max: 0, keep: UNSERVED_TIME })
+        self.shares
+            .get(hours::domain(account))
+            .copied()
+            .unwrap_or(Share { bytes_max: 0, keep: UNSERVED_TIME })
     }
 }
 

@@ -11,6 +11,9 @@ use futures_util::stream::LocalBoxStream;
 use super::BucketError;
 use super::body::Body;
 
+/// The folder of notes, within the place for files.
+pub(super) const NOTES: &str = "notes";
+
 /// The future result of a storage.
 pub(super) type Doing<'a, T> = LocalBoxFuture<'a, Result<T, Refusal>>;
 
@@ -41,8 +44,18 @@ pub(super) trait Storage {
     /// Removes a file. It need not exist.
     fn remove<'a>(&'a self, file: &'a File) -> Doing<'a, ()>;
 
-    /// Removes what uploads have left behind, apart from files.
-    fn tidy(&self) -> Doing<'_, ()> {
+    /// Creates a note: an empty file below [`NOTES`] whose path says something. A crash may lose it.
+    fn note(&self, path: String) -> Doing<'_, ()>;
+
+    /// Removes a note. It need not exist.
+    fn forget(&self, path: String) -> Doing<'_, ()>;
+
+    /// The paths of the notes within a folder and its direct subfolders, in portions. Subfolders come in the order of
+    /// their names, and are read only when their turn comes.
+    fn notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, Refusal>>;
+
+    /// Removes what uploads have left behind, apart from files. With `is_thorough`, this may look at every account.
+    fn tidy(&self, _is_thorough: bool) -> Doing<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 

@@ -107,8 +107,9 @@ fn refused_deletion_does_not_end_the_cleaning() {
     });
     server.fail("DELETE /b/files", "403 Forbidden");
     let _strict = on(&server.place(), Duration::ZERO);
-    wait_for("the second file is deleted", || server.state().objects.len() == 2);
-    assert!(web.has(&refused) && !web.has(&other));
+    // The note of its hour makes the server try the first file again.
+    wait_for("both files are deleted", || !web.has(&other) && !web.has(&refused));
+    assert!(server.state().faults.is_empty());
 }
 
 #[test]

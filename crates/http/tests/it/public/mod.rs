@@ -1,5 +1,6 @@
 //! The public HTTP port, as browsers use it.
 
+mod cleaning;
 mod connections;
 mod faulty_bucket;
 mod pages;
@@ -13,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_http::{
-    BoshRequests, Domain, PublicServer, RemovedAccounts, Share, Site, UploadPlace, UploadSettings, Visit,
+    BoshRequests, Domain, InCharge, PublicServer, RemovedAccounts, Share, Site, UploadPlace, UploadSettings,
+    Visit,
 };
 use stentor_upload::SlotKey;
 
@@ -37,6 +39,7 @@ fn settings(place: UploadPlace, keep: Duration) -> UploadSettings {
         reserve_bytes: Some(0),
         space: Arc::default(),
         removed: RemovedAccounts(Arc::new(|_| Box::pin(async { None }))),
+        in_charge: InCharge(Arc::new(|| Box::pin(async { true }))),
         read_key: None,
     }
 }

@@ -1,0 +1,33 @@
+//! Notes that find expired files without a list of all: `hours/DOMAIN/HOUR/ACCOUNT` says that the account has uploaded
+//! a file in this hour since 1970. They name no limit, so a changed `keep_days` applies to all files.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+/// The hour of a time since 1970.
+pub(super) fn hour(time: Duration) -> u64 {
+    time.as_secs() / 3_600
+}
+
+/// The domain of an account.
+pub(super) fn domain(account: &str) -> &str {
+    account.rsplit_once('@').map_or(account, |(_, domain)| domain)
+}
+
+/// The folder with the notes of a domain.
+pub(super) fn folder(domain: &str) -> String {
+    format!("hours/{}", URL_SAFE_NO_PAD.encode(domain))
+}
+
+/// The path of a note. The names of a domain's notes are ordered by their hours.
+pub(super) fn path(account: &str, hour: u64) -> String {
+    format!("{}/{hour:08}/{}", folder(domain(account)), URL_SAFE_NO_PAD.encode(account))
+}
+
+/// The hour and the account of a note, from its name within its domain's folder.
+pub(super) fn read(name: &str) -> Option<(u64, String)> {
+    let (hour, account) = name.split_once('/')?;
+    Some((hour.parse().ok()?, String::from_utf8(URL_SAFE_NO_PAD.decode(account).ok()?).ok()?))
+}

@@ -1,0 +1,84 @@
+//! Several members share the uploaded files. One of them deletes old files, and looks only at those that are due.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
+
+use stentor_http::{InCharge, RemovedAccounts, UploadPlace, UploadSettings};
+
+use super::settings;
+use super::uploads::{HOUR, slot, wait_for, with};
+
+/// The notes of `example.org`, with a folder for each hour.
+const HOURS: &str = "notes/hours/ZXhhbXBsZS5vcmc";
+
+/// Stores a file of five bytes as an older version did, without notes.
+fn store_old(folder: &Path, account: &str, number: usize, age: Duration) {
+    let (owner, name) = (folder.join("owners").join(account), format!("{number:032}"));
+    fs::create_dir_all(&owner).expect("a folder");
+    fs::write(owner.join(&name), "hello").expect("room");
+    let file = fs::File::options().write(true).open(owner.join(name)).expect("a file");
+    file.set_modified(SystemTime::now() - age).expect("its time");
+}
+
+fn count(folder: &Path, part: &str) -> usize {
+    fs::read_dir(folder.join(part)).map_or(0, Iterator::count)
+}
+
+#[test]
+fn only_accounts_with_expired_files_are_read() {
+    for others in [1_000, 2_000] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (path, place) = (folder.path(), UploadPlace::Folder(folder.path().to_owned()));
+        (0..others)
+            .for_each(|number| store_old(path, &format!("u{}@example.org", number / 10), number, HOUR));
+        store_old(path, "juliet@example.org", others, 50 * HOUR);
+        let first = with(settings(place.clone(), 100 * HOUR));
+        wait_for("the first census ends", || count(path, "notes/usage") == 1);
+        drop(first);
+        let hours = count(path, HOURS);
+
+        // The server starts again, with a shorter time. It asks about each account whose files it reads.
+        let asked = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&asked);
+        let removed = RemovedAccounts(Arc::new(move |_| {
+            counter.fetch_add(1, Ordering::Relaxed);
+            Box::pin(async { None })
+        }));
+        let shorter = UploadSettings { removed, ..settings(place, 24 * HOUR) };
+        let (space, _web) = (Arc::clone(&shorter.space), with(shorter));
+        wait_for("the file and its note are deleted", || count(path, HOURS) < hours);
+        assert_eq!(count(path, "owners/juliet@example.org"), 0);
+        assert_eq!((asked.load(Ordering::Relaxed), space.used()), (1, 5 * others as u64));
+    }
+}
+
+#[test]
+fn other_members_only_read_the_count() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (path, place) = (folder.path(), UploadPlace::Folder(folder.path().to_owned()));
+    store_old(path, "juliet@example.org", 1, HOUR);
+    let _in_charge = with(settings(place.clone(), 24 * HOUR));
+    wait_for("the first census ends", || count(path, "notes/usage") == 1);
+    // A third process has stored seven bytes since, and then removed four.
+    let census = fs::read_dir(path.join("notes/usage")).expect("notes").flatten().next().expect("a census");
+    let census = census.file_name().into_string().expect("text");
+    let time = census.split('_').next().expect("a time");
+    for note in [format!("{time}_third_9_7"), format!("{time}_third_10_3"), "1_fourth_1_100".to_owned()] {
+        fs::write(path.join("notes/usage").join(note), "").expect("room");
+    }
+
+    let asked = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&asked);
+    let in_charge = InCharge(Arc::new(move || {
+        counter.fetch_add(1, Ordering::Relaxed);
+        Box::pin(async { false })
+    }));
+    let other = UploadSettings { in_charge, ..settings(place, Duration::ZERO) };
+    let (space, web) = (Arc::clone(&other.space), with(other));
+    wait_for("it asks whether it is in charge", || asked.load(Ordering::Relaxed) > 0);
+    assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 201 created");
+    assert_eq!((space.used(), count(path, "owners/juliet@example.org")), (5 + 3 + 5, 1));
+}
