@@ -17,7 +17,7 @@
 //! | `x` | the entry's day plus the room's days | the same, and `archive_days` in the record `config` of `room` |
 //!
 //! Numbers are big-endian: a slot has two bytes, and a day four. `facts.rs` has these rules for the engines in this
-//! process, and `postgres/sql/0005.sql` for PostgreSQL.
+//! process, and `postgres/sql/0006.sql` for PostgreSQL.
 //!
 //! One exception keeps ordinary messages cheap: removing a log entry of an account changes no mark. So `s` and `e` may
 //! be outdated for an account, until it writes one of those two records. They are never missing or too late.

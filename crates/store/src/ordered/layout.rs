@@ -11,7 +11,7 @@
 //! | `u`, the facts behind the owner's marks | nothing | flags, 1 byte; skeleton, 16; oldest id, 8; days, 4 |
 //!
 //! Addresses have no NUL (RFC 7622 forbids control characters), and names of collections have none either. So the
-//! rows of different owners are never mixed.
+//! rows of different owners are never mixed. `erasure.rs` describes the floors of erased logs.
 //!
 //! Behind all owners are the keys that begin with the byte 255:
 //!

@@ -1,7 +1,7 @@
 //! Marks in an ordered table: changes them with their owner's rows, and lists them.
 
 use super::layout::{self, Keys, Place};
-use super::{Changes, Order, View};
+use super::{Changes, Order, View, erasure};
 use crate::backend::Fault;
 use crate::marks::facts::{Changed, Facts, Source};
 use crate::marks::{List, Mark};
@@ -114,7 +114,8 @@ impl<V: View> Source for Pending<'_, V> {
     }
 
     fn first_entry(&self, from: LogId) -> Result<Option<LogId>, Fault> {
-        let [start, end] = [from, LogId(u64::MAX)].map(|id| self.keys.row(Place::Log(id)));
+        let floor = erasure::staged_floor(self.view, self.keys, self.changes)?;
+        let [start, end] = [from.max(floor), LogId(u64::MAX)].map(|id| self.keys.row(Place::Log(id)));
         let written = self.first_written(&start, &end);
         let kept = self.first_kept(&start, written.unwrap_or(&end))?;
         match kept.as_ref().or(written).map(|key| layout::parse(key)).transpose()? {

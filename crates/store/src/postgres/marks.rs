@@ -1,4 +1,4 @@
-//! Marks in PostgreSQL: their lists, and the work that the triggers of `sql/0005.sql` leave to the program.
+//! Marks in PostgreSQL: their lists, and the work that the triggers of `sql/0006.sql` leave to the program.
 
 use super::config::Target;
 use super::names;
