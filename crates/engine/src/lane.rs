@@ -142,7 +142,7 @@ impl Write {
             Self::Put { value, .. } => value.len(),
             Self::Append(append) => append.value.len(),
             Self::Amend { value, .. } => value.as_ref().map_or(0, |v| v.len()),
-            Self::Delete { .. } | Self::Erase => 0,
+            Self::Delete { .. } | Self::Trim { .. } | Self::Erase => 0,
         }
     }
 }

@@ -100,6 +100,13 @@ pub enum Write {
         /// The new value, or none to remove it.
         value: Option<Bytes>,
     },
+    /// Removes the log entries from `first` to `last`. The writer must know that they are few.
+    Trim {
+        /// The first id of the range.
+        first: LogId,
+        /// The last one, which is not less than the first.
+        last: LogId,
+    },
     /// Removes everything of this owner: records and log.
     Erase,
 }

@@ -258,6 +258,13 @@ impl History {
                         self.enter(set.owner.clone(), append.id, &append.value);
                         self.enter_room(&set.owner, &append.value);
                     }
+                    Write::Trim { first, last } => {
+                        let removed = self
+                            .entries
+                            .extract_if(|(owner, id), _| *owner == set.owner && (first..=last).contains(&id));
+                        let removed: Vec<Id> = removed.map(|(_, id)| id).collect();
+                        removed.into_iter().for_each(|id| self.leave(id, &set.owner, &connected));
+                    }
                     Write::Amend { id, value: None, .. } => {
                         let place = (set.owner.clone(), *id);
                         if let Some(id) = self.entries.remove(&place) {

@@ -121,7 +121,10 @@ pub(crate) fn check(owner: &Key, write: &Write) -> Result<(), CommitError> {
         Write::Append(append) if !append.contact.as_deref().is_none_or(is_contact) => {
             return Err(CommitError::Store("the contact of an entry has a NUL, or is too long".to_owned()));
         }
-        Write::Append(_) | Write::Amend { .. } | Write::Erase => 0,
+        Write::Trim { first, last } if first > last || last.0 > LOG_ID_MAX => {
+            return Err(CommitError::Store("a range of entries is invalid".to_owned()));
+        }
+        Write::Append(_) | Write::Amend { .. } | Write::Trim { .. } | Write::Erase => 0,
     };
     // Eight bytes for the separators in the key.
     if owner_bytes + name_bytes + 8 > KEY_BYTES_MAX {

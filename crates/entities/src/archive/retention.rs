@@ -4,7 +4,7 @@
 
 use crate::Archive;
 use crate::mail::{Mail, first_of};
-use stentor_engine::{Ask, Effects, LogId, Now, Query, Reply, Rows};
+use stentor_engine::{Ask, Effects, LogId, Now, Query, Reply, Rows, Write};
 
 /// Entries that are removed together.
 const ENTRIES: u32 = 100;
@@ -95,11 +95,13 @@ impl Expiry {
         let reply = match rows {
             _ if run.step == Step::Outdated => None,
             [Rows::Log(rows)] => {
-                // An answer to an earlier entity with this address can have other entries.
-                removed.extend(
-                    rows.iter().map(|row| row.id).filter(|id| *id < run.before && !is_under_way(*id)),
-                );
-                removed.iter().for_each(|id| effects.remove(*id));
+                // An answer to an earlier entity with this address can have later entries.
+                let ids: Vec<LogId> = rows.iter().map(|row| row.id).filter(|id| *id < run.before).collect();
+                for range in ids.split(|id| is_under_way(*id)) {
+                    let Some((&first, &last)) = range.first().zip(range.last()) else { continue };
+                    effects.write(Write::Trim { first, last });
+                    removed.extend(range);
+                }
                 run.after = rows.last().map_or(run.after, |row| row.id);
                 (rows.len() < ENTRIES as usize).then_some(Reply::Done)
             }

@@ -69,6 +69,7 @@ impl Changed {
                 }
                 Write::Append(append) => changed.appended = changed.appended.or(Some(append.id)),
                 Write::Amend { value, .. } => changed.has_removed |= value.is_none(),
+                Write::Trim { .. } => changed.has_removed = true,
                 Write::Erase => return Self::ALL,
             }
         }

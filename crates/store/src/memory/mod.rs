@@ -147,7 +147,7 @@ impl Stored {
                 }
                 Write::Append(append) if append.id <= tail => return Err(CommitError::Conflict),
                 Write::Append(append) => tail = append.id,
-                Write::Amend { .. } => {}
+                Write::Amend { .. } | Write::Trim { .. } => {}
                 Write::Erase => {
                     versions.clear();
                     (tail, is_erased) = (LogId(0), true);
@@ -176,6 +176,10 @@ impl Stored {
             }
             Write::Append(append) => self.append(append),
             Write::Amend { id, value } => self.amend(*id, value.as_ref()),
+            Write::Trim { first, last } => {
+                let ids: Vec<LogId> = self.log.range(first..=last).map(|(id, _)| *id).collect();
+                ids.into_iter().for_each(|id| self.amend(id, None));
+            }
             Write::Erase => *self = Self { facts: self.facts, ..Self::default() },
         }
     }

@@ -6,7 +6,7 @@ use crate::backend::{Fault, open_runs};
 use crate::row::{OwnedRow, Owner, Row};
 use bytes::Bytes;
 use std::ops::{Bound, ControlFlow};
-use stentor_engine::{LOG, LogId, LogRow, OPEN, Query, Record, Rows};
+use stentor_engine::{Collection, LOG, LogId, LogRow, OPEN, Query, Record, Rows};
 
 /// The answer to one question.
 pub(super) fn query(view: &impl View, keys: &Keys, query: &Query) -> Result<Rows, Fault> {

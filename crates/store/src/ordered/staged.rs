@@ -55,6 +55,7 @@ impl<'a, V: View> Staged<'a, V> {
             Write::Delete { collection, key } => self.remove(Place::Record(collection.0, key)),
             Write::Append(append) => self.append(append)?,
             Write::Amend { id, value } => self.amend(*id, value.as_deref())?,
+            Write::Trim { first, last } => self.trim(*first, *last)?,
             Write::Erase => self.erase()?,
         }
         Ok(())
@@ -91,6 +92,15 @@ impl<'a, V: View> Staged<'a, V> {
             Some(value) => self.put(Place::Log(id), layout::entry_value(contact, value)),
         }
         Ok(())
+    }
+
+    fn trim(&mut self, first: LogId, last: LogId) -> Result<(), Fault> {
+        let [start, end] = [first, last].map(|id| self.keys.row(Place::Log(id)));
+        let staged =
+            self.changes.range(start..=end).map(|(key, _)| layout::parse(key).map(|(_, place)| place));
+        let staged = staged.filter_map(|place| if let Ok(Place::Log(id)) = place { Some(id) } else { None });
+        staged.collect::<Vec<_>>().into_iter().try_for_each(|id| self.amend(id, None))?;
+        erasure::delete_entries(self.view, &self.keys, (first, last), &mut self.changes, |_| true).map(drop)
     }
 
     /// Removes the owner's records and newest entries, and puts the floor above the other entries.

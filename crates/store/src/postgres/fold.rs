@@ -25,6 +25,8 @@ pub(super) struct Folded<'a> {
     pub(super) entries: BTreeMap<LogId, Option<(&'a Bytes, Option<&'a str>)>>,
     /// The next values of stored entries. `None` removes an entry.
     pub(super) amended: BTreeMap<LogId, Option<&'a Bytes>>,
+    /// The first and the last id of ranges whose stored entries are removed. None of them is in `amended`.
+    pub(super) trimmed: Vec<(LogId, LogId)>,
 }
 
 /// A record.
@@ -88,6 +90,7 @@ impl<'a> Folded<'a> {
             }
             Write::Append(append) => self.append(append)?,
             Write::Amend { id, value } => self.amend(*id, value.as_ref()),
+            Write::Trim { first, last } => self.trim(*first, *last),
             Write::Erase => self.erase(),
         }
         Ok(())
@@ -115,11 +118,20 @@ impl<'a> Folded<'a> {
         // An entry that was removed stays removed.
         match self.entries.get_mut(&id) {
             Some(entry) => *entry = entry.and_then(|(_, contact)| Some((value?, contact))),
-            None if self.is_erased => {}
+            None if self.is_erased
+                || self.trimmed.iter().any(|(first, last)| (*first..=*last).contains(&id)) => {}
             None => {
                 let entry = self.amended.entry(id).or_insert(value);
                 *entry = entry.and(value);
             }
+        }
+    }
+
+    fn trim(&mut self, first: LogId, last: LogId) {
+        self.entries.range_mut(first..=last).for_each(|(_, entry)| *entry = None);
+        self.amended.retain(|id, _| !(first..=last).contains(id));
+        if !self.is_erased {
+            self.trimmed.push((first, last));
         }
     }
 
@@ -158,7 +170,7 @@ fn check(owner: &Key, write: &Write) -> Result<(), CommitError> {
     backend::check(owner, write)?;
     let collection = match write {
         Write::Put { collection, .. } | Write::Delete { collection, .. } => collection.0,
-        Write::Append(_) | Write::Amend { .. } | Write::Erase => "",
+        Write::Append(_) | Write::Amend { .. } | Write::Trim { .. } | Write::Erase => "",
     };
     if collection.len() > COLLECTION_BYTES_MAX {
         return Err(CommitError::Store("the name of a collection is too long".to_owned()));

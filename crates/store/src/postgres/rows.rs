@@ -26,7 +26,9 @@ pub(super) struct Rows<'a> {
     contacts: Vec<Option<&'a [u8]>>,
     named: Names,
     puts: Puts<'a>,
+    /// Ranges of entries: their first ids, and their last ones.
     removed: Numbered,
+    removed_last: Vec<i64>,
     amended: Valued<'a>,
     replaced: Puts<'a>,
     deleted: Named<'a>,
@@ -182,11 +184,16 @@ impl<'a> Rows<'a> {
                 self.contacts.push(contact.map(str::as_bytes));
             }
         }
+        let mut trimmed = folded.trimmed;
         for (id, value) in folded.amended {
             match value {
                 Some(value) => self.amended.push(ix, owner, id.0, value),
-                None => self.removed.push(ix, owner, id.0),
+                None => trimmed.push((id, id)),
             }
+        }
+        for (first, last) in trimmed {
+            self.removed.push(ix, owner, first.0);
+            self.removed_last.push(number(last.0));
         }
     }
 
@@ -242,6 +249,7 @@ impl<'a> Rows<'a> {
         }
         if shape.has_removed || shape.has_rare {
             self.removed.give(&mut to);
+            to.column(&self.removed_last);
         }
         if shape.has_rare {
             self.amended.give(&mut to);

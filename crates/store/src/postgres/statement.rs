@@ -59,7 +59,7 @@ const PARTS: &[Part] = &[
     (Group::Appended, "entries", "e", &[IX, OWNER, ID, VALUE, ("contact", "bytea")]),
     (Group::Named, "named", "n", &[IX, OWNER, SLOT, NAME]),
     (Group::Put, "puts", "p", RECORD),
-    (Group::Removed, "removed", "a", &[IX, OWNER, ID]),
+    (Group::Removed, "removed", "a", &[IX, OWNER, ID, ("last", "bigint")]),
     (Group::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
     (Group::Rare, "replaced", "q", RECORD),
     (Group::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),

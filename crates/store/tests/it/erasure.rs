@@ -2,6 +2,7 @@
 
 use crate::engines::*;
 use crate::members::{self, entry, romeo};
+use crate::owners::everywhere;
 use crate::postgres::{Server, Sql, until};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -9,7 +10,7 @@ use proptest::test_runner::TestRunner;
 use stentor_engine::{Batch, Expect, Query, Rows, Slot, TableChange, Write};
 use stentor_store::limits::{ERASED_AT_ONCE, LOG_ID_MAX, SWEPT_ENTRIES_MAX};
 use stentor_store::postgres::Postgres;
-use stentor_store::{Backend, Engine, Memory, OwnedRow, Store};
+use stentor_store::{Backend, Engine, Having, Memory, OwnedRow, Store};
 
 const NURSE: Option<&str> = Some("nurse@example.org");
 
@@ -42,6 +43,13 @@ fn check(bench: &mut Bench, model: &Memory) {
     }
     let expected: Vec<Rows> = queries.iter().map(|query| model.query(&romeo(), query)).collect();
     assert_eq!(bench.backend().reader().query(&romeo(), &queries), expected, "{}", bench.name);
+    let sending = everywhere(Having::Sending);
+    assert_eq!(
+        bench.backend().reader().marks(&sending, None, 9),
+        Ok(model.marks(&sending, None, 9)),
+        "{}",
+        bench.name
+    );
     assert_eq!(exported(bench.backend()), model.rows().collect::<Vec<_>>(), "{}", bench.name);
 }
 
@@ -98,6 +106,7 @@ fn new_entries_may_reuse_erased_ids() {
         1 => id().prop_map(|id| append(id, "new")),
         1 => id().prop_map(|id| amend(id, "amended")),
         1 => id().prop_map(remove),
+        1 => id().prop_map(|id| Write::Trim { first: stentor_engine::LogId(id), last: stentor_engine::LogId(id + 50) }),
     ];
     let steps = vec(proptest::option::weighted(0.8, vec(change, 1..4)), 1..5);
     for bench in benches() {

@@ -33,6 +33,7 @@ enum Change {
     Open(Vec<(u8, u8)>),
     Quiet(bool),
     Amend(u8, Option<String>),
+    Trim(u8, u8),
     Erase,
 }
 
@@ -58,6 +59,7 @@ fn changes() -> impl Strategy<Value = Change> {
         2 => vec((0..3u8, 0..4u8), 0..4).prop_map(Change::Open),
         2 => any::<bool>().prop_map(Change::Quiet),
         8 => (0..6u8, proptest::option::of(value())).prop_map(|(id, v)| Change::Amend(id, v)),
+        2 => (0..9u8, 0..4u8).prop_map(|(back, more)| Change::Trim(back, more)),
         1 => Just(Change::Erase),
     ]
 }
@@ -158,6 +160,10 @@ fn write(change: &Change, tail: &mut u64) -> Write {
         Change::Amend(back, value) => {
             let id = tail.saturating_sub((*back).into());
             value.as_ref().map_or_else(|| remove(id), |value| amend(id, value))
+        }
+        Change::Trim(back, more) => {
+            let first = tail.saturating_sub((*back).into());
+            Write::Trim { first: LogId(first), last: LogId(first + u64::from(*more)) }
         }
         Change::Erase => {
             *tail = 0;

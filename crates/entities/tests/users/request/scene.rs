@@ -206,7 +206,7 @@ impl Scene {
                 Write::Put { key, value, .. } => key.len() + value.len(),
                 Write::Append(append) => append.value.len(),
                 Write::Amend { value, .. } => value.as_ref().map_or(0, |value| value.len()),
-                Write::Delete { .. } | Write::Erase => 0,
+                Write::Delete { .. } | Write::Trim { .. } | Write::Erase => 0,
             };
             assert!(bytes <= self.value_bytes_max, "{bytes} bytes are stored: {write:?}");
         }
