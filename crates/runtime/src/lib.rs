@@ -20,6 +20,7 @@ mod lists;
 mod local;
 mod members;
 mod metrics;
+mod planted;
 mod preload;
 mod questions;
 mod rarely;
@@ -39,6 +40,7 @@ pub use local::{
 };
 pub use members::Peers;
 pub use metrics::Figure;
+pub use planted::planted_bug;
 pub use questions::Answer;
 pub use rarely::Rarely;
 pub use relayed::{AnswerRelayed, NotRelayed};

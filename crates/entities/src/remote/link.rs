@@ -5,10 +5,11 @@ use super::limits::{
     HOPELESS_FOR, OFFENCES_MAX, PAUSES, PRESENCE_MAX, SHORT_OUTAGE, UNDER_WAY_MAX, WAITING_BYTES_MAX,
     WAITING_MAX,
 };
+use super::superseded::Later;
 use super::watchers::Watchers;
 use crate::stanza::xep_0334_hints;
 use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{ForwardName, Now, PeerLink, SessionKey};
+use stentor_engine::{Effects, ForwardName, Now, PeerLink, SessionKey};
 use stentor_xmpp::{Kind, MessageType, PresenceType, Stanza, StanzaError};
 
 /// A stanza for the remote domain.
@@ -205,10 +206,15 @@ impl Link {
     }
 
     /// Remembers presence that a component was sent.
-    pub(super) fn note_told(&mut self, item: Item) {
+    pub(super) fn note_told(&mut self, item: Item, effects: &mut Effects) {
         let Some(key) = way(&item.stanza).filter(|_| item.stanza.kind() == Kind::Presence) else { return };
         match item.stanza.presence_type() {
-            PresenceType::Available if self.told.len() < PRESENCE_MAX => drop(self.told.insert(key, item)),
+            PresenceType::Available if self.told.len() >= PRESENCE_MAX && !self.told.contains_key(&key) => {
+                effects.limit_reached(format!(
+                    "The limit of presence that a component gets again when it reconnects is {PRESENCE_MAX}."
+                ));
+            }
+            PresenceType::Available => drop(self.told.insert(key, item)),
             PresenceType::Unavailable => drop(self.told.remove(&key)),
             _ => {}
         }
@@ -335,7 +341,12 @@ impl Link {
     pub(super) fn give_up(&mut self) -> bool {
         let State::Open(open) = std::mem::take(&mut self.state) else { return false };
         let was_any = !open.under_way.is_empty();
-        open.under_way.into_iter().rev().for_each(|(_, item)| self.push_front(item));
+        let mut later = Later::of(&self.waiting);
+        for (_, item) in open.under_way.into_iter().rev() {
+            if !later.supersedes(&item) {
+                self.push_front(item);
+            }
+        }
         was_any
     }
 

@@ -25,8 +25,11 @@ mod outcome;
 mod readers;
 mod rival;
 mod sending;
+mod superseded;
 mod watchers;
 mod xep_0288_offers;
+
+pub(crate) use sending::is_of_own_ping;
 
 use crate::{Hosts, Watched};
 use limits::LOOK_EVERY;
@@ -235,7 +238,7 @@ impl RemoteDomain {
         let is_component = component.is_some();
         let has_contacts = component.is_some_and(|it| it.rights.presence == Watched::Contacts);
         self.links.entry(from.clone()).or_default();
-        self.note_watcher(&from, &stanza);
+        self.note_watcher(&from, &stanza, effects);
         let link = self.links.entry(from).or_default();
         let item = link.item(stanza, None, now.unix);
         let (refused, why) = match &link.state {
