@@ -55,8 +55,8 @@ impl Sweeper for PostgresSweeper {
         let swept = outside(|| {
             session.run(time, async |live| {
                 live.client.batch_execute(SETTINGS).await?;
-                let statement = live.prepared(SWEEP).await?;
-                let row = live.client.query_opt(&statement, &[&most]).await?;
+                // Not by `Live::prepared`, which counts the statements of lanes and readers.
+                let row = live.client.query_opt(SWEEP, &[&most]).await?;
                 row.map(|row| row.try_get::<_, i64>(0)).transpose()
             })
         });
