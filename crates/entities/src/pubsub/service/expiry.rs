@@ -104,9 +104,9 @@ impl NodeService {
     }
 
     /// Begins a run, or goes on with it if a portion has had its time.
-    pub(super) fn expiry_runs_out(&mut self, now: Now, token: u64, effects: &mut Effects) {
+    pub(super) fn expiry_runs_out(&mut self, now: Now, number: u64, effects: &mut Effects) {
         match &self.expiry.stage {
-            _ if token != timer::EXPIRY + self.expiry.timers => {}
+            _ if number != timer::EXPIRY + self.expiry.timers => {}
             Stage::Resting => self.read_due(now, None, effects),
             Stage::Waking { last, .. } => self.read_due(now, Some(&last.clone()), effects),
             Stage::Reading => {}
