@@ -31,6 +31,14 @@ pub(super) fn floor(view: &impl View, keys: &Keys) -> Result<LogId, Fault> {
     view.get(&floor_key(keys))?.map_or(Ok(LogId(0)), |row| layout::read_id(&row))
 }
 
+/// The same, once these changes are committed.
+pub(super) fn staged_floor(view: &impl View, keys: &Keys, changes: &Changes) -> Result<LogId, Fault> {
+    match changes.get(&floor_key(keys)) {
+        Some(staged) => staged.as_deref().map_or(Ok(LogId(0)), layout::read_id),
+        None => floor(view, keys),
+    }
+}
+
 /// Sets the owner's floor. Zero removes it.
 pub(super) fn set_floor(keys: &Keys, below: LogId, changes: &mut Changes) {
     changes.insert(floor_key(keys), (below > LogId(0)).then(|| layout::id_value(below)));

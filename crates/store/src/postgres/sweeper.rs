@@ -8,8 +8,10 @@ use crate::limits::SWEPT_ENTRIES_MAX;
 use std::sync::Arc;
 
 /// A portion fails if a batch has changed the floor since the statement began, because the batch may have put new
-/// entries where erased ones were. It also gives way to a batch that holds one of its rows.
-const SETTINGS: &str = "SET default_transaction_isolation = 'repeatable read'; SET lock_timeout = 50";
+/// entries where erased ones were. It also gives way to a batch that holds one of its rows. The last setting is for a
+/// trigger of `sql/0006.sql`.
+const SETTINGS: &str = "SET default_transaction_isolation = 'repeatable read'; SET lock_timeout = 50; \
+                        SET stentor.is_sweeper = on";
 
 /// Deletes the newest entries below a floor that no other sweeper has locked. The floor stays above them, so the next
 /// portion passes them once more. That tells the index that they are dead, which would otherwise be left to a reader.
@@ -53,8 +55,8 @@ impl Sweeper for PostgresSweeper {
         let swept = outside(|| {
             session.run(time, async |live| {
                 live.client.batch_execute(SETTINGS).await?;
-                let statement = live.prepared(SWEEP).await?;
-                let row = live.client.query_opt(&statement, &[&most]).await?;
+                // Not by `Live::prepared`, which counts the statements of lanes and readers.
+                let row = live.client.query_opt(SWEEP, &[&most]).await?;
                 row.map(|row| row.try_get::<_, i64>(0)).transpose()
             })
         });
