@@ -29,8 +29,8 @@ pub const MEMBER_QUESTIONS_MAX: usize = 16;
 pub const RELAYED_TIME: Duration = Duration::from_secs(70);
 /// Owners whose names are read from the store in one go, when all of a list are loaded.
 pub const OWNERS_PAGE: usize = 1_024;
-/// Users of gained slots that are loaded at the same time. Each needs a read of the store.
-pub const WAKING_MAX: usize = 16;
+/// Users of gained slots that are loaded at the same time, for each arbiter. One statement reads them all.
+pub const WAKING_MAX: usize = 64;
 /// The pause before users that could not be loaded are tried again. The next limit is the number of attempts.
 pub const WAKE_AGAIN: Duration = Duration::from_secs(5);
 /// See [`WAKE_AGAIN`].

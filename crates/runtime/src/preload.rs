@@ -105,7 +105,7 @@ async fn page_at_last(shared: &Shared, list: &List, after: Option<Mark>) -> Opti
 async fn wake_some(shared: &Arc<Shared>, users: Vec<Key>) -> Vec<Key> {
     let (mut waking, mut failed) = (JoinSet::new(), Vec::new());
     for user in users {
-        if waking.len() >= WAKING_MAX {
+        if waking.len() >= WAKING_MAX * usize::from(shared.arbiters()) {
             failed.extend(waking.join_next().await.and_then(|joined| joined.ok().flatten()));
         }
         waking.spawn_local(wake_user(Arc::clone(shared), user));

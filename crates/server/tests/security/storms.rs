@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use stentor_net::limits::STANZA_TURNS;
@@ -116,10 +116,10 @@ fn storm_is_admitted_with_few_statements() {
 }
 
 /// Sends messages to the partner, and reads those of the partner. Answers the server's pings.
-fn chat(mut client: Client, n: usize, messages: usize, go: impl Fn() -> bool) {
+fn chat(mut client: Client, n: usize, messages: usize, may_begin: &AtomicBool) {
     let begun = Instant::now();
-    while !go() {
-        assert!(begun.elapsed() < 3 * DEADLINE, "the test has failed before");
+    while !may_begin.load(Ordering::Relaxed) {
+        assert!(begun.elapsed() < 9 * DEADLINE, "the test has failed before");
         client.send(" ");
         std::thread::park_timeout(Duration::from_millis(100));
     }
@@ -153,21 +153,15 @@ fn overload_slows_senders_and_drops_nobody() {
     let limits = [("STENTOR__LIMITS__IDLE_SECONDS", "5"), ("STENTOR__LIMITS__ANSWER_SECONDS_MAX", "3")];
     let server = member(&postgres, &limits);
     let accepted = || figure(&server, "stentor_stanzas_received_total{kind=\"message\"}");
-    // The senders that are online, and one more when they shall begin.
-    let (senders, ready) = (ACCOUNTS - 2, AtomicUsize::new(0));
+    let (senders, may_begin) = (ACCOUNTS - 2, &AtomicBool::new(false));
     std::thread::scope(|scope| {
         for n in 0..senders {
-            let (server, ready) = (&server, &ready);
-            scope.spawn(move || {
-                let client = online(server, n);
-                ready.fetch_add(1, Ordering::Relaxed);
-                chat(client, n, MESSAGES, || ready.load(Ordering::Relaxed) > senders);
-            });
+            let client = online(&server, n);
+            scope.spawn(move || chat(client, n, MESSAGES, may_begin));
         }
-        wait_for("all are online", || ready.load(Ordering::Relaxed) == senders);
         let mut silent = online(&server, senders);
         let locked = Locked::table(&postgres, "log");
-        ready.fetch_add(1, Ordering::Relaxed);
+        may_begin.store(true, Ordering::Relaxed);
         wait_for("the member is behind", || accepted() >= BACKLOG_MAX / 4);
         // The senders are as silent as this client, because the server does not read them.
         assert!(silent.rest().contains("urn:xmpp:ping"), "it does not answer, and is given up");
