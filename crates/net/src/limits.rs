@@ -58,7 +58,7 @@ pub const SLOW_LOGIN: Duration = Duration::from_secs(3);
 pub const EXCUSED_MAX: Duration = Duration::from_secs(300);
 /// If the server kept a client waiting for this long, the end of its connection does not count against its address.
 pub const GAVE_UP_AFTER: Duration = Duration::from_secs(1);
-/// The shortest time until a time limit of a login is checked again.
+/// The shortest time until a time limit of a client is checked again.
 pub const TIMER_AGAIN_MIN: Duration = Duration::from_millis(100);
 /// Steps of logins in one round of an arbiter's tasks. A login has about 15, and takes about a millisecond in all.
 pub const LOGIN_TURNS: usize = 32;

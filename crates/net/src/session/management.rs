@@ -2,7 +2,7 @@
 
 use super::pump::uptime;
 use super::{Session, token};
-use crate::limits::{REQUEST_AFTER, UNREQUESTED_MAX};
+use crate::limits::{REQUEST_AFTER, TIMER_AGAIN_MIN, UNREQUESTED_MAX};
 use std::time::Duration;
 use stentor_engine::FromSession;
 use stentor_runtime::Figure;
@@ -26,6 +26,8 @@ pub(super) struct Acks {
     is_timed: bool,
     /// True if anything was received since the last `<r/>`.
     was_heard: bool,
+    /// True if the answer to the last `<r/>` was found missing, and the session has read once more since.
+    is_doubted: bool,
 }
 
 /// When to send an `<r/>`.
@@ -60,7 +62,7 @@ impl Acks {
         self.is_requested = true;
         self.requested = Some(now);
         self.is_message_unasked = false;
-        self.was_heard = false;
+        (self.was_heard, self.is_doubted) = (false, false);
     }
 
     /// True if the last `<r/>` was sent at least `answer` ago, and nothing was received since.
@@ -181,6 +183,10 @@ impl Session {
         self.acks.was_heard |= self.is_held_up();
         // The timer may belong to an earlier `<r/>`.
         if self.acks.is_unanswered(uptime(), self.limits.answer) {
+            // On a busy arbiter the timer can overtake input that came in time.
+            if !std::mem::replace(&mut self.acks.is_doubted, true) {
+                return self.after(TIMER_AGAIN_MIN, token::ANSWER);
+            }
             tracing::debug!(address = %self.address, "a client does not acknowledge; its connection is given up");
             self.lose();
         }

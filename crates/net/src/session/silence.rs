@@ -2,6 +2,7 @@
 
 use super::pump::uptime;
 use super::{Session, token};
+use crate::limits::TIMER_AGAIN_MIN;
 use std::time::Duration;
 use stentor_stream::Deadline;
 use stentor_xmpp::StreamCondition;
@@ -14,6 +15,8 @@ pub(super) struct Silence {
     /// The time when the last element was complete.
     finished: Duration,
     asked: Option<Duration>,
+    /// True if the last verdict was against the client, and the session has read once more since.
+    is_doubted: bool,
 }
 
 /// The next step when the timer has gone off.
@@ -32,7 +35,7 @@ enum Verdict {
 impl Silence {
     /// The client is connected at this time.
     pub(super) fn new(now: Duration) -> Self {
-        Self { heard: now, finished: now, asked: None }
+        Self { heard: now, finished: now, asked: None, is_doubted: false }
     }
 
     /// Something was received.
@@ -72,10 +75,16 @@ impl Session {
     pub(super) fn check_idle(&mut self, deadline: Option<Deadline>) {
         if self.is_held_up() {
             self.silence = Silence::new(uptime());
+            return self.after(self.idle(), token::IDLE);
         }
         // WebSocket clients are checked much more often, so an incomplete element is mostly still arriving.
         let is_within_element = deadline == Some(Deadline::Element) && self.websocket.is_none();
-        let wait = match self.silence.check(uptime(), self.idle(), is_within_element) {
+        let verdict = self.silence.check(uptime(), self.idle(), is_within_element);
+        let is_against = matches!(verdict, Verdict::Gone | Verdict::Stalled);
+        let was_doubted = std::mem::replace(&mut self.silence.is_doubted, is_against);
+        let wait = match verdict {
+            // On a busy arbiter the timer can overtake input that came in time.
+            _ if is_against && !was_doubted => TIMER_AGAIN_MIN,
             Verdict::Wait(rest) => rest,
             Verdict::Ask => {
                 self.ask_whether_there();

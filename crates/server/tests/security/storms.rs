@@ -133,7 +133,7 @@ fn chat(mut client: Client, n: usize, messages: usize, may_begin: &AtomicBool) {
     let mut next = 0;
     while next < messages {
         let tag = client.until(">");
-        assert!(!tag.contains("error"), "{tag}");
+        assert!(!tag.contains("error"), "{tag}{}", client.until(">"));
         if tag.contains("urn:xmpp:ping") {
             client.send(" ");
         } else if tag.ends_with("</body>") {
