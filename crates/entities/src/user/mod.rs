@@ -74,8 +74,6 @@ pub mod collection {
     pub const ONLINE: Collection = Collection("online");
     /// One record for each installation of a client.
     pub const CLIENTS: Collection = Collection("clients");
-    /// One record for each invitation. They belong to the host itself.
-    pub const INVITATIONS: Collection = Collection("invitations");
     /// Single records, such as the roster's version, the last logout, and the log entries that one client has and
     /// others still need.
     pub const STATE: Collection = Collection("state");

@@ -22,6 +22,7 @@ mod errors;
 mod guests;
 mod incoming;
 mod internal;
+mod invitations;
 mod invited;
 mod iq;
 mod kept;

@@ -5,7 +5,7 @@ use stentor_engine::{Command, Reply};
 use stentor_xmpp::Stanza;
 
 /// Sends the host a request about invitations, as a session or an operator does. Returns whether it is granted.
-fn grants(scene: &mut Scene, name: &str, attributes: &str) -> bool {
+pub(crate) fn grants(scene: &mut Scene, name: &str, attributes: &str) -> bool {
     let request =
         format!("<iq type='set' id='1'><{name} xmlns='urn:stentor:invitations:1' {attributes}/></iq>");
     match scene.command("a.example", Command::Request(Stanza::parse(&request).unwrap())) {

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use stentor_engine::{
     AbuseReport, Ask, Asking, Attachment, Batch, Command, Epoch, Event, Flaw, FromSession, Key, MemberId,
-    Now, Output, PeerLink, PeerOrder, Reply, Sent, SessionKey, Shell, StreamId, ToSession,
+    Now, Output, PeerLink, PeerOrder, Reply, Rows, Sent, SessionKey, Shell, StreamId, ToSession,
 };
 use stentor_entities::{Archive, Hosts, Resident, UserLimits};
 use stentor_store::Memory;
@@ -41,6 +41,8 @@ pub(crate) struct Scene {
     peer: Option<(Key, PeerLink, u64)>,
     /// The reports of users to the operator.
     pub(crate) reports: Vec<AbuseReport>,
+    /// The records that loaded entities have read from the store.
+    pub(crate) records_read: usize,
     /// The limits that entities have reported to the operator.
     pub(crate) limits_reached: Vec<String>,
     /// Why entities could not read stored values.
@@ -94,6 +96,7 @@ impl Scene {
             orders: Vec::new(),
             peer: None,
             reports: Vec::new(),
+            records_read: 0,
             limits_reached: Vec::new(),
             unreadable: Vec::new(),
             to_components: Vec::new(),
@@ -389,7 +392,9 @@ impl Scene {
             Sent::LimitReached(text) => self.limits_reached.push(text),
             Sent::Reported(report) => self.reports.push(report),
             Sent::Query(token, queries) => {
-                let rows = queries.iter().map(|query| self.memory.query(key, query)).collect();
+                let rows: Vec<Rows> = queries.iter().map(|query| self.memory.query(key, query)).collect();
+                let count = |rows: &Rows| if let Rows::Records(records) = rows { records.len() } else { 1 };
+                self.records_read += rows.iter().map(count).sum::<usize>();
                 self.events.push_back((key.clone(), Event::Rows(token, rows)));
             }
             Sent::Derive(token, _) => {

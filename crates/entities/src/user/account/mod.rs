@@ -2,6 +2,7 @@
 
 mod devices;
 mod disabled;
+mod invitation_records;
 mod lifecycle;
 mod removed_names;
 mod xep_0077_registration;

@@ -4,18 +4,14 @@
 //! have an account. Before a session creates the account, it claims the invitation. The invitation is used up only
 //! when the account exists.
 
+use super::invitation_records::{self as records, Invitation, List, PORTION};
 use super::removed_names;
-use crate::limit;
-use crate::stored;
 use crate::user::User;
-use crate::user::collection::INVITATIONS;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
-use serde::{Deserialize, Serialize};
-use stentor_engine::{Effects, Query, Record, Rows};
+use stentor_engine::{Effects, Query, Rows};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, StanzaError, ns};
-use subtle::ConstantTimeEq;
+use stentor_xmpp::{Condition, StanzaError, ns};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
@@ -27,41 +23,20 @@ pub(crate) const FEATURE: Feature = Feature {
     ..Feature::named("XEP-0401", "Ad-hoc Account Invitation Generation", "0.6.0")
 };
 
-/// Unused invitations of one host.
-const INVITATIONS_MAX: usize = 10_000;
-/// The number of these that one account may have created.
+/// Unused invitations that one account may have created.
 const INVITATIONS_OF_ACCOUNT_MAX: usize = 20;
+/// Expired invitations that are removed with each new one.
+const EXPIRED_AT_ONCE: usize = 8;
 /// Milliseconds for which a session can claim an invitation. If it creates no account in that time, the invitation is
 /// free again.
 const CLAIMED_FOR: u64 = 60_000;
 
-/// An invitation as it is stored. Its token is the key.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Invitation {
-    v: u8,
-    /// The localpart of the account, unless the invited person may choose it.
-    name: Option<Box<str>>,
-    /// The address that becomes a contact of the account.
-    contact: Option<Box<str>>,
-    /// When it ends, milliseconds since 1970 UTC.
-    ends: u64,
-    /// When a session last claimed it.
-    claimed: Option<u64>,
-}
+/// Continues a request with the store's answers to its questions.
+type Then = fn(&Request<'_>, &[Rows], &mut Effects) -> Answer;
 
 /// Answers all requests. They are handled in turn, since they read the records first.
 fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
-    Ok(Reply::InTurn(|_, request, _| {
-        let all = Query::Records { collection: INVITATIONS, after: None, limit: INVITATIONS_MAX as u32 };
-        let removed = request.payload.attribute("name").map(removed_names::query);
-        let next = |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
-            let Some(Rows::Records(records)) = rows.first() else {
-                return Err(Condition::InternalServerError.into());
-            };
-            carry_out(request, records, matches!(rows.get(1), Some(Rows::Record(Some(_)))), effects)
-        };
-        Ok(Reply::Ask([all].into_iter().chain(removed).collect(), Box::new(next)))
-    }))
+    Ok(Reply::InTurn(|_, request, _| ask_store(request)))
 }
 
 /// An account of the host invites somebody. This request comes from the account's own entity, because clients'
@@ -76,113 +51,116 @@ fn answer_user(user: &mut User, request: &Request<'_>, effects: &mut Effects) ->
     answer(user, request, effects)
 }
 
-/// `was_removed`: the name in the request is that of a removed account.
-fn carry_out(request: &Request<'_>, records: &[Record], was_removed: bool, effects: &mut Effects) -> Answer {
-    let (payload, now) = (&request.payload, request.now.unix);
-    let read = |record: &Record| {
-        let invitation: Invitation = stored::read(&record.value)?;
-        Some((record.key.clone(), invitation))
+/// Reads the records that a request needs. Invitations of earlier versions are migrated first.
+fn ask_store(request: &Request<'_>) -> Answer {
+    let name = name_in(request);
+    let own = || Invitation::query(request.payload.attribute("token").unwrap_or_default());
+    // One of two may be the invitation of the request itself.
+    let reserving = || List::Name(name).query(2);
+    let of_contact = |count| List::Contact(contact_in(request).unwrap_or_default()).query(count);
+    let (mut queries, then): (Vec<Query>, Then) = match request.payload.name() {
+        "make" | "invite" => (
+            vec![reserving(), of_contact(INVITATIONS_OF_ACCOUNT_MAX), List::Expiry.query(EXPIRED_AT_ONCE)],
+            make,
+        ),
+        "claim" => (vec![own(), reserving(), removed_names::query(name)], claim),
+        "revoke" => (vec![of_contact(PORTION)], revoke),
+        "show" | "release" | "use" => (vec![own()], show_or_finish),
+        _ => return Err(Condition::BadRequest.into()),
     };
-    let all: Vec<(Box<str>, Invitation)> = records.iter().filter_map(read).collect();
-    let (token, name) = (payload.attribute("token"), payload.attribute("name"));
-    let is_asked_for =
-        |other: &str| token.is_some_and(|token| other.as_bytes().ct_eq(token.as_bytes()).into());
-    // XEP-0401 5.2: the name is reserved while the invitation is valid.
-    let is_reserved = || {
-        all.iter().any(|(other, invitation)| {
-            !is_asked_for(other)
-                && invitation.ends > now
-                && name.is_some()
-                && invitation.name.as_deref() == name
-        })
+    queries.push(records::query_old());
+    let next = move |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+        if records::migrate(rows.last(), effects) {
+            ask_store(request)
+        } else {
+            then(request, &rows, effects)
+        }
     };
-    let found = || {
-        let found = all.iter().find(|(other, _)| is_asked_for(other));
-        found.cloned().ok_or_else(|| StanzaError::from(Condition::ItemNotFound))
-    };
-    match payload.name() {
-        kind @ ("make" | "invite") => {
-            let token = token.ok_or(Condition::BadRequest)?;
-            let inviting = (kind == "invite").then(|| request.from.to_bare());
-            let contact = inviting.as_ref().map(BareJid::as_str).or_else(|| payload.attribute("contact"));
-            let is_of_account =
-                |invitation: &Invitation| invitation.ends > now && invitation.contact.as_deref() == contact;
-            let made = all.iter().filter(|(_, invitation)| is_of_account(invitation)).count();
-            if inviting.is_some() && made >= INVITATIONS_OF_ACCOUNT_MAX {
-                let text = format!("{made} people whom you have invited have yet to come");
-                return Err(StanzaError::from(Condition::ResourceConstraint).with_text(text));
-            }
-            if is_reserved() {
-                return Err(StanzaError::from(Condition::Conflict)
-                    .with_text("this name is promised to somebody else"));
-            }
-            let gone = all.iter().filter(|(_, invitation)| invitation.ends <= now);
-            let gone = gone.map(|(token, _)| effects.delete(INVITATIONS, token.clone())).count();
-            if all.len() - gone >= INVITATIONS_MAX {
-                return Err(limit::reached(
-                    Condition::ResourceConstraint,
-                    "unused invitations",
-                    INVITATIONS_MAX,
-                ));
-            }
-            let ends =
-                payload.attribute("ends").and_then(|ends| ends.parse().ok()).ok_or(Condition::BadRequest)?;
-            let (name, contact) = (name.map(Into::into), contact.map(Into::into));
-            put(token, &Invitation { v: 1, name, contact, ends, claimed: None }, effects);
-            // The answer for the inviting client.
-            let answer = payload.child("command", ns::COMMANDS).map(|command| command.to_element());
-            Ok(answer.map_or(Reply::Done, Reply::With))
-        }
-        // XEP-0445 4: the expiry is only checked here, so that nobody is refused halfway through the registration.
-        "show" => {
-            let (_, invitation) = found()?;
-            if invitation.ends <= now {
-                return Err(Condition::ItemNotFound.into());
-            }
-            Ok(shown(&invitation))
-        }
-        "claim" if token.is_none() => {
-            if is_reserved() || was_removed {
-                Err(Condition::Conflict.into())
-            } else {
-                Ok(Reply::Done)
-            }
-        }
-        "claim" => {
-            let (token, invitation) = found()?;
-            let is_anothers = invitation.name.is_some() && invitation.name.as_deref() != name;
-            if is_anothers || is_reserved() || (was_removed && invitation.name.is_none()) {
-                return Err(if is_anothers { Condition::NotAcceptable } else { Condition::Conflict }.into());
-            }
-            if invitation.claimed.is_some_and(|claimed| now < claimed.saturating_add(CLAIMED_FOR)) {
-                return Err(Condition::ResourceConstraint.into());
-            }
-            put(&token, &Invitation { claimed: Some(now), ..invitation.clone() }, effects);
-            Ok(shown(&invitation))
-        }
-        "revoke" => {
-            let contact = payload.attribute("contact").ok_or(Condition::BadRequest)?;
-            let of_contact =
-                all.iter().filter(|(_, invitation)| invitation.contact.as_deref() == Some(contact));
-            of_contact.for_each(|(token, _)| effects.delete(INVITATIONS, token.clone()));
-            Ok(Reply::Done)
-        }
-        "release" => {
-            let (token, invitation) = found()?;
-            put(&token, &Invitation { claimed: None, ..invitation }, effects);
-            Ok(Reply::Done)
-        }
-        "use" => {
-            let (token, _) = found()?;
-            effects.delete(INVITATIONS, token);
-            Ok(Reply::Done)
-        }
-        _ => Err(Condition::BadRequest.into()),
+    Ok(Reply::Ask(queries, Box::new(next)))
+}
+
+/// The localpart that a request is about. It is empty if there is none.
+fn name_in<'a>(request: &'a Request<'_>) -> &'a str {
+    request.payload.attribute("name").unwrap_or_default()
+}
+
+/// The account that invites, or the one that an operator has named.
+fn contact_in<'a>(request: &'a Request<'_>) -> Option<&'a str> {
+    if request.payload.name() == "invite" {
+        Some(request.from.bare())
+    } else {
+        request.payload.attribute("contact")
     }
 }
 
-fn put(token: &str, invitation: &Invitation, effects: &mut Effects) {
-    effects.put(INVITATIONS, token, serde_json::to_vec(invitation).unwrap_or_default());
+/// XEP-0401 5.2: true if an invitation other than `own` reserves the name in the request. It does so while it is valid.
+fn is_reserved(request: &Request<'_>, rows: Option<&Rows>, own: Option<&Invitation>) -> bool {
+    let is_other = |it: &Invitation| own.is_none_or(|own| own.hash != it.hash);
+    List::Name(name_in(request)).read(rows).iter().any(|it| it.ends > request.now.unix && is_other(it))
+}
+
+fn make(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
+    let (payload, now, contact) = (&request.payload, request.now.unix, contact_in(request));
+    let token = payload.attribute("token").ok_or(Condition::BadRequest)?;
+    let ends = payload.attribute("ends").and_then(|ends| ends.parse().ok()).ok_or(Condition::BadRequest)?;
+    let made = List::Contact(contact.unwrap_or_default()).read(rows.get(1));
+    let made = made.iter().filter(|invitation| invitation.ends > now).count();
+    if payload.name() == "invite" && made >= INVITATIONS_OF_ACCOUNT_MAX {
+        let text = format!("{made} people whom you have invited have yet to come");
+        return Err(StanzaError::from(Condition::ResourceConstraint).with_text(text));
+    }
+    let invitation = Invitation::new(token, payload.attribute("name"), contact, ends);
+    if is_reserved(request, rows.first(), Some(&invitation)) {
+        return Err(
+            StanzaError::from(Condition::Conflict).with_text("this name is promised to somebody else")
+        );
+    }
+    List::Expiry.read(rows.get(2)).iter().filter(|it| it.ends <= now).for_each(|it| it.remove(effects));
+    invitation.insert(effects);
+    // The answer for the inviting client.
+    let answer = payload.child("command", ns::COMMANDS).map(|command| command.to_element());
+    Ok(answer.map_or(Reply::Done, Reply::With))
+}
+
+/// A session is about to create an account, with an invitation or without.
+fn claim(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
+    let was_removed = matches!(rows.get(2), Some(Rows::Record(Some(_))));
+    if request.payload.attribute("token").is_none() {
+        let is_taken = was_removed || is_reserved(request, rows.get(1), None);
+        return if is_taken { Err(Condition::Conflict.into()) } else { Ok(Reply::Done) };
+    }
+    let mut invitation = Invitation::read(rows.first()).ok_or(Condition::ItemNotFound)?;
+    if invitation.name.as_deref().is_some_and(|name| name != name_in(request)) {
+        return Err(Condition::NotAcceptable.into());
+    }
+    if is_reserved(request, rows.get(1), Some(&invitation)) || (was_removed && invitation.name.is_none()) {
+        return Err(Condition::Conflict.into());
+    }
+    if invitation.claimed.is_some_and(|claimed| request.now.unix < claimed.saturating_add(CLAIMED_FOR)) {
+        return Err(Condition::ResourceConstraint.into());
+    }
+    invitation.set_claimed(Some(request.now.unix), effects);
+    Ok(shown(&invitation))
+}
+
+/// Removes the invitations in the name of a removed account, a portion at a time.
+fn revoke(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
+    let invitations = List::Contact(contact_in(request).ok_or(Condition::BadRequest)?).read(rows.first());
+    invitations.iter().for_each(|invitation| invitation.remove(effects));
+    if invitations.is_empty() { Ok(Reply::Done) } else { ask_store(request) }
+}
+
+/// Shows an invitation, or ends the claim of a session.
+fn show_or_finish(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
+    let mut invitation = Invitation::read(rows.first()).ok_or(Condition::ItemNotFound)?;
+    match request.payload.name() {
+        // XEP-0445 4: the expiry is only checked here, so that nobody is refused halfway through the registration.
+        "show" if invitation.ends <= request.now.unix => return Err(Condition::ItemNotFound.into()),
+        "show" => return Ok(shown(&invitation)),
+        "release" => invitation.set_claimed(None, effects),
+        _ => invitation.remove(effects),
+    }
+    Ok(Reply::Done)
 }
 
 fn shown(invitation: &Invitation) -> Reply {
