@@ -10,11 +10,11 @@ use stentor_xmpp::IqType;
 use super::by_domain::ByDomain;
 use super::delegated::{self, Namespace};
 use super::listen::ADDRESSES;
-use super::rule::{DomainName, File, Flag, OneOf, Several};
+use super::rule::{DomainName, File, Flag, Integer, OneOf, Several};
 use super::setting::{At, Component, Reader, Rule, Section, Setting, restart};
 use super::tree::{Node, Table};
 use super::{Config, HostConfig};
-use crate::limits::{COMPONENT_NAMES_MAX as NAMES_MAX, HOSTS_MAX};
+use crate::limits::{COMPONENT_CONNECTIONS_MAX, COMPONENT_NAMES_MAX as NAMES_MAX, HOSTS_MAX};
 use crate::upload::uploads_at;
 
 /// Which components may connect, and where.
@@ -28,6 +28,8 @@ pub struct ComponentsConfig {
     pub secrets: BTreeMap<String, PathBuf>,
     /// Further domains of each component, which use the same connection.
     pub names: BTreeMap<String, Vec<String>>,
+    /// The number of connections of each component that may have more than one.
+    pub connections_max: BTreeMap<String, u64>,
     /// The components to which users of other servers may write.
     pub federated: Vec<String>,
     /// The components that have all XEP-0356 rights that bridges need.
@@ -53,6 +55,12 @@ impl ComponentsConfig {
         let alone = self.secrets.get_key_value(domain).filter(|_| named.is_none()).map(|(domain, _)| domain);
         named.into_iter().flat_map(|(first, others)| [first].into_iter().chain(others)).chain(alone)
     }
+
+    /// The number of connections that the component with this domain may have.
+    pub fn connections_max_of(&self, domain: &str) -> usize {
+        let most = self.connected_with(domain).find_map(|domain| self.connections_max.get(domain));
+        most.map_or(1, |most| *most as usize)
+    }
 }
 
 impl Config {
@@ -74,6 +82,10 @@ const NAMES: ByDomain<Several<DomainName>> = ByDomain {
     item: Several { item: DomainName, min: 1, max: NAMES_MAX },
     allowed: "a table of components and lists of domains, such as \"irc.example.org\" = [\"people.example.org\"]",
 };
+const CONNECTIONS: ByDomain<Integer> = ByDomain {
+    item: Integer { min: 1, max: COMPONENT_CONNECTIONS_MAX, unit: "connections" },
+    allowed: "a table of components and numbers from 1 to 8, such as \"irc.example.org\" = 3",
+};
 const RIGHTS: ByDomain<EachRight> = ByDomain {
     item: EachRight,
     allowed: "a table of components and their rights, such as \"search.example.org\" = { roster = \"get\" }",
@@ -90,6 +102,7 @@ impl Component for ComponentsConfig {
         restart("listen_tls", &At(|config: &mut Self| &mut config.listen_tls, ADDRESSES)),
         restart("secrets", &At(|config: &mut Self| &mut config.secrets, SECRETS)),
         restart("names", &At(|config: &mut Self| &mut config.names, NAMES)),
+        restart("connections_max", &At(|config: &mut Self| &mut config.connections_max, CONNECTIONS)),
         restart("federated", &At(|config: &mut Self| &mut config.federated, DOMAINS)),
         restart("privileged", &At(|config: &mut Self| &mut config.privileged, DOMAINS)),
         restart("rights", &At(|config: &mut Self| &mut config.rights, RIGHTS)),
@@ -123,15 +136,17 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     let (named, given) =
         (components.names.keys().cloned().collect(), components.rights.keys().cloned().collect());
     let delegated = components.delegated.keys().cloned().collect();
+    let counted = components.connections_max.keys().cloned().collect();
     for (name, domains) in [
         ("names", &named),
+        ("connections_max", &counted),
         ("federated", &components.federated),
         ("privileged", &components.privileged),
         ("rights", &given),
         ("delegated", &delegated),
     ] {
         let is_unknown = |domain: &&String| match name {
-            "names" => !components.secrets.contains_key(*domain),
+            "names" | "connections_max" => !components.secrets.contains_key(*domain),
             _ => !known.contains(*domain),
         };
         let unknown = domains.iter().find(is_unknown);
@@ -222,6 +237,10 @@ mod tests {
             Some("itself serves"),
         );
         check("names = { 'irc.example.org' = ['a.example.org'] }", Some("which is no component"));
+        let connections = |table: &str| format!("{secrets}\nconnections_max = {{ {table} }}");
+        check(&connections("'irc.example.org' = 8"), None);
+        check(&connections("'irc.example.org' = 0"), Some("connections_max"));
+        check(&connections("'bot.example.org' = 2"), Some("which is no component"));
         let rights = |rights: &str| format!("{secrets}\nrights = {{ 'irc.example.org' = {{ {rights} }} }}");
         check(&rights("roster = 'get', presence = 'roster'"), None);
         check(&rights("presence = 'roster'"), Some("without the right to read rosters"));

@@ -24,3 +24,5 @@ pub const SOCKET_NEW: &str = ".new";
 
 /// The number of further domains of one component. For example, a bridge has one domain for people and one for rooms.
 pub(crate) const COMPONENT_NAMES_MAX: usize = 16;
+/// The number of connections of one component. An account recognises repeats from so many streams of one domain.
+pub(crate) const COMPONENT_CONNECTIONS_MAX: u64 = 8;

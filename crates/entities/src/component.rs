@@ -1,5 +1,7 @@
 //! The settings of the components that may connect.
 
+use crate::OfHost;
+use std::collections::BTreeMap;
 use stentor_xmpp::IqType;
 
 /// A component that may connect (XEP-0114).
@@ -12,6 +14,14 @@ pub struct Component {
     pub is_federated: bool,
     /// The component's rights over the accounts of its host.
     pub rights: Rights,
+    /// The number of connections that the component may have at once.
+    pub connections_max: usize,
+}
+
+impl OfHost for Component {
+    fn host(&self) -> &str {
+        &self.host
+    }
 }
 
 /// XEP-0355: a namespace that is delegated to a component. The component answers its requests in place of the host and
@@ -26,6 +36,30 @@ pub struct Delegation {
     pub component: Box<str>,
     /// All domains of the component's connection. The server itself answers the requests that come from them.
     pub domains: Vec<Box<str>>,
+}
+
+/// The delegated namespaces of all hosts.
+#[derive(Clone, Debug, Default)]
+pub struct Delegations(BTreeMap<Box<str>, Vec<Delegation>>);
+
+impl Delegations {
+    /// Those of one host.
+    pub(crate) fn of_host(&self, host: &str) -> &[Delegation] {
+        self.0.get(host).map_or(&[], Vec::as_slice)
+    }
+
+    /// True if no namespace is delegated.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl FromIterator<Delegation> for Delegations {
+    fn from_iter<I: IntoIterator<Item = Delegation>>(delegations: I) -> Self {
+        let mut all = Self::default();
+        delegations.into_iter().for_each(|it| all.0.entry(it.host.clone()).or_default().push(it));
+        all
+    }
 }
 
 /// XEP-0356: the rights of a component over the accounts of its host. By default it has none.

@@ -2,7 +2,7 @@
 
 use crate::pubsub::node::People;
 use crate::user::KnownHashes;
-use crate::{CallServers, Component, Delegation, Inviting, Uploads};
+use crate::{ByHost, CallServers, Component, Delegations, Inviting, Uploads};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::Planted;
@@ -138,11 +138,11 @@ pub struct Federation {
 pub struct Hosts {
     hosts: BTreeMap<Box<str>, Arc<Host>>,
     /// The domains of room services, and the host of each.
-    rooms: BTreeMap<Box<str>, Box<str>>,
+    rooms: ByHost<Box<str>>,
     /// For each host's domain: the people who may create rooms. For a host that is not here, the default applies.
     pub creators: BTreeMap<Box<str>, RoomCreators>,
     /// The domains of publish-subscribe services, and the host of each.
-    node_services: BTreeMap<Box<str>, Box<str>>,
+    node_services: ByHost<Box<str>>,
     /// The limits of each account.
     pub limits: UserLimits,
     /// The limits of publishers.
@@ -152,13 +152,13 @@ pub struct Hosts {
     /// When the process started, milliseconds since 1970 UTC (XEP-0012).
     pub started: u64,
     /// The upload services (XEP-0363), by their domains.
-    pub uploads: BTreeMap<Box<str>, Uploads>,
+    pub uploads: ByHost<Uploads>,
     /// The space for uploaded files, of all services together.
     pub upload_space: Arc<stentor_upload::Space>,
     /// The components that may connect, by their domains.
-    pub components: BTreeMap<Box<str>, Component>,
+    pub components: ByHost<Component>,
     /// The namespaces that are delegated to components (XEP-0355).
-    pub delegations: Vec<Delegation>,
+    pub delegations: Delegations,
     /// The servers for calls (XEP-0215).
     pub calls: CallServers,
     /// For each host's domain: the rules for invitations by its users.
@@ -199,10 +199,10 @@ impl Hosts {
             nodes: NodeLimits::default(),
             version: version.into(),
             started,
-            uploads: BTreeMap::new(),
+            uploads: ByHost::default(),
             upload_space: Arc::default(),
-            components: BTreeMap::new(),
-            delegations: Vec::new(),
+            components: ByHost::default(),
+            delegations: Delegations::default(),
             calls: CallServers::default(),
             invitations: BTreeMap::new(),
             guests: BTreeSet::new(),
@@ -230,8 +230,8 @@ impl Hosts {
 
     /// Sets the domain of a host's room service. `None` for a host without rooms.
     pub fn set_rooms(&mut self, host: &str, service: Option<&str>) {
-        self.rooms.retain(|_, of| **of != *host);
-        self.rooms.extend(service.map(|service| (service.into(), host.into())));
+        self.rooms.remove_host(host);
+        service.into_iter().for_each(|service| self.rooms.insert(service.into(), host.into()));
     }
 
     /// True if a room service has this domain.
@@ -241,8 +241,8 @@ impl Hosts {
 
     /// Sets the domain of a host's publish-subscribe service. `None` for a host without one.
     pub fn set_nodes(&mut self, host: &str, service: Option<&str>) {
-        self.node_services.retain(|_, of| **of != *host);
-        self.node_services.extend(service.map(|service| (service.into(), host.into())));
+        self.node_services.remove_host(host);
+        service.into_iter().for_each(|service| self.node_services.insert(service.into(), host.into()));
     }
 
     /// True if a publish-subscribe service has this domain.
@@ -252,7 +252,12 @@ impl Hosts {
 
     /// The domains of all publish-subscribe services.
     pub(crate) fn node_services(&self) -> impl Iterator<Item = &str> {
-        self.node_services.keys().map(AsRef::as_ref)
+        self.node_services.all()
+    }
+
+    /// The domain of a host's publish-subscribe service, if it has one.
+    pub(crate) fn nodes_of(&self, host: &str) -> Option<&str> {
+        self.node_services.of_host(host).next()
     }
 
     /// True if this server serves this domain.
@@ -262,7 +267,7 @@ impl Hosts {
 
     /// The domain of a host's room service, if it has one.
     pub fn rooms_of(&self, host: &str) -> Option<&str> {
-        self.rooms.iter().find(|(_, of)| ***of == *host).map(|(service, _)| &**service)
+        self.rooms.of_host(host).next()
     }
 
     /// The people who may create rooms at the room service with this domain.
@@ -278,13 +283,10 @@ impl Hosts {
 
     /// The services of a host, for service discovery: domain and name.
     pub(crate) fn services(&self, host: &str) -> impl Iterator<Item = (&str, &str)> {
-        let components = self.components.iter().filter(move |(_, component)| *component.host == *host);
-        let components = components.map(|(domain, _)| (&**domain, &**domain));
-        let uploads = self.uploads.iter().filter(move |(_, uploads)| *uploads.host == *host);
         let rooms = self.rooms_of(host).map(|domain| (domain, "Rooms"));
-        let nodes = self.node_services.iter().filter(move |(_, of)| ***of == *host);
-        let nodes = nodes.map(|(domain, _)| (&**domain, "Nodes"));
-        let uploads = uploads.map(|(domain, _)| (&**domain, "HTTP File Upload"));
+        let nodes = self.nodes_of(host).map(|domain| (domain, "Nodes"));
+        let uploads = self.uploads.of_host(host).map(|domain| (domain, "HTTP File Upload"));
+        let components = self.components.of_host(host).map(|domain| (domain, domain));
         rooms.into_iter().chain(nodes).chain(uploads).chain(components)
     }
 

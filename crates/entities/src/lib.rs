@@ -7,6 +7,7 @@
 mod address_book;
 mod archive;
 mod archived;
+mod by_host;
 mod component;
 mod host;
 mod incoming;
@@ -28,7 +29,8 @@ mod xep_0115_caps;
 
 pub use address_book::Responsible;
 pub use archived::{Archived, log_from};
-pub use component::{Access, Component, Delegation, Rights, Watched};
+pub use by_host::{ByHost, OfHost};
+pub use component::{Access, Component, Delegation, Delegations, Rights, Watched};
 pub use host::{Archive, Federation, Host, Hosts, NodeLimits, RoomCreators, UserLimits};
 pub use incoming::{Dispatch, Incoming};
 pub use kinds::Resident;

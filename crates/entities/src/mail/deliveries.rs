@@ -14,6 +14,7 @@ use stentor_xmpp::Jid;
 /// Domains that are remembered. If the one that has been silent longest still repeats a stanza, that arrives twice.
 const DOMAINS_MAX: usize = 2_000;
 /// Streams of one domain that are remembered. A server has one at a time, and an older one that is being finished.
+/// A component can have as many connections.
 const STREAMS_MAX: usize = 8;
 
 /// See the module.

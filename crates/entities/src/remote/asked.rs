@@ -2,6 +2,7 @@
 //! and to disconnect.
 
 use super::RemoteDomain;
+use super::connections::served_domain;
 use super::link::{Link, Open, State};
 use stentor_engine::{Effects, Now, Reply};
 use stentor_xml::ElementBuilder;
@@ -43,7 +44,7 @@ impl RemoteDomain {
         let links = self
             .links
             .iter()
-            .fold(links, |links, (from, link)| link.describe(now, from, is_component, links));
+            .fold(links, |links, (from, link)| link.describe(now, served_domain(from), is_component, links));
         Reply::Answer(request.result_reply(Some(&links.build())))
     }
 }

@@ -50,7 +50,7 @@ impl RemoteDomain {
             FromSession::Bind { resource, .. } if !self.is_component() => {
                 self.offered(resource, session, effects)
             }
-            FromSession::Bind { .. } => self.bind(now, session, effects),
+            FromSession::Bind { resource, .. } => self.bind(now, session, resource, effects),
             FromSession::Gone => self.withdrawn(|it| it == session, effects),
             FromSession::Detached { .. } => {
                 self.note_lost(now, session);
@@ -60,21 +60,22 @@ impl RemoteDomain {
         }
     }
 
-    /// The component has connected by this session.
-    fn bind(&mut self, now: Now, session: SessionKey, effects: &mut Effects) {
-        if !self.hold_rival(now, session, effects) {
-            self.attach(now, session, effects);
+    /// The component has connected by this session. No other connection has the same `name`.
+    fn bind(&mut self, now: Now, session: SessionKey, name: &str, effects: &mut Effects) {
+        if !self.hold_rival(now, session, name, effects) {
+            self.attach(now, session, name, effects);
         }
     }
 
     /// From here on, the component gets its stanzas by this session.
-    pub(super) fn attach(&mut self, now: Now, session: SessionKey, effects: &mut Effects) {
+    pub(super) fn attach(&mut self, now: Now, session: SessionKey, name: &str, effects: &mut Effects) {
         let component = self.hosts.components.get(self.domain.as_str());
         let jid = format!("{}/component", self.domain).parse().ok();
         let (Some(component), Some(jid)) = (component.cloned(), jid) else {
             return effects.session(session, ToSession::BindRefused(Condition::ItemNotFound.into()));
         };
-        let link = self.links.entry(component.host.clone()).or_default();
+        let key = self.key_of_connection(&component.host, name);
+        let link = self.links.entry(key).or_default();
         link.give_up();
         self.last.0 += 1;
         let open = Open::new(now, self.last, Some(session));
@@ -95,12 +96,14 @@ impl RemoteDomain {
     /// component ends each time at the same stanza, that one is refused. Returns whether one of the streams was in use.
     pub(super) fn unbind(&mut self, is_gone: impl Fn(SessionKey) -> bool, effects: &mut Effects) -> bool {
         let (mut was_open, mut culprits) = (false, Vec::new());
+        // The link of one of several connections ends with it, so it cannot remember an earlier failure.
+        let has_several = self.connections_max() > 1;
         for link in self.links.values_mut() {
             let State::Open(Open { session: Some(session), under_way, .. }) = &link.state else { continue };
             if !is_gone(*session) {
                 continue;
             }
-            if !under_way.is_empty() && link.note_failure() {
+            if !under_way.is_empty() && (link.note_failure() || has_several) {
                 culprits.extend(link.blame(false));
             }
             link.was_cut = link.give_up();

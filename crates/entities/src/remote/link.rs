@@ -310,11 +310,37 @@ impl Link {
 
     /// True if this message already waits here, or is under way.
     pub(super) fn has(&self, name: &ForwardName) -> bool {
+        self.unconfirmed().any(|item| item.name.as_ref() == Some(name))
+    }
+
+    /// The stanzas that are under way, and those that wait in line.
+    pub(super) fn unconfirmed(&self) -> impl Iterator<Item = &Item> {
         let under_way = match &self.state {
             State::Open(open) => Some(open.under_way.iter().map(|(_, item)| item)),
             _ => None,
         };
-        under_way.into_iter().flatten().chain(&self.waiting).any(|item| item.name.as_ref() == Some(name))
+        under_way.into_iter().flatten().chain(&self.waiting)
+    }
+
+    /// True if a component has available presence of this bare address, or of one of its clients.
+    pub(super) fn has_told(&self, sender: &str) -> bool {
+        let first =
+            |start: &str| self.told.range((start.into(), "".into(), false)..).next().map(|(way, _)| &*way.0);
+        let clients = format!("{sender}/");
+        first(sender) == Some(sender) || first(&clients).is_some_and(|from| from.starts_with(&clients))
+    }
+
+    /// Everything that a component's next connection has to get in place of this one, in order.
+    pub(super) fn into_items(mut self) -> VecDeque<Item> {
+        self.tell_again();
+        self.line_up_presence();
+        self.waiting
+    }
+
+    /// Puts a stanza of another link at the end of the line.
+    pub(super) fn adopt(&mut self, item: Item) {
+        self.last += 1;
+        self.push(Item { number: self.last, ..item });
     }
 
     /// The connection has ended because of a stanza that the peer had not handled. Each of these becomes a suspect. If

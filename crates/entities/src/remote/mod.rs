@@ -17,6 +17,7 @@
 
 mod asked;
 mod component;
+mod connections;
 mod guests;
 mod limits;
 mod link;
@@ -34,7 +35,7 @@ use link::{Link, Open, State};
 use outage::Outage;
 use outcome::Taken;
 use readers::Readers;
-use rival::Rival;
+use rival::Rivals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{
@@ -52,7 +53,7 @@ pub struct RemoteDomain {
     key: Key,
     domain: BareJid,
     hosts: Arc<Hosts>,
-    /// The links, by the served domain that sends.
+    /// The links, by the served domain that sends. A component can have several ([`connections`]).
     links: BTreeMap<Box<str>, Link>,
     /// For each served domain: the stream that the other server opened, and on which it accepts stanzas from that
     /// domain.
@@ -63,8 +64,8 @@ pub struct RemoteDomain {
     /// Users whose clients are in rooms of this domain.
     guests: BTreeSet<BareJid>,
     readers: Readers,
-    /// A second connection of the component, while it is not known whether the first one still works.
-    rival: Option<Rival>,
+    /// Further connections of the component, while it is not known whether the earlier ones still work.
+    rivals: Rivals,
     /// When the next timer runs out, on the monotonic clock.
     looks: Option<u64>,
 }
@@ -84,7 +85,7 @@ impl Entity for RemoteDomain {
             taken: Taken::default(),
             guests: BTreeSet::new(),
             readers: Readers::default(),
-            rival: None,
+            rivals: Rivals::default(),
             looks: None,
         };
         (domain, Vec::new())
@@ -253,11 +254,11 @@ impl RemoteDomain {
         }
     }
 
-    /// The served domain whose connection carries a stanza. It is the sender's domain. A component has one connection
-    /// for all senders.
+    /// The key of the link that carries a stanza. It is the sender's domain. A component's connections are for the senders
+    /// of all domains.
     fn served(&self, stanza: &Stanza) -> Option<Box<str>> {
         if let Some(component) = self.hosts.components.get(self.domain.as_str()) {
-            return Some(component.host.clone());
+            return Some(self.choose_connection(&component.host, stanza));
         }
         let domain = stanza.from()?.domain();
         let is_federated = || self.hosts.components.get(domain).is_some_and(|it| it.is_federated);

@@ -1,6 +1,7 @@
 //! Does what is due. It makes connections, sends stanzas, asks for acknowledgements, and returns stanzas that have
 //! waited too long.
 
+use super::connections::served_domain;
 use super::limits::{ANSWER_TIME, DELAYED_AFTER, IDLE_TIME, LOOK_EVERY, PING_AGAIN};
 use super::link::{Item, Link, Open, Ping, State};
 use super::outage::Outage;
@@ -68,7 +69,7 @@ impl RemoteDomain {
                 && open.pinged.is_some_and(|last| count <= last.behind)
             {
                 open.pinged.take_if(|last| last.behind == count);
-                self.refuse_rival(effects);
+                self.refuse_rivals(PeerLink(link), effects);
                 return self.handled(now, PeerLink(link), count, effects);
             }
         }
@@ -139,6 +140,10 @@ impl RemoteDomain {
         spread: u64,
         effects: &mut Effects,
     ) {
+        if served_domain(from) != from {
+            // A component's other connections get these stanzas.
+            return self.spread_stanzas();
+        }
         let (is_offered, is_component) = (self.offers.contains_key(from), self.is_component());
         let Some(it) = self.links.get_mut(from) else { return };
         if is_offered && !is_hopeless && !it.was_cut {
@@ -167,7 +172,8 @@ impl RemoteDomain {
     /// Does the work that is due for each pair of domains. Looks for expired messages only if `is_time`, because
     /// there may be many.
     pub(super) fn look(&mut self, now: Now, is_time: bool, effects: &mut Effects) {
-        self.settle_rival(now, effects);
+        self.settle_rivals(now, effects);
+        self.spread_stanzas();
         let pairs: Vec<Box<str>> = self.links.keys().cloned().collect();
         let mut next = None;
         for from in pairs {
@@ -329,7 +335,7 @@ impl Open {
 fn stamped(now: Now, from: &str, item: &Item) -> Stanza {
     let mut stanza = crate::stay::plain(&item.stanza);
     if stanza.kind() == Kind::Message && item.at.saturating_add(DELAYED_AFTER) <= now.unix {
-        crate::stanza::xep_0203_delay::stamp(&mut stanza, from, item.at);
+        crate::stanza::xep_0203_delay::stamp(&mut stanza, served_domain(from), item.at);
     }
     stanza
 }
@@ -337,7 +343,7 @@ fn stamped(now: Now, from: &str, item: &Item) -> Stanza {
 fn ping(from: &str, to: &str, link: PeerLink, behind: u64) -> Stanza {
     let mut ping = Stanza::iq(IqType::Get, &format!("{PING}{link}-{behind}"));
     let address = |domain| stentor_xmpp::Jid::parse(domain).ok();
-    ping.set_from(address(from));
+    ping.set_from(address(served_domain(from)));
     ping.set_to(address(to));
     ping.push(&ElementBuilder::new("ping", ns::PING).build());
     ping

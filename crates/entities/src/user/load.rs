@@ -119,7 +119,7 @@ impl User {
                 Some(Rows::Records(about_log)),
                 Some(Rows::Log(log)),
             ) => {
-                self.account = account.map(|_| Account);
+                self.account = account.map(|_| Account { knows_services: false });
                 self.mail.recover_tail(tail);
                 self.mail.recover_open(&about_log, !log.is_empty());
                 self.load_roster(&roster);
@@ -161,7 +161,11 @@ impl User {
         for record in records {
             match &*record.key {
                 "roster" => self.roster.version = field(&record.value, "version").unwrap_or(0),
-                "created" => self.mail.begin_at(field(&record.value, "at").unwrap_or(0)),
+                "created" => {
+                    self.mail.begin_at(field(&record.value, "at").unwrap_or(0));
+                    let knows_services = field(&record.value, "services").is_some();
+                    self.account.iter_mut().for_each(|account| account.knows_services = knows_services);
+                }
                 DISABLED => self.disabled = Some(Box::new(Disabled::recover(&record.value))),
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
                 name => {

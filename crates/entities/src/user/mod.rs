@@ -50,7 +50,7 @@ use stentor_engine::{
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub use account::{CREDENTIALS, DISABLED, GUEST, Inviting, invitation_uri};
-pub(crate) use components::{announced_delegations, announced_privileges};
+pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
 pub use foreign::Arrival;

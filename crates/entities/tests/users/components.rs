@@ -12,7 +12,7 @@ const ALICE: &str = "alice@a.example";
 /// Two clients, and a component on the host of the first one.
 fn scene(rights: Rights) -> Scene {
     let mut scene = Scene::new();
-    let component = Component { host: "a.example".into(), is_federated: false, rights };
+    let component = Component { host: "a.example".into(), is_federated: false, rights, connections_max: 1 };
     scene.hosts_mut().components.insert("irc.a.example".into(), component);
     scene.come_online(&[A, B]);
     scene
@@ -177,7 +177,12 @@ fn components_get_the_presence_of_contacts() {
 #[test]
 fn components_upload_files() {
     let mut scene = Scene::new();
-    let component = Component { host: "memory.example".into(), is_federated: false, rights: Rights::BRIDGE };
+    let component = Component {
+        host: "memory.example".into(),
+        is_federated: false,
+        rights: Rights::BRIDGE,
+        connections_max: 1,
+    };
     scene.hosts_mut().components.insert("irc.a.example".into(), component);
     scene.come_online(&["carol@memory.example/x"]);
     scene.component_comes();

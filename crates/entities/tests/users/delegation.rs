@@ -16,7 +16,8 @@ const DONE: &str = "<pubsub xmlns='http://jabber.org/protocol/pubsub'/>";
 fn scene(namespaces: &[&str], rights: Rights) -> Scene {
     let mut scene = Scene::new();
     for domain in ["pubsub.c.example", "people.c.example", "other.c.example"] {
-        let component = Component { host: "a.example".into(), is_federated: false, rights };
+        let component =
+            Component { host: "a.example".into(), is_federated: false, rights, connections_max: 1 };
         scene.hosts_mut().components.insert(domain.into(), component);
     }
     let delegation = |namespace: &&str| Delegation {

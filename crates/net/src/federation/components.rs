@@ -74,8 +74,12 @@ impl Components {
                 tracing::info!(component = %domain, %address, "a component connected");
             }
             let (sender, messages) = channel(COMPONENT_MESSAGES_MAX * domains.len().max(1));
+            // By this name, the entities of all its domains choose the same connection for a sender.
+            let mut random = [0; 8];
+            entropy()(&mut random);
+            let connection: Box<str> = format!("{:016x}", u64::from_be_bytes(random)).into();
             let bound = |(name, domain)| {
-                Bound::new(Key::Domain(domain), ("component".into(), address), name, sender.clone())
+                Bound::new(Key::Domain(domain), (connection.clone(), address), name, sender.clone())
             };
             let bound = domains.into_iter().enumerate().map(bound).collect::<Option<Vec<_>>>();
             let Some(bound) = bound else { return };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stentor_auth::ComponentSecret;
 use stentor_config::Config;
-use stentor_entities::{Component, Delegation, Rights};
+use stentor_entities::{ByHost, Component, Delegation, Delegations, Rights};
 use stentor_net::federation::Components;
 use stentor_net::{AddressLimits, Addresses, Services};
 use stentor_runtime::Runtime;
@@ -18,7 +18,7 @@ use super::settings::secret_line;
 use crate::serve::listen;
 
 /// The components that may connect, as entities know them.
-pub(crate) fn known(config: &Config) -> BTreeMap<Box<str>, Component> {
+pub(crate) fn known(config: &Config) -> ByHost<Component> {
     let components = &config.components;
     let component = |domain: &String| Component {
         host: config.host_of_component(domain).into(),
@@ -28,12 +28,13 @@ pub(crate) fn known(config: &Config) -> BTreeMap<Box<str>, Component> {
             None if components.privileged.contains(domain) => Rights::BRIDGE,
             None => Rights::default(),
         },
+        connections_max: components.connections_max_of(domain),
     };
     components.domains().map(|domain| (domain.as_str().into(), component(domain))).collect()
 }
 
 /// The namespaces whose requests components answer.
-pub(crate) fn delegations(config: &Config) -> Vec<Delegation> {
+pub(crate) fn delegations(config: &Config) -> Delegations {
     let of_component = |(component, namespaces): (&String, &Vec<String>)| {
         let domains = config.components.connected_with(component);
         let all = Delegation {

@@ -17,7 +17,10 @@ use crate::control::UploadStatus;
 
 /// The upload services, which give slots to clients: `upload.` and the domain of each host whose accounts may upload
 /// files.
-pub(crate) fn services(config: &Config, key: &SlotKey) -> BTreeMap<Box<str>, stentor_entities::Uploads> {
+pub(crate) fn services(
+    config: &Config,
+    key: &SlotKey,
+) -> stentor_entities::ByHost<stentor_entities::Uploads> {
     let service = |host: &HostConfig| stentor_entities::Uploads {
         host: host.domain.as_str().into(),
         key: key.clone(),

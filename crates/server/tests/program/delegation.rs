@@ -96,3 +96,32 @@ fn component_answers_in_place_of_the_server() {
     server.signal(Signal::TERM);
     assert_eq!(server.end(), Some(0));
 }
+
+#[test]
+fn second_connection_takes_over_from_the_first() {
+    let folder = initialised();
+    let secret = folder.path().join("component.secret");
+    fs::write(&secret, "secret\n").expect("written");
+    let mut command = stentor(folder.path(), &["serve"]);
+    command.env("STENTOR__COMPONENTS__LISTEN", r#"["127.0.0.1:0"]"#);
+    let secrets = format!("{{ 'pool.example.org' = {secret:?}, 'bot.example.org' = {secret:?} }}");
+    command.env("STENTOR__COMPONENTS__SECRETS", secrets);
+    command.env("STENTOR__COMPONENTS__CONNECTIONS_MAX", "{ 'pool.example.org' = 2 }");
+    let mut server = Server::of(&mut command);
+    let listening = server.wait_for("listening");
+    let address = listening["address"].as_str().expect("an address");
+
+    let mut bot = Component::connect(address, "bot.example.org");
+    let mut first = Component::connect(address, "pool.example.org");
+    bot.send("<presence id='here' from='ann@bot.example.org/x' to='pool.example.org'/>");
+    first.read_to("id='here'");
+    let mut second = Component::connect(address, "pool.example.org");
+    bot.send(
+        "<message id='still' from='ann@bot.example.org/x' to='pool.example.org'><body>Hi</body></message>",
+    );
+    first.read_to("id='still'");
+    drop(first);
+    second.read_to("id='here'");
+    server.signal(Signal::TERM);
+    assert_eq!(server.end(), Some(0));
+}

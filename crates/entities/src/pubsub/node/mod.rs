@@ -14,6 +14,7 @@ mod following;
 mod items;
 mod load;
 mod notify;
+mod other_hosts;
 mod owner;
 mod people;
 mod publish;

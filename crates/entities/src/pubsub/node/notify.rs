@@ -219,6 +219,7 @@ impl ServiceNode {
         effects: &mut Effects,
     ) {
         let people: Vec<BareJid> = people.into_iter().collect();
+        self.tell_other_hosts(now, &people, effects);
         if self.node.config.sends_last_on_presence() {
             self.tell_accounts(now, people.clone(), effects);
         }

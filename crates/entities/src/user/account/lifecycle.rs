@@ -10,7 +10,10 @@ use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 
 /// An existing account. Its credentials are not here. The login reads them from the store.
 #[derive(Debug)]
-pub(crate) struct Account;
+pub(crate) struct Account {
+    /// False for an account of a version in which nodes did not tell it of its rights at other hosts' services.
+    pub knows_services: bool,
+}
 
 /// The name of the only record in [`ACCOUNT`].
 pub const CREDENTIALS: &str = "credentials";
@@ -60,8 +63,8 @@ impl User {
             return if self.account.is_some() { Reply::Exists } else { Reply::NotFound };
         }
         effects.put(ACCOUNT, CREDENTIALS, credentials);
-        effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{}}}", now.unix));
-        self.account = Some(Account);
+        effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1}}", now.unix));
+        self.account = Some(Account { knows_services: true });
         self.mail.begin_at(now.unix);
         self.expire(now, effects);
         self.roster.version = now.unix;
@@ -87,8 +90,9 @@ impl User {
     }
 
     pub(crate) fn remove(&mut self, now: Now, effects: &mut Effects) -> Reply {
-        if self.account.take().is_none() {
-            return Reply::NotFound;
+        let Some(account) = self.account.take() else { return Reply::NotFound };
+        if !account.knows_services {
+            self.assume_all_services();
         }
         let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
         self.end_all(now, None, &error, effects);

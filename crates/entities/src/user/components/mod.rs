@@ -8,7 +8,7 @@ use crate::seldom::Seldom;
 use xep_0355_delegation::Delegated;
 use xep_0356_privileges::OnBehalf;
 
-pub(crate) use xep_0355_delegation::{FEATURE as DELEGATION, announced_delegations};
+pub(crate) use xep_0355_delegation::{FEATURE as DELEGATION, announced_delegations, delegating_account};
 pub(crate) use xep_0355_discovery::Place;
 pub(crate) use xep_0356_privileges::{FEATURE as PRIVILEGES, announced_privileges};
 

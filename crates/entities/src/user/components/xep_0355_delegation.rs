@@ -74,7 +74,8 @@ pub(super) struct Why {
 
 /// 4.2: the stanza that shows a component its namespaces, without addresses. `None` if it has none.
 pub(crate) fn announced_delegations(hosts: &Hosts, component: &str) -> Option<Stanza> {
-    let mut delegations = hosts.delegations.iter().filter(|it| *it.component == *component).peekable();
+    let delegations = hosts.delegations_of(&hosts.components.get(component)?.host);
+    let mut delegations = delegations.filter(|it| *it.component == *component).peekable();
     delegations.peek()?;
     let all = delegations.fold(ElementBuilder::new("delegation", ns::DELEGATION), |all, it| {
         all.open("delegated", ns::DELEGATION).attr("namespace", &it.namespace).close()
@@ -84,21 +85,26 @@ pub(crate) fn announced_delegations(hosts: &Hosts, component: &str) -> Option<St
     Some(message)
 }
 
+/// The address of the account in the id of a delegated request, or of its answer.
+pub(crate) fn delegating_account(stanza: &Stanza) -> Option<&str> {
+    stanza.id().filter(|_| stanza.kind() == Kind::Iq)?.strip_prefix(ID)?.splitn(3, '-').nth(2)
+}
+
 impl Hosts {
     /// The account that waits for this answer of a component. The answer is addressed to a host, which sent the
     /// question.
     pub(crate) fn delegating(&self, answer: &Stanza) -> Option<Key> {
-        let id = answer.id().filter(|_| answer.kind() == Kind::Iq)?.strip_prefix(ID)?;
+        let account = delegating_account(answer)?;
         answer.from().filter(|from| self.components.contains_key(from.domain()))?;
         // A client can choose such an id for a request of its own.
         answer.to().filter(|to| to.local().is_none())?;
-        let account = BareJid::parse(id.splitn(3, '-').nth(2)?).ok()?;
+        let account = BareJid::parse(account).ok()?;
         self.get(account.domain()).map(|_| Key::User(account))
     }
 
     /// The delegated namespaces of a host.
     pub(crate) fn delegations_of(&self, host: &str) -> impl Iterator<Item = &Delegation> {
-        self.delegations.iter().filter(move |it| *it.host == *host)
+        self.delegations.of_host(host).iter()
     }
 }
 

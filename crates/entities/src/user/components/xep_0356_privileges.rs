@@ -146,10 +146,13 @@ impl User {
 
     /// The components that have such rights over this account.
     fn components_with(&self, has_right: impl Fn(Rights) -> bool) -> impl Iterator<Item = Jid> {
-        let host = self.jid.domain();
-        let components = self.hosts.components.iter();
-        let privileged = components.filter(move |(_, it)| has_right(it.rights) && *it.host == *host);
-        privileged.filter_map(|(domain, _)| Jid::parse(domain).ok())
+        let components = &self.hosts.components;
+        let is_privileged =
+            move |domain: &&str| components.get(domain).is_some_and(|it| has_right(it.rights));
+        components
+            .of_host(self.jid.domain())
+            .filter(is_privileged)
+            .filter_map(|domain| Jid::parse(domain).ok())
     }
 
     /// 4.4: sends a change of the roster to the components that may read it.

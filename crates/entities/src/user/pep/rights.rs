@@ -2,8 +2,10 @@
 //!
 //! A publish-subscribe service knows the rights at its nodes. For the nodes of other accounts there is no such list. So an
 //! account that gives somebody here an affiliation or a subscription says so by mail, and that person's account remembers
-//! it. A removed account sends mail to all services, and to these accounts. The write that erases the account also stores
-//! this mail.
+//! it. The nodes of other hosts' services do the same, so that the account need not ask the service of every host.
+//!
+//! A removed account sends mail to the service of its own host, and to these services and accounts. The write that erases
+//! the account also stores this mail.
 
 use crate::pubsub::model::{Node, Refusal};
 use crate::pubsub::service::leaving::{is_removal, removal};
@@ -28,6 +30,9 @@ pub(super) struct Rights {
     v: u8,
     /// The accounts at whose nodes this one may have rights.
     grantors: BTreeSet<Box<str>>,
+    /// The services of other hosts at whose nodes it may have rights. There are no more than the server has hosts.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    services: BTreeSet<Box<str>>,
     /// Removed accounts that the records of this one's nodes may still name. They may read nothing meanwhile.
     revoked: BTreeSet<Box<str>>,
 }
@@ -106,7 +111,7 @@ impl User {
         }
     }
 
-    /// Takes a message in which another account says that it has given this one a right, or that it was removed.
+    /// Takes a message in which another account or a node says that it has given this one a right, or that it was removed.
     pub(crate) fn take_rights_message(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { now, stanza, .. } = received;
         let Some(from) = stanza.from().filter(|from| from.is_bare() && from.local().is_some()) else {
@@ -124,7 +129,13 @@ impl User {
         if !stanza.has_child("granted", ns::STENTOR_NODES) {
             return Step::Continue;
         }
-        if self.account.is_some() {
+        if self.hosts.has_nodes(from.domain()) {
+            // This is stored also without an account. An owner may give a right to somebody who is yet to register.
+            let rights = self.pep.rights.get_or_insert_default();
+            if rights.services.insert(from.domain().into()) {
+                rights.store(effects);
+            }
+        } else if self.account.is_some() {
             let rights = self.pep.rights.get_or_insert_default();
             if rights.grantors.len() >= GRANTORS_MAX {
                 self.tell_of_limit(
@@ -140,18 +151,24 @@ impl User {
         Step::TAKEN
     }
 
+    /// The account is about to be removed, and does not know the services at which it has rights.
+    pub(crate) fn assume_all_services(&mut self) {
+        self.pep.rights.get_or_insert_default().services.extend(self.hosts.node_services().map(Into::into));
+    }
+
     /// The account was removed. Notifies all that may have given it a right.
     pub(super) fn leave_nodes(&mut self, now: Now, effects: &mut Effects) {
-        let rights = self.pep.rights.take().unwrap_or_default();
-        // Guests have no relations with the nodes of services.
-        let services = self.hosts.node_services().filter(|_| !is_guest(&self.jid));
+        let mut rights = self.pep.rights.take().unwrap_or_default();
+        rights.services.extend(self.hosts.nodes_of(self.jid.domain()).map(Into::into));
+        // Guests have no relations with the nodes of services. A domain that is not served any more gets no mail.
+        let services = rights.services.iter().filter(|it| !is_guest(&self.jid) && self.hosts.has_nodes(it));
         let notice = |to: &str| {
             let to = Jid::parse(to).ok()?;
             let (target, mut stanza) = (self.hosts.entity_of(&to)?, removal(&self.jid));
             stanza.set_to(Some(to));
             Some((target, stanza))
         };
-        let notices = services.chain(rights.grantors.iter().map(AsRef::as_ref)).filter_map(notice).collect();
+        let notices = services.chain(&rights.grantors).filter_map(|to| notice(to)).collect();
         self.mail.post_all(now, notices, effects);
     }
 }

@@ -50,6 +50,12 @@ impl Hosts {
 
 /// The files of an account go with it. The proof is the record that its host keeps of each removed name, so the files
 /// are found even if the process dies. A missing account proves nothing: the store may be empty before a restore.
+impl crate::OfHost for Uploads {
+    fn host(&self) -> &str {
+        &self.host
+    }
+}
+
 impl Uploads {
     /// The accounts whose removal a write set records.
     pub fn removed_by(set: &WriteSet) -> impl Iterator<Item = BareJid> {

@@ -84,3 +84,38 @@ fn rights_from_an_earlier_version_end() {
     scene.command(NAME, Command::RemoveAccount);
     heir_has_nothing(&mut scene, home);
 }
+
+#[test]
+fn removal_loads_only_the_services_with_rights() {
+    const OTHER: &str = "francisco@b.example";
+    // Whether the account has a right at another host, is of an earlier version, and existed when it got the right.
+    let cases =
+        [(false, false, true, 1), (true, false, true, 2), (true, false, false, 2), (true, true, true, 103)];
+    for (has_right, is_old, existed, loaded) in cases {
+        let mut scene = Scene::new();
+        for number in 0..100 {
+            scene
+                .hosts_mut()
+                .set_nodes(&format!("{number}.example"), Some(&format!("pubsub.{number}.example")));
+        }
+        scene.come_online(if existed { &[HAMLET, FRANCISCO] } else { &[HAMLET] });
+        creates_at(&mut scene, SERVICE, &[("access_model", "whitelist")]);
+        if has_right {
+            affiliates(&mut scene, SERVICE, OTHER);
+        }
+        scene.passes(60);
+        scene.restarts();
+        scene.come_online(&[FRANCISCO]);
+        assert_eq!(may_read(&mut scene, FRANCISCO, SERVICE), has_right);
+        if is_old {
+            scene.stores(OTHER, ("state", "created"), r#"{"v":1,"at":1}"#);
+            scene.stores(OTHER, ("state", "rights"), r#"{"v":1,"grantors":[],"revoked":[]}"#);
+        }
+        scene.restarts();
+        assert_eq!(scene.command(OTHER, Command::RemoveAccount), Reply::Done);
+        assert_eq!(scene.loaded_node_services(), loaded, "{has_right} {is_old} {existed}");
+        scene.passes(60);
+        scene.come_online(&[FRANCISCO]);
+        assert!(!may_read(&mut scene, FRANCISCO, SERVICE), "{has_right} {is_old} {existed}");
+    }
+}

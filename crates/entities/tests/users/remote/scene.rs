@@ -36,8 +36,15 @@ impl Scene {
         let hosts = vec![host("capulet.example"), host("verona.example")];
         let mut hosts = Hosts::new(hosts, UserLimits::default(), "0", 0);
         hosts.federation = Some(Federation { wait_milliseconds_max: LIVES, takes_strangers: true });
-        let component =
-            Component { host: "capulet.example".into(), is_federated: false, rights: Rights::default() };
+        let component = Component {
+            host: "capulet.example".into(),
+            is_federated: false,
+            rights: Rights::default(),
+            connections_max: 1,
+        };
+        hosts
+            .components
+            .insert("pool.capulet.example".into(), Component { connections_max: 3, ..component.clone() });
         hosts.components.insert("irc.capulet.example".into(), component);
         let key = Key::Domain(BareJid::parse(domain).expect("valid"));
         let (entity, queries) = RemoteDomain::new(key, Epoch(1), &Arc::new(hosts));
@@ -50,15 +57,25 @@ impl Scene {
 
     /// Lets time pass, and runs the timer.
     pub(crate) fn after(&mut self, milliseconds: u64) -> Vec<String> {
-        self.now.monotonic += milliseconds;
-        self.now.unix += milliseconds;
+        self.wait(milliseconds);
         self.handle(Event::Timer(0))
     }
 
+    /// Lets time pass, without running the timer.
+    pub(crate) fn wait(&mut self, milliseconds: u64) {
+        self.now.monotonic += milliseconds;
+        self.now.unix += milliseconds;
+    }
+
     pub(crate) fn handle(&mut self, event: Event) -> Vec<String> {
+        let effects = self.effects_of(event);
+        self.said(&effects)
+    }
+
+    pub(crate) fn effects_of(&mut self, event: Event) -> Effects {
         let mut effects = Effects::new();
         self.entity.handle(self.now, event, &mut effects);
-        self.said(&effects)
+        effects
     }
 
     /// The domain's slot moves to another member by plan.

@@ -38,6 +38,13 @@ impl super::Scene {
         rows.filter(|row| !matches!(row.row, stentor_store::Row::Tail(_))).count()
     }
 
+    /// The number of publish-subscribe services that are loaded.
+    pub(crate) fn loaded_node_services(&self) -> usize {
+        let domains =
+            self.shells.keys().filter(|key| !matches!(key, Key::Node(_))).map(|key| key.jid().domain());
+        domains.filter(|domain| self.hosts.has_nodes(domain)).collect::<std::collections::BTreeSet<_>>().len()
+    }
+
     /// Number of records that this owner has in this collection.
     pub(crate) fn records(&self, owner: &str, collection: Collection) -> usize {
         match self.memory.query(&key(owner), &Query::Records { collection, after: None, limit: 10_000 }) {

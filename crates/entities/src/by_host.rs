@@ -1,0 +1,98 @@
+//! Services of one kind, found by their own domain or by their host. Neither walks over the services of other hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The settings of a service that belongs to a host.
+pub trait OfHost {
+    /// The domain of the host.
+    fn host(&self) -> &str;
+}
+
+/// A service without settings has only its host.
+impl OfHost for Box<str> {
+    fn host(&self) -> &str {
+        self
+    }
+}
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct ByHost<T> {
+    services: BTreeMap<Box<str>, T>,
+    /// The domains of the services of each host.
+    domains: BTreeMap<Box<str>, BTreeSet<Box<str>>>,
+}
+
+impl<T> Default for ByHost<T> {
+    fn default() -> Self {
+        Self { services: BTreeMap::new(), domains: BTreeMap::new() }
+    }
+}
+
+impl<T: OfHost> ByHost<T> {
+    /// Adds the service with this domain, or replaces it.
+    pub fn insert(&mut self, domain: Box<str>, service: T) {
+        if let Some(domains) =
+            self.services.get(&domain).and_then(|before| self.domains.get_mut(before.host()))
+        {
+            domains.remove(&domain);
+        }
+        self.domains.entry(service.host().into()).or_default().insert(domain.clone());
+        self.services.insert(domain, service);
+    }
+
+    /// Removes the services of a host.
+    pub(crate) fn remove_host(&mut self, host: &str) {
+        for domain in self.domains.remove(host).unwrap_or_default() {
+            self.services.remove(&domain);
+        }
+    }
+
+    /// The service with this domain.
+    pub fn get(&self, domain: &str) -> Option<&T> {
+        self.services.get(domain)
+    }
+
+    /// True if a service has this domain.
+    pub fn contains_key(&self, domain: &str) -> bool {
+        self.services.contains_key(domain)
+    }
+
+    /// True if no host has such a service.
+    pub fn is_empty(&self) -> bool {
+        self.services.is_empty()
+    }
+
+    /// The domains of a host's services.
+    pub(crate) fn of_host<'a>(&'a self, host: &str) -> impl Iterator<Item = &'a str> + use<'a, T> {
+        self.domains.get(host).into_iter().flatten().map(AsRef::as_ref)
+    }
+
+    /// The domains of all services.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &str> {
+        self.services.keys().map(AsRef::as_ref)
+    }
+}
+
+impl<T: OfHost> FromIterator<(Box<str>, T)> for ByHost<T> {
+    fn from_iter<I: IntoIterator<Item = (Box<str>, T)>>(services: I) -> Self {
+        let mut all = Self::default();
+        services.into_iter().for_each(|(domain, service)| all.insert(domain, service));
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_belongs_to_its_last_host() {
+        let services = [("x", "a"), ("y", "a"), ("z", "b"), ("y", "b")];
+        let mut all: ByHost<Box<str>> =
+            services.into_iter().map(|(domain, host)| (domain.into(), host.into())).collect();
+        assert_eq!(["a", "b", "c"].map(|host| all.of_host(host).collect::<String>()), ["x", "yz", ""]);
+        all.remove_host("a");
+        assert_eq!(all.all().collect::<String>(), "yz");
+    }
+}

@@ -1,0 +1,31 @@
+//! People whose accounts are at other hosts of this server. A removed account tells only the service of its own host, and
+//! the services that it knows of. So a node tells such an account when it has an affiliation or a subscription there.
+
+use super::ServiceNode;
+use stentor_engine::{Effects, Key, Now};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, MessageType, Stanza, is_guest, ns};
+
+impl ServiceNode {
+    /// Tells those of these people who have a relation with the node, and an account at another host.
+    pub(super) fn tell_other_hosts(&mut self, now: Now, people: &[BareJid], effects: &mut Effects) {
+        let is_told = |who: &&BareJid| {
+            self.hosts.nodes_of(who.domain()) != Some(self.service.as_str())
+                && !is_guest(who)
+                && (self.node.affiliation(who.as_str()).is_some()
+                    || self.subscribers.of(who).next().is_some())
+        };
+        let grant = |who: &BareJid| {
+            let account = self.hosts.entity_of(&who.to_jid()).filter(|key| matches!(key, Key::User(_)))?;
+            let mut stanza = Stanza::message(MessageType::Normal);
+            stanza.set_from(Some(self.key.jid().to_jid()));
+            stanza.set_to(Some(who.to_jid()));
+            stanza.push(&ElementBuilder::new("granted", ns::STENTOR_NODES).build());
+            Some((account, stanza))
+        };
+        let grants: Vec<_> = people.iter().filter(is_told).filter_map(grant).collect();
+        if !grants.is_empty() {
+            self.mail.post_all(now, grants, effects);
+        }
+    }
+}
