@@ -9,6 +9,7 @@ mod archive;
 mod archived;
 mod by_host;
 mod component;
+mod directory;
 mod host;
 mod incoming;
 mod internal;

@@ -155,6 +155,7 @@ impl Client {
             ("message", None) => {
                 let stay_in = |room| self.seats.iter().find(|seat| seat.room == room).and_then(Seat::stay);
                 inbox::record(traffic, self.stream, text, stay_in);
+                self.seats.iter_mut().for_each(|seat| seat.take_error(traffic, text));
             }
             ("presence", _) => self.seats.iter_mut().for_each(|seat| seat.take_presence(traffic, text)),
             ("iq", _) => {
@@ -226,6 +227,7 @@ impl Client {
             _ if self.phase != Some(Phase::Talk) => return None,
             Some(Cut::Break) => return Some(Absence::Lost),
             Some(Cut::HalfOpen) => return Some(Absence::HalfOpen),
+            Some(Cut::Crash) => return Some(Absence::Crash),
             None => {}
         }
         // After a wait, the client does not make up for all messages that it missed.
@@ -301,7 +303,8 @@ impl Client {
                 self.connection.send(&presence);
             }
             3 if plan.has(Kind::Logins) => return Some(Absence::Crash),
-            4 if plan.has(Kind::Logins) => return Some(Absence::Logout),
+            // A closed stream finishes its publications, so a repeat would be a new one (`docs/nodes.md`).
+            4 if plan.has(Kind::Logins) && !self.requests.is_publishing() => return Some(Absence::Logout),
             5.. if self.role.is_phone && plan.has(Kind::Sleep) => return Some(Absence::Sleep),
             5.. if plan.has(Kind::Chats) => {
                 self.connection
