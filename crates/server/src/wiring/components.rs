@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stentor_auth::ComponentSecret;
 use stentor_config::Config;
-use stentor_entities::{ByHost, Component, Delegation, Delegations, Rights};
+use stentor_entities::{Component, Delegation, Delegations, Rights};
 use stentor_net::federation::Components;
 use stentor_net::{AddressLimits, Addresses, Services};
 use stentor_runtime::Runtime;
@@ -18,7 +18,7 @@ use super::settings::secret_line;
 use crate::serve::listen;
 
 /// The components that may connect, as entities know them.
-pub(crate) fn known(config: &Config) -> ByHost<Component> {
+pub(crate) fn known(config: &Config) -> BTreeMap<Box<str>, Component> {
     let components = &config.components;
     let component = |domain: &String| Component {
         host: config.host_of_component(domain).into(),

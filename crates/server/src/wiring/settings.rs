@@ -66,7 +66,7 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
         wait_milliseconds_max: config.federation.wait_seconds_max.saturating_mul(1_000),
         takes_strangers: config.federation.strangers,
     });
-    hosts.components = super::components::known(config);
+    hosts.components = super::components::known(config).into_iter().collect();
     hosts.delegations = super::components::delegations(config);
     hosts.invitations = crate::operations::invitation_settings(config);
     hosts.calls = call_servers(config)?;
