@@ -51,6 +51,7 @@ fn publish(node: &str, text: &str) -> String {
 fn whitelisted(server: &Server) {
     let mut owner = person(server, "owner135@example.org");
     let mut stranger = person(server, "stranger135@example.org");
+    server.keeps("the part of the service that lists the owner's nodes");
     for (service, own) in [("pubsub.example.org", "pubsub.example.org"), ("owner135@example.org", "")] {
         let config = form("node_config", &[("access_model", "whitelist")]);
         let create = format!(
