@@ -19,6 +19,7 @@ mod dial;
 mod export;
 mod fold;
 mod lane;
+mod marks;
 mod migrate;
 mod names;
 mod questions;

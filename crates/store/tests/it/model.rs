@@ -2,6 +2,7 @@
 //! same after the engine is opened again.
 
 use crate::engines::*;
+use crate::owners::{everywhere, listed};
 use crate::postgres::Server;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -11,7 +12,7 @@ use stentor_store::limits::LOG_ID_MAX;
 use stentor_store::{Engine, Having, Memory, OwnedRow, Owner, Row};
 
 const OWNERS: [&str; 4] = ["a@b.org", "a@b.orga", "b.org", "aa@b.org"];
-const COLLECTIONS: [Collection; 2] = [Collection("c"), Collection("cc")];
+const COLLECTIONS: [Collection; 2] = [Collection("online"), Collection("onlinee")];
 const NAMES: [&str; 5] = ["", "a", "aa", "a\0", "b"];
 const CONTACTS: [Option<&str>; 4] = [None, Some("a@b.org"), Some("a@b.orga"), Some("")];
 const CASES: u32 = 16;
@@ -32,6 +33,7 @@ enum Change {
     Open(Vec<(u8, u8)>),
     Quiet(bool),
     Amend(u8, Option<String>),
+    Trim(u8, u8),
     Erase,
 }
 
@@ -57,6 +59,7 @@ fn changes() -> impl Strategy<Value = Change> {
         2 => vec((0..3u8, 0..4u8), 0..4).prop_map(Change::Open),
         2 => any::<bool>().prop_map(Change::Quiet),
         8 => (0..6u8, proptest::option::of(value())).prop_map(|(id, v)| Change::Amend(id, v)),
+        2 => (0..9u8, 0..4u8).prop_map(|(back, more)| Change::Trim(back, more)),
         1 => Just(Change::Erase),
     ]
 }
@@ -158,6 +161,10 @@ fn write(change: &Change, tail: &mut u64) -> Write {
             let id = tail.saturating_sub((*back).into());
             value.as_ref().map_or_else(|| remove(id), |value| amend(id, value))
         }
+        Change::Trim(back, more) => {
+            let first = tail.saturating_sub((*back).into());
+            Write::Trim { first: LogId(first), last: LogId(first + u64::from(*more)) }
+        }
         Change::Erase => {
             *tail = 0;
             Write::Erase
@@ -216,27 +223,21 @@ fn check_owners(bench: &mut Bench, model: &Memory) -> Result<(), TestCaseError> 
         let key = Key::from_parts(owner.kind, &owner.address).unwrap();
         model.query(&key, &record(LOG, QUIET)) != stentor_engine::Rows::Record(None)
     };
-    for having in [Having::Sending, Having::Record(COLLECTIONS[0]), Having::Record(COLLECTIONS[1])] {
+    for having in [Having::Sending, Having::Online] {
         let mut expected: Vec<Owner> = Vec::new();
         for OwnedRow { owner, row } in model.rows() {
             let is_had = match (&row, having) {
                 (Row::Entry { .. }, Having::Sending) => !is_quiet(&owner),
-                (Row::Record { collection, .. }, Having::Record(wanted)) => **collection == *wanted.0,
+                (Row::Record { collection, .. }, Having::Online) => **collection == *COLLECTIONS[0].0,
                 _ => false,
             };
             if is_had && expected.last() != Some(&owner) {
                 expected.push(owner);
             }
         }
-        let mut owners: Vec<Owner> = Vec::new();
-        loop {
-            let page = reader.owners(owners.last(), 2, having).unwrap();
-            let is_last = page.len() < 2;
-            owners.extend(page);
-            if is_last {
-                break;
-            }
-        }
+        expected.sort_by_key(Owner::slot);
+        let expected: Vec<String> = expected.into_iter().map(|owner| owner.address.into()).collect();
+        let owners = listed(&*reader, &everywhere(having));
         prop_assert_eq!(owners, expected, "{:?}", having);
     }
     Ok(())
