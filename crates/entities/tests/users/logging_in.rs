@@ -52,6 +52,43 @@ fn client_that_only_listens_gets_its_messages() {
     assert_eq!(got(&mut scene, ALICE), ["n"]);
 }
 
+/// The client is silent because its connection hangs. Its `<enable/>` may still arrive after it has given up.
+#[test]
+fn silent_connection_loses_no_message() {
+    type End = fn(&mut Scene);
+    let ends: [(End, &[&str]); 4] = [
+        (|scene| scene.drops(ALICE), &["m"]),
+        (
+            |scene| {
+                scene.enables(ALICE, false);
+                scene.sends(ALICE, "<presence/>");
+                scene.drops(ALICE);
+            },
+            &["m"],
+        ),
+        (|scene| scene.closes(ALICE), &[]),
+        (
+            |scene| {
+                scene.sends(ALICE, "<presence/>");
+                scene.drops(ALICE);
+            },
+            &[],
+        ),
+    ];
+    for (case, (end, again)) in ends.into_iter().enumerate() {
+        let mut scene = Scene::online(&[BOB]);
+        scene.account("alice@a.example");
+        scene.connects(ALICE);
+        writes(&mut scene, ALICE, "m");
+        scene.passes(3);
+        assert_eq!(got(&mut scene, ALICE), ["m"]);
+        end(&mut scene);
+        scene.connects(ALICE);
+        scene.sends(ALICE, "<presence/>");
+        assert_eq!(got(&mut scene, ALICE), again, "case {case}");
+    }
+}
+
 #[test]
 fn message_waits_until_the_client_sends_something() {
     let mut scene = Scene::online(&[BOB]);

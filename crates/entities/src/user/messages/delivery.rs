@@ -34,7 +34,7 @@ const SILENCE_TIME: u64 = 3_000;
 impl Resource {
     /// The client has sent nothing since it was bound. Stored messages wait a moment for it.
     pub(crate) fn begin_silent(&mut self, effects: &mut Effects) {
-        self.reading = Reading::Silent;
+        (self.reading, self.is_unheard) = (Reading::Silent, true);
         Timer::Silence(self.attachment).set(SILENCE_TIME, effects);
     }
 }
@@ -126,10 +126,18 @@ impl User {
         let oldest = self.oldest_in_log();
         let Some(resource) = self.resources.get_mut(index) else { return };
         resource.reached = id.max(resource.reached);
-        if resource.deliver_entry(bytes, Source::Log(id), oldest, effects) {
-            self.note_taken(id);
-        } else if let Some(waiting) = self.inbox.waiting.get_mut(&id) {
-            waiting.hold();
+        let is_unmanaged = resource.deliver_entry(bytes, Source::Log(id), oldest, effects);
+        // A client that only listens must not fill its inbox.
+        let is_doubted =
+            resource.is_unheard && resource.unread.len() < self.hosts.limits.offline_messages_max / 2;
+        match self.inbox.waiting.get_mut(&id) {
+            Some(waiting) if !is_unmanaged => waiting.hold(),
+            Some(waiting) if is_doubted => {
+                waiting.hold();
+                resource.unread.push(id);
+            }
+            _ if is_unmanaged => self.note_taken(id),
+            _ => {}
         }
     }
 
@@ -233,9 +241,10 @@ impl User {
     /// The client of a resource has sent something. From then on, it can get messages to its full address. If older
     /// messages are stored, it waits for its first presence, which brings them.
     pub(crate) fn speaks(&mut self, index: usize, effects: &mut Effects) {
-        let Some(resource) = self.resources.get_mut(index) else { return };
-        let paged = std::mem::take(&mut resource.paged);
-        paged.iter().for_each(|id| self.taken(*id));
+        // On a managed stream, only an acknowledgement proves that the client reads.
+        if self.resources.get(index).is_some_and(|resource| resource.management.is_none()) {
+            self.note_read(index);
+        }
         let are_stored =
             self.inbox.waiting.values().any(|waiting| waiting.is_free() && waiting.named.is_none());
         let Some(resource) = self.resources.get_mut(index).filter(|r| r.reading == Reading::Silent) else {
@@ -247,6 +256,14 @@ impl User {
         } else {
             self.arrived(index, effects);
         }
+    }
+
+    /// The client has shown that it reads what it was sent without stream management.
+    pub(crate) fn note_read(&mut self, index: usize) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        resource.is_unheard = false;
+        let unread = std::mem::take(&mut resource.unread);
+        unread.iter().for_each(|id| self.taken(*id));
     }
 
     /// RFC 6121 8.5.3.1: a client that has still sent nothing gets the messages to its full address.

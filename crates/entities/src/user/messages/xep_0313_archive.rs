@@ -132,7 +132,7 @@ impl User {
         self.held(id);
         match self.resources.get_mut(index) {
             Some(resource) if resource.management.is_none() => {
-                resource.paged.push(id);
+                resource.unread.push(id);
                 Source::Passing
             }
             _ => Source::Page(id),

@@ -118,6 +118,7 @@ impl User {
         resource.wake_up();
         resource.peer = peer;
         self.settle_sources(settled);
+        self.note_read(index);
         self.unshare(index);
         let taken = self.taken_in_log();
         let Some(resource) = self.resources.get_mut(index) else { return };
@@ -226,6 +227,7 @@ impl User {
             Ok(settled) => {
                 let name = resource.jid.clone();
                 self.settle_sources(settled);
+                self.note_read(index);
                 self.note_awake(name.resource(), effects);
                 self.read_on(index, effects);
             }
@@ -254,6 +256,11 @@ impl User {
         let index = self.resources.iter().position(|resource| resource.session == Some(session));
         let Some(index) = index else { return };
         self.stops_asking(index, !resumable, effects);
+        if !resumable && self.resources.get(index).is_some_and(|it| it.is_unheard && it.management.is_none())
+        {
+            // A client that only listens has closed its stream, so its connection worked.
+            self.note_read(index);
+        }
         let Some(resource) = self.resources.get_mut(index) else { return };
         match &resource.management {
             Some(management) if resumable && management.is_resumable => {
@@ -332,7 +339,7 @@ impl User {
             effects.session(session, ToSession::End(error));
         }
         let over = resource.counter();
-        resource.paged.iter().for_each(|id| self.given_back(*id));
+        resource.unread.iter().for_each(|id| self.given_back(*id));
         if let Some(management) = resource.management {
             let (recorded, superseded_by) = (management.recorded, management.superseded_by);
             match over {

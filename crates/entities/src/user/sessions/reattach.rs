@@ -339,7 +339,7 @@ impl User {
         if resource.is_recorded {
             self.leave_record(resource.name());
         }
-        resource.paged.iter().for_each(|id| self.given_back(*id));
+        resource.unread.iter().for_each(|id| self.given_back(*id));
         let Some(management) = resource.management else { return };
         let Management { durable, recorded, superseded_by, .. } = *management;
         let over = crate::user::load::Over { handled: Some(durable), at: 0, recorded, superseded_by };

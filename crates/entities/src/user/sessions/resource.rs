@@ -70,9 +70,11 @@ pub(crate) struct Resource {
     pub reached: LogId,
     /// Entries of which it still needs copies.
     pub missed: Option<Box<Missed>>,
-    /// Log entries that it got in pages of the archive, and that no other client has. Only a stream that is not managed
-    /// has them here, until its client sends something.
-    pub paged: Seldom<Vec<LogId>>,
+    /// True if its client has sent nothing since it was bound. It may only listen, or its connection may be dead.
+    pub is_unheard: bool,
+    /// Log entries that it got without stream management, and that wait until its client shows that it reads: those in
+    /// pages of the archive, and those that it got while it was unheard.
+    pub unread: Seldom<Vec<LogId>>,
     /// Data that features remember for it.
     pub switches: Switches,
     /// Its stays in rooms of this server. `None` if it was in no room yet.
@@ -190,7 +192,8 @@ impl Resource {
             is_overrun: false,
             reached: LogId(0),
             missed: None,
-            paged: Seldom::default(),
+            is_unheard: false,
+            unread: Seldom::default(),
             switches: Switches::default(),
             heard: None,
         }
