@@ -1,7 +1,7 @@
-//! Collects write sets in batches. Only one batch is under way at a time.
+//! Collects write sets in batches. A lane is a writing connection of the store, with one batch under way at a time.
 
 use crate::limits::{BATCH_BYTES_MAX, BATCH_SETS_MAX};
-use crate::{CommitError, Epoch, Key, Write, WriteSet};
+use crate::{CommitError, Epoch, Key, Slot, Write, WriteSet};
 use std::collections::{HashMap, VecDeque};
 
 /// Write sets that are committed together, in order. The sets of one owner are committed completely, or not at all.
@@ -28,44 +28,59 @@ pub struct Settled<T = ()> {
     pub result: Result<(), CommitError>,
 }
 
-/// A queue of write sets for one writing connection of the store. The caller gives each set a tag, by which it finds
-/// the recipient of the result.
+/// The queue of write sets for the lanes of a member. The caller gives each set a tag, by which it finds the recipient
+/// of the result.
 ///
-/// After a refusal, all sets of that owner are refused until the entity is loaded again. The lane recognises that by
-/// ticket 1. The entity may have issued further sets before it learned of the refusal. They must not be committed
-/// without the missing one.
+/// Any lane may commit any slot. But while a batch with a slot is under way, the later sets of that slot wait. So the
+/// sets of an owner are committed in order, and a slow batch holds up only its own slots.
+///
+/// After a refusal, all sets of that owner are refused until the entity is loaded again. Ticket 1 shows that. The
+/// entity may have issued further sets before it learned of the refusal. They must not be committed without the
+/// missing one.
 #[derive(Debug)]
-pub struct Lane<T = ()> {
-    waiting: VecDeque<(T, WriteSet)>,
-    under_way: Vec<(T, Key, Epoch, u64)>,
+pub struct Lanes<T = ()> {
+    waiting: VecDeque<(T, Slot, WriteSet)>,
+    lanes: Vec<Lane<T>>,
+    busy: Slots,
     refused: HashMap<Key, CommitError>,
-    batches: u64,
-    is_busy: bool,
 }
 
-impl<T> Default for Lane<T> {
-    fn default() -> Self {
-        Self {
-            waiting: VecDeque::new(),
-            under_way: Vec::new(),
-            refused: HashMap::new(),
-            batches: 0,
-            is_busy: false,
+#[derive(Debug)]
+struct Lane<T> {
+    /// The sets of the batch that is under way, with the result that they get unless they are refused.
+    under_way: Vec<(Slot, Settled<T>)>,
+    batches: u64,
+}
+
+/// A set of slots, with a bit for each.
+#[derive(Debug)]
+struct Slots([u64; Slot::COUNT as usize / 64]);
+
+impl Slots {
+    fn has(&self, slot: Slot) -> bool {
+        self.0.get(usize::from(slot.number() / 64)).is_some_and(|bits| bits >> (slot.number() % 64) & 1 == 1)
+    }
+
+    fn set(&mut self, slot: Slot, is_in: bool) {
+        if let Some(bits) = self.0.get_mut(usize::from(slot.number() / 64)) {
+            let bit = 1 << (slot.number() % 64);
+            *bits = if is_in { *bits | bit } else { *bits & !bit };
         }
     }
 }
 
-impl Lane {
-    /// [`Lane::push_tagged`] for a caller that needs no tag.
+impl Lanes {
+    /// [`Lanes::push_tagged`] for a caller that needs no tag.
     pub fn push(&mut self, set: WriteSet) -> Option<Settled> {
         self.push_tagged((), set)
     }
 }
 
-impl<T> Lane<T> {
-    /// An empty lane.
-    pub fn new() -> Self {
-        Self::default()
+impl<T> Lanes<T> {
+    /// So many empty lanes. They are numbered from zero.
+    pub fn new(count: usize) -> Self {
+        let lanes = (0..count).map(|_| Lane { under_way: Vec::new(), batches: 0 }).collect();
+        Self { waiting: VecDeque::new(), lanes, busy: Slots([0; _]), refused: HashMap::new() }
     }
 
     /// Adds a write set behind all others. If its entity was refused before, returns the result at once. The gates of
@@ -78,47 +93,49 @@ impl<T> Lane<T> {
             }
             self.refused.remove(&set.owner);
         }
-        self.waiting.push_back((tag, set));
+        self.waiting.push_back((tag, set.owner.slot(), set));
         None
     }
 
-    /// The next batch, if there is something to commit and no batch is under way.
-    pub fn next_batch(&mut self) -> Option<Batch> {
-        if self.is_busy || self.waiting.is_empty() {
-            return None;
-        }
-        let mut bytes = 0;
-        let mut sets = Vec::new();
+    /// The next batch of a lane, if a set is [ready](Lanes::ready) and the lane has no batch under way.
+    pub fn next_batch(&mut self, lane: usize) -> Option<Batch> {
+        let lane = self.lanes.get_mut(lane).filter(|lane| lane.under_way.is_empty())?;
+        let (mut sets, mut passed, mut bytes) = (Vec::new(), Vec::new(), 0);
         while sets.len() < BATCH_SETS_MAX && bytes < BATCH_BYTES_MAX {
-            let Some((tag, set)) = self.waiting.pop_front() else { break };
+            let Some((tag, slot, set)) = self.waiting.pop_front() else { break };
+            if self.busy.has(slot) {
+                passed.push((tag, slot, set));
+                continue;
+            }
             bytes += set.writes.iter().map(Write::bytes).sum::<usize>();
-            self.under_way.push((tag, set.owner.clone(), set.epoch, set.ticket));
+            let (owner, epoch, ticket) = (set.owner.clone(), set.epoch, set.ticket);
+            lane.under_way.push((slot, Settled { tag, owner, epoch, ticket, result: Ok(()) }));
             sets.push(set);
         }
-        self.batches += 1;
-        self.is_busy = true;
-        Some(Batch { number: self.batches, sets })
+        passed.into_iter().rev().for_each(|passed| self.waiting.push_front(passed));
+        if sets.is_empty() {
+            return None;
+        }
+        lane.under_way.iter().for_each(|(slot, _)| self.busy.set(*slot, true));
+        lane.batches += 1;
+        Some(Batch { number: lane.batches, sets })
     }
 
-    /// The batch that was under way is finished. If sets of an owner were refused, the sets of that owner that wait
-    /// here are refused too, since their entity is lost. Returns all these results, in the order in which the sets
-    /// were pushed.
-    pub fn finished(&mut self, refused: &[(Key, CommitError)]) -> Vec<Settled<T>> {
-        self.is_busy = false;
-        self.refused.extend(refused.iter().cloned());
-        let batch = self.under_way.drain(..);
+    /// The batch of a lane is finished. If sets of an owner were refused, the sets of that owner that wait here are
+    /// refused too, since their entity is lost. Returns all these results, in the order in which the sets were pushed.
+    pub fn finished(&mut self, lane: usize, refused: &[(Key, CommitError)]) -> Vec<Settled<T>> {
+        let Some(lane) = self.lanes.get_mut(lane) else { return Vec::new() };
+        lane.under_way.iter().for_each(|(slot, _)| self.busy.set(*slot, false));
+        let mut told: Vec<_> = lane.under_way.drain(..).map(|(_, settled)| settled).collect();
         if refused.is_empty() {
-            return batch
-                .map(|(tag, owner, epoch, ticket)| Settled { tag, owner, epoch, ticket, result: Ok(()) })
-                .collect();
+            return told;
         }
+        self.refused.extend(refused.iter().cloned());
         let fate = |owner: &Key| self.refused.get(owner).map_or(Ok(()), |error| Err(error.clone()));
-        let mut told: Vec<_> = batch
-            .map(|(tag, owner, epoch, ticket)| Settled { tag, result: fate(&owner), owner, epoch, ticket })
-            .collect();
-        for (tag, set) in std::mem::take(&mut self.waiting) {
+        told.iter_mut().for_each(|settled| settled.result = fate(&settled.owner));
+        for (tag, slot, set) in std::mem::take(&mut self.waiting) {
             match fate(&set.owner) {
-                Ok(()) => self.waiting.push_back((tag, set)),
+                Ok(()) => self.waiting.push_back((tag, slot, set)),
                 result => told.push(settled(tag, set, result)),
             }
         }
@@ -128,6 +145,11 @@ impl<T> Lane<T> {
     /// The number of sets that wait.
     pub fn waiting(&self) -> usize {
         self.waiting.len()
+    }
+
+    /// The number of sets that wait, and whose slot is in no batch. It is counted up to the size of a batch.
+    pub fn ready(&self) -> usize {
+        self.waiting.iter().filter(|(_, slot, _)| !self.busy.has(*slot)).take(BATCH_SETS_MAX).count()
     }
 }
 
@@ -172,45 +194,66 @@ mod tests {
 
     #[test]
     fn batches_are_committed_one_at_a_time() {
-        let mut lane = Lane::new();
-        assert_eq!(lane.next_batch(), None);
+        let mut lane = Lanes::new(1);
+        assert_eq!(lane.next_batch(0), None);
         lane.push(set("a", 1));
         lane.push(set("b", 1));
-        assert_eq!(lane.next_batch(), Some(Batch { number: 1, sets: vec![set("a", 1), set("b", 1)] }));
+        assert_eq!(lane.next_batch(0), Some(Batch { number: 1, sets: vec![set("a", 1), set("b", 1)] }));
         lane.push(set("a", 2));
-        assert_eq!(lane.next_batch(), None, "one is under way");
-        assert_eq!(told(&lane.finished(&[])), expected(&[("a", 1, true), ("b", 1, true)]));
-        assert_eq!(lane.next_batch(), Some(Batch { number: 2, sets: vec![set("a", 2)] }));
-        assert_eq!(told(&lane.finished(&[])), expected(&[("a", 2, true)]));
+        assert_eq!(lane.next_batch(0), None, "one is under way");
+        assert_eq!(told(&lane.finished(0, &[])), expected(&[("a", 1, true), ("b", 1, true)]));
+        assert_eq!(lane.next_batch(0), Some(Batch { number: 2, sets: vec![set("a", 2)] }));
+        assert_eq!(told(&lane.finished(0, &[])), expected(&[("a", 2, true)]));
+    }
+
+    #[test]
+    fn second_lane_passes_only_busy_slots() {
+        let mut lanes = Lanes::new(2);
+        lanes.push(set("a", 1));
+        lanes.next_batch(0);
+        lanes.push(set("a", 2));
+        assert_eq!((lanes.ready(), lanes.next_batch(1)), (0, None));
+        lanes.push(set("b", 1));
+        lanes.push(set("a", 3));
+        assert_eq!((lanes.waiting(), lanes.ready()), (3, 1));
+        assert_eq!(lanes.next_batch(1), Some(Batch { number: 1, sets: vec![set("b", 1)] }));
+        lanes.push(set("b", 2));
+        assert_eq!(told(&lanes.finished(0, &[])), expected(&[("a", 1, true)]));
+        assert_eq!(lanes.next_batch(0), Some(Batch { number: 2, sets: vec![set("a", 2), set("a", 3)] }));
+        let settled = lanes.finished(1, &[(key("b"), CommitError::Conflict)]);
+        assert_eq!(told(&settled), expected(&[("b", 1, false), ("b", 2, false)]));
+        assert_eq!(told(&lanes.finished(0, &[])), expected(&[("a", 2, true), ("a", 3, true)]));
+        lanes.push(set("b", 3));
+        assert_eq!(lanes.waiting(), 0, "the refusal holds for every lane");
     }
 
     #[test]
     fn size_of_a_batch_is_limited() {
-        let mut lane = Lane::new();
+        let mut lane = Lanes::new(1);
         for ticket in 1..=BATCH_SETS_MAX as u64 + 1 {
             lane.push(set("a", ticket));
         }
-        assert_eq!(lane.next_batch().map(|batch| batch.sets.len()), Some(BATCH_SETS_MAX));
+        assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(BATCH_SETS_MAX));
         assert_eq!(lane.waiting(), 1);
 
-        let mut lane = Lane::new();
+        let mut lane = Lanes::new(1);
         for ticket in 1..=3 {
             let value = Some(vec![0; BATCH_BYTES_MAX / 2].into());
             let writes = vec![Write::Amend { id: crate::LogId(1), value }];
             lane.push(WriteSet { owner: key("a"), epoch: Epoch(1), ticket, writes });
         }
-        assert_eq!(lane.next_batch().map(|batch| batch.sets.len()), Some(2));
+        assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(2));
     }
 
     #[test]
     fn refused_owner_stays_refused_until_reloaded() {
-        let mut lane = Lane::new();
+        let mut lane = Lanes::new(1);
         lane.push(set("a", 1));
         lane.push(set("b", 1));
-        lane.next_batch();
+        lane.next_batch(0);
         lane.push(set("a", 2));
         lane.push(set("b", 2));
-        let settled = lane.finished(&[(key("a"), CommitError::Conflict)]);
+        let settled = lane.finished(0, &[(key("a"), CommitError::Conflict)]);
         assert_eq!(told(&settled), expected(&[("a", 1, false), ("b", 1, true), ("a", 2, false)]));
 
         // The entity issued it before it learned of the refusal.
@@ -219,17 +262,17 @@ mod tests {
         // This is from the entity that was loaded again.
         assert_eq!(lane.push(set("a", 1)), None);
         assert_eq!(lane.push(set("a", 2)), None);
-        assert_eq!(lane.next_batch().map(|batch| batch.sets.len()), Some(3));
-        assert_eq!(told(&lane.finished(&[])), expected(&[("b", 2, true), ("a", 1, true), ("a", 2, true)]));
+        assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(3));
+        assert_eq!(told(&lane.finished(0, &[])), expected(&[("b", 2, true), ("a", 1, true), ("a", 2, true)]));
     }
 
     #[test]
     fn reloaded_entity_can_be_refused_again() {
-        let mut lane = Lane::new();
+        let mut lane = Lanes::new(1);
         for _ in 0..2 {
             assert_eq!(lane.push(set("a", 1)), None);
-            lane.next_batch();
-            let settled = lane.finished(&[(key("a"), CommitError::Conflict)]);
+            lane.next_batch(0);
+            let settled = lane.finished(0, &[(key("a"), CommitError::Conflict)]);
             assert_eq!(told(&settled), expected(&[("a", 1, false)]));
         }
     }

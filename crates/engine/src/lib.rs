@@ -3,7 +3,7 @@
 //!
 //! An [`Entity`] is a plain struct with no I/O, no clock and no randomness. It takes one [`Event`] at a time, and
 //! answers with [`Effects`]. A [`Shell`] stands around it and obeys one rule: an event's sends wait for its writes,
-//! and later sends wait behind earlier ones. A [`Keeper`] loads the entity, and ends it. A [`Lane`] gathers the
+//! and later sends wait behind earlier ones. A [`Keeper`] loads the entity, and ends it. [`Lanes`] gathers the
 //! writes of many entities into batches. The server runs all of these with actors, and the simulator with a loop.
 //! Neither implements any of it again.
 
@@ -37,7 +37,7 @@ pub use handover::{Attach, Expected, Managed, OutboundCopy, Snapshot, Switches, 
 pub use heard::{Heard, Stay};
 pub use keeper::{Keeper, Mail, Next, Trouble};
 pub use key::{Epoch, Key, MemberId, SessionKey, Slot};
-pub use lane::{Batch, Lane, Settled};
+pub use lane::{Batch, Lanes, Settled};
 pub use peer::{Lost, PeerLink, PeerNews, PeerOrder};
 pub use planted::Planted;
 pub use register::{RegisterReply, RegisterRequest};

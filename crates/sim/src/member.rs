@@ -10,7 +10,7 @@ use crate::stage::{FromClient, InMember, Stage, ToStore};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{ArbiterState, Driver, Report, ToMember};
-use stentor_engine::{Batch, Command, CommitError, Event, Key, Lane, MemberId, Planted, Settled, Table};
+use stentor_engine::{Batch, Command, CommitError, Event, Key, Lanes, MemberId, Planted, Settled, Table};
 use stentor_entities::{Archive, Dispatch, Host, Hosts, Incoming, UserLimits};
 use stentor_store::LaneId;
 
@@ -31,7 +31,7 @@ pub(crate) struct Member {
     questions: Arc<Questions>,
     /// The stanzas of each connection from the other cluster, and when its timer runs out.
     incoming: BTreeMap<u64, (Incoming, Option<u64>)>,
-    lane: Lane,
+    lane: Lanes,
     /// The batch under way, with its refusals.
     batch: Option<(Vec<(Key, CommitError)>, Batch)>,
 }
@@ -91,7 +91,7 @@ impl Member {
             arbiters,
             questions,
             incoming: BTreeMap::new(),
-            lane: Lane::new(),
+            lane: Lanes::new(1),
             batch: None,
         }
     }
@@ -216,7 +216,7 @@ impl Member {
 
     /// Begins the next batch, if there is one and none is under way.
     fn commit(&mut self, stage: &mut Stage) {
-        let Some(mut batch) = self.lane.next_batch() else { return };
+        let Some(mut batch) = self.lane.next_batch(0) else { return };
         let mut refused = Vec::new();
         if stage.random.chance(stage.plan.commit_refused)
             && let Some(set) = stage.random.pick(&batch.sets)
@@ -249,7 +249,7 @@ impl Member {
     fn committed(&mut self, also: Vec<(Key, CommitError)>, stage: &mut Stage, out: &mut Outgoing) {
         let Some((mut refused, _)) = self.batch.take() else { return };
         refused.extend(also);
-        let settled = self.lane.finished(&refused);
+        let settled = self.lane.finished(0, &refused);
         self.report(settled, stage, out);
         self.commit(stage);
     }

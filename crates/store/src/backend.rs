@@ -3,6 +3,7 @@
 use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, OWNERS_PAGE, VALUE_BYTES_MAX};
 use crate::row::{OwnedRow, Owner};
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
 use stentor_engine::{Batch, Collection, CommitError, Key, LogId, OpenRuns, Query, Rows, Slot, Write};
 
@@ -63,6 +64,28 @@ pub trait Backend: Send {
     /// # Errors
     /// The engine failed. Some of the rows may have been written.
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault>;
+
+    /// The further lanes of the same server, each for a thread of its own. They commit at the same time, but never the
+    /// same slot. If the store has lost a batch of one lane, every lane fails. They may also restore at the same time,
+    /// for different owners.
+    fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
+        Vec::new()
+    }
+
+    /// Makes one attempt to open the connection of a further lane. The lane gets batches only after that, so a
+    /// database that has no connection left delays nothing.
+    ///
+    /// # Errors
+    /// The lane cannot be used now.
+    fn connect(&mut self) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    /// The time from one small batch to the next, while traffic is steady. It is for engines whose commit costs much
+    /// more than a row.
+    fn gather_time(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// The sweeper, for a thread of its own. `None` if [`Write::Erase`] deletes everything at once.
     fn sweeper(&self) -> Option<Box<dyn Sweeper>> {

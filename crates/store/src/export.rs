@@ -3,6 +3,7 @@
 
 use crate::backend::{Fault, Reader};
 use crate::export_format::{End, Line, Secret, VERSION};
+use crate::export_pace::Paced;
 use crate::store::Store;
 use sha2::{Digest, Sha256};
 use std::io::{self, BufWriter, Write};
@@ -26,13 +27,13 @@ pub enum ExportError {
 }
 
 impl Store {
-    /// Writes one consistent state of the store while it is in use. This blocks. sled has no snapshots, so commits
-    /// wait until the export is complete.
+    /// Writes one consistent state of the store while it is in use. This blocks, and rests while there are commits.
+    /// sled has no snapshots, so commits wait until the export is complete.
     ///
     /// # Errors
     /// See [`ExportError`].
     pub fn export(&self, to: &mut dyn Write) -> Result<Summary, ExportError> {
-        self.with_reader(|reader| export(reader, self.secret(), to))
+        self.with_reader(|reader| export(reader, self.secret(), &mut Paced::new(to, self.batches())))
     }
 }
 
@@ -45,7 +46,7 @@ pub fn export(
     secret: Option<Secret>,
     to: &mut dyn Write,
 ) -> Result<Summary, ExportError> {
-    let mut out = Hashing { to: BufWriter::new(to), hash: Sha256::new() };
+    let mut out = Hashing { to: BufWriter::with_capacity(64 * 1024, to), hash: Sha256::new() };
     write_line(&mut out, &Line::StentorExport(VERSION))?;
     if let Some(secret) = secret {
         write_line(&mut out, &secret.line())?;

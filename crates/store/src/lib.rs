@@ -24,7 +24,8 @@
 //! # }
 //! ```
 //!
-//! - One thread commits all writes. A batch has all sets that arrived during the last commit.
+//! - One thread forms the batches. A batch has all sets that arrived during the last commit, or during
+//!   [`Backend::gather_time`]. [Further lanes](Backend::further_lanes) are used when the first one is not enough.
 //!   [`Completion::committed`] is called once for each batch and arbiter. Every set that [`Store::write`] has
 //!   accepted gets exactly one [`Committed`], in the order of its owner's tickets.
 //! - A refused owner stays refused until it writes its ticket 1 again. Its entity may have sent further sets before
@@ -43,6 +44,7 @@ mod backend;
 mod directory;
 mod export;
 mod export_format;
+mod export_pace;
 pub mod limits;
 mod memory;
 #[cfg(any(feature = "fjall", feature = "sled"))]
@@ -53,6 +55,7 @@ mod queue;
 mod readers;
 mod register;
 mod restore;
+mod restore_lanes;
 mod row;
 mod store;
 mod sweeper;

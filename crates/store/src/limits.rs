@@ -18,12 +18,14 @@ pub const QUESTIONS_WAITING_MAX: usize = 16_384;
 pub const READERS: usize = 2;
 /// Owners that are read in one go, when those of some slots are selected from all.
 pub const OWNERS_PAGE: usize = 1_024;
+/// The most lanes of a server. The store has a row for each.
+pub const LANES_MAX: u16 = 8;
 /// The newest entries of a log that the commit of an erasure deletes itself. Most guests and rooms need no sweeper.
 pub const ERASED_AT_ONCE: usize = 64;
 /// Entries of an erased log that the sweeper deletes in one go. This takes about as long as a small batch.
 pub const SWEPT_ENTRIES_MAX: usize = 256;
 /// Rows in one commit of a restore.
-pub const RESTORE_ROWS_MAX: usize = 1_024;
+pub const RESTORE_ROWS_MAX: usize = 4_096;
 /// The bytes of their values. Above this, a commit gets no further row. A database can store this many within the
 /// time limit of a statement, even if it is far away.
 pub const RESTORE_BYTES_MAX: usize = 1024 * 1024;

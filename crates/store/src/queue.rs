@@ -24,6 +24,7 @@ struct State<T> {
     wanted: usize,
     /// True if the next [`Queue::wait`] returns at once.
     is_interrupted: bool,
+    joined: Option<Instant>,
 }
 
 /// Why an item was refused.
@@ -43,6 +44,7 @@ impl<T> Queue<T> {
             refused,
             wanted: 1,
             is_interrupted: false,
+            joined: None,
         });
         Self { state, filled: Condvar::new(), items_max, weight_max }
     }
@@ -64,6 +66,7 @@ impl<T> Queue<T> {
         state.weight += weight;
         state.items.push_back((weight, item));
         if state.items.len() < state.wanted {
+            state.joined = Some(Instant::now());
             return Ok(());
         }
         drop(state);
@@ -85,6 +88,11 @@ impl<T> Queue<T> {
         }
         (state.wanted, state.is_interrupted) = (1, false);
         !state.is_closed
+    }
+
+    /// When the last item was added that did not end a [`Queue::wait`].
+    pub(crate) fn last_joined(&self) -> Option<Instant> {
+        self.lock().joined
     }
 
     /// Ends the current or the next [`Queue::wait`].

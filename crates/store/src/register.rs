@@ -4,7 +4,8 @@
 use crate::backend::{Backend, Fault};
 use stentor_engine::{MemberId, RegisterReply, RegisterRequest};
 
-/// A writing connection of a member. A member has its lane 0 since it joined.
+/// A writing connection of a member. A member has [`LANES_MAX`](crate::limits::LANES_MAX) lanes since it joined,
+/// numbered from zero. Each counts its own batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LaneId {
     /// The member.

@@ -3,7 +3,8 @@
 use crate::backend::{Backend, Fault};
 use crate::directory::{Directory, DirectoryError, sync_directory};
 use crate::export_format::{End, Line, Secret, VERSION};
-use crate::limits::{EXPORT_LINE_BYTES_MAX, RESTORE_BYTES_MAX, RESTORE_ROWS_MAX};
+use crate::limits::EXPORT_LINE_BYTES_MAX;
+use crate::restore_lanes::{self, Portions};
 use crate::row::OwnedRow;
 use crate::store::{Config, Engine, OpenError, open_backend};
 use sha2::{Digest, Sha256};
@@ -150,8 +151,12 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Imported
         Ok(_) | Err(ImportError::Line { .. }) => return Err(ImportError::NoExport),
         Err(error) => return Err(error),
     }
-    let mut secret = None;
-    let (mut rows, mut waiting, mut bytes) = (0, Vec::new(), 0);
+    restore_lanes::write(backend, |portions| read_rows(&mut lines, portions))
+}
+
+/// Reads the lines behind the first one.
+fn read_rows(lines: &mut Lines<impl BufRead>, portions: &mut Portions) -> Result<Imported, ImportError> {
+    let (mut secret, mut rows) = (None, 0);
     loop {
         let Some((line, hash_before)) = lines.next()? else { return Err(ImportError::Truncated(lines.line)) };
         if let Line::End(end) = line {
@@ -166,18 +171,12 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Imported
             continue;
         }
         let row = OwnedRow::try_from(line).map_err(|reason| lines.fault(reason.to_owned()))?;
-        bytes += row.row.value_bytes();
-        waiting.push(row);
+        portions.add(row)?;
         rows += 1;
-        if waiting.len() == RESTORE_ROWS_MAX || bytes >= RESTORE_BYTES_MAX {
-            backend.restore(std::mem::take(&mut waiting))?;
-            bytes = 0;
-        }
     }
     if lines.next()?.is_some() {
         return Err(lines.fault("something stands after the end".to_owned()));
     }
-    backend.restore(waiting)?;
     Ok(Imported { rows, secret })
 }
 

@@ -10,6 +10,7 @@ use crate::row::Owner;
 use crate::{readers, sweeper, writer};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use stentor_engine::{CommitError, Epoch, Key, Query, Refused, Rows, Slot, Write, WriteSet};
@@ -186,6 +187,8 @@ struct Inner {
 pub(crate) struct Arbiters {
     completions: RwLock<Vec<Option<Arc<dyn Completion>>>>,
     failure: OnceLock<Failure>,
+    /// The number of finished batches.
+    pub(crate) batches: AtomicU64,
 }
 
 impl Arbiters {
@@ -200,6 +203,10 @@ impl Arbiters {
         for completion in refused.into_iter().filter_map(|arbiter| self.get(arbiter)) {
             shielded(|| completion.room());
         }
+    }
+
+    pub(crate) fn failure(&self) -> Option<&Failure> {
+        self.failure.get()
     }
 
     /// Records the failure. Only the first reason counts.
@@ -341,6 +348,10 @@ impl Store {
 
     fn lister(&self) -> MutexGuard<'_, Box<dyn Reader>> {
         self.inner.lister.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn batches(&self) -> &AtomicU64 {
+        &self.inner.arbiters.batches
     }
 
     /// Runs `read` with the reader for exports, on the caller's thread.

@@ -2,6 +2,7 @@
 
 use super::Memory;
 use crate::backend::Refusal;
+use crate::limits::LANES_MAX;
 use crate::register::{LaneId, Register};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -75,7 +76,7 @@ impl Members {
         let member = MemberId(self.last);
         Arc::make_mut(&mut self.table).join(member, info.clone());
         self.leases.insert(member, 1);
-        self.lanes.insert(LaneId { member, lane: 0 }, Last::default());
+        self.lanes.extend((0..LANES_MAX).map(|lane| (LaneId { member, lane }, Last::default())));
         RegisterReply::Joined { member, version: self.table.version() }
     }
 

@@ -1,6 +1,7 @@
 //! The settings for the connection to the database.
 
 use super::dial::Place;
+use crate::limits::LANES_MAX;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -33,12 +34,21 @@ pub struct PostgresConfig {
     /// The schema for the tables. It is created if it does not exist. With different schemas, several clusters can
     /// share a database.
     pub schema: String,
+    /// The number of lanes, up to [`LANES_MAX`].
+    pub lanes: u16,
+    /// See [`Backend::gather_time`](crate::Backend::gather_time).
+    pub gather_time: Duration,
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
     pub patience: Duration,
 }
 
 impl PostgresConfig {
+    /// The default number of lanes.
+    pub const LANES: u16 = 4;
+    /// The default time between small batches.
+    pub const GATHER_TIME: Duration = Duration::from_millis(15);
+
     /// The default settings.
     pub fn new(url: impl Into<String>) -> Self {
         Self {
@@ -48,6 +58,8 @@ impl PostgresConfig {
             is_tls: None,
             ca_file: None,
             schema: "stentor".to_owned(),
+            lanes: Self::LANES,
+            gather_time: Self::GATHER_TIME,
             patience: Duration::from_secs(120),
         }
     }
@@ -55,7 +67,8 @@ impl PostgresConfig {
 
 impl fmt::Debug for PostgresConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { url, password: _, password_file, is_tls, ca_file, schema, patience } = self;
+        let Self { url, password: _, password_file, is_tls, ca_file, schema, lanes, gather_time, patience } =
+            self;
         let place = url.rsplit_once('@').map_or(&**url, |(_, place)| place);
         f.debug_struct("PostgresConfig")
             .field("place", &place)
@@ -63,6 +76,8 @@ impl fmt::Debug for PostgresConfig {
             .field("is_tls", is_tls)
             .field("ca_file", ca_file)
             .field("schema", schema)
+            .field("lanes", lanes)
+            .field("gather_time", gather_time)
             .field("patience", patience)
             .finish_non_exhaustive()
     }
@@ -123,6 +138,8 @@ pub(super) struct Target {
     pub(super) was_reached: AtomicBool,
     pub(super) tls: MakeRustlsConnect,
     pub(super) schema: String,
+    pub(super) lanes: u16,
+    pub(super) gather_time: Duration,
     pub(super) patience: Duration,
     /// The longest time for a statement.
     pub(super) answer_time: Duration,
@@ -173,6 +190,8 @@ impl Target {
             was_reached: AtomicBool::new(false),
             tls: MakeRustlsConnect::new(client_config(authorities)?),
             schema: config.schema.clone(),
+            lanes: config.lanes.clamp(1, LANES_MAX),
+            gather_time: config.gather_time,
             patience: config.patience,
             answer_time: ANSWER_TIME_MAX,
             place: hosts(&parsed).iter().map(shown).collect::<Vec<_>>().join(", "),

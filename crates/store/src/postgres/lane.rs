@@ -7,12 +7,14 @@ use super::reader::PostgresReader;
 use super::restore;
 use super::rows::{Rows, number};
 use super::session::{Live, Pause, Purpose, Session, Trouble, outside};
+use super::siblings::Siblings;
 use super::statement::Shape;
 use super::sweeper::PostgresSweeper;
 use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper};
 use crate::register::LaneId;
 use crate::row::OwnedRow;
 use std::sync::Arc;
+use std::time::Duration;
 use stentor_engine::{Batch, CommitError};
 use tokio_postgres::Error;
 
@@ -34,6 +36,7 @@ pub(super) struct PostgresLane {
     moves: Option<i64>,
     /// The number of the last batch, for a server without a cluster, which counts itself.
     alone: Option<i64>,
+    siblings: Arc<Siblings>,
     failure: Option<Failure>,
 }
 
@@ -49,8 +52,9 @@ enum Outcome {
     Done(Verdict),
     /// The lane was taken from this server.
     Fenced,
-    /// The lane's row is older than the last answer, and this is its last batch. Nothing was changed.
-    WentBack(i64),
+    /// The row of a lane is older than its last answer. These are the numbers of its last stored batch, and of the
+    /// last answered one. Nothing was changed.
+    WentBack(i64, i64),
     /// The lane's row has later batches, which another server has written. Nothing was changed.
     Overtaken,
     /// The member has lost slots since the last batch, or the batch needs the whole statement. Nothing was changed.
@@ -60,12 +64,20 @@ enum Outcome {
 impl PostgresLane {
     pub(super) fn member(target: Arc<Target>, lane: LaneId) -> Result<Self, Fault> {
         let session = Session::new(Arc::clone(&target), Purpose::Lane).map_err(engine)?;
-        Ok(Self { target, session, lane, moves: None, alone: None, failure: None })
+        Ok(Self { target, session, lane, moves: None, alone: None, siblings: Arc::default(), failure: None })
     }
 
     /// The lane of a server without a cluster, after it was opened.
     pub(super) fn alone(target: Arc<Target>, session: Session, lane: LaneId, moves: i64) -> Self {
-        Self { target, session, lane, moves: Some(moves), alone: Some(0), failure: None }
+        Self {
+            target,
+            session,
+            lane,
+            moves: Some(moves),
+            alone: Some(0),
+            siblings: Arc::default(),
+            failure: None,
+        }
     }
 
     fn settle(&mut self, batch: &Batch, rows: &Rows<'_>) -> Result<Verdict, CommitError> {
@@ -77,6 +89,7 @@ impl PostgresLane {
             match self.attempt(n, rows, shape) {
                 Ok(Outcome::Done(verdict)) => {
                     self.alone = self.alone.map(|_| n);
+                    self.siblings.answered(self.lane.lane, n);
                     return Ok(verdict);
                 }
                 Ok(Outcome::Moved) if is_sent => shape = Shape { has_rare: true, ..Shape::default() },
@@ -85,12 +98,11 @@ impl PostgresLane {
                     self.failure = Some(if self.alone.is_some() { REPLACED } else { FENCED });
                     return Err(CommitError::Fenced);
                 }
-                Ok(Outcome::WentBack(last)) => {
+                Ok(Outcome::WentBack(last, answered)) => {
                     return Err(self.failed(Failure::WentBack(format!(
                         "the database at {} has gone back to an earlier state. A standby without the last writes may \
-                         have taken over. The database has this server's commits up to {last}, but {} was acknowledged",
-                        self.target.place,
-                        n - 1
+                         have taken over. The database has this server's commits up to {last}, but {answered} was acknowledged",
+                        self.target.place
                     ))));
                 }
                 Ok(Outcome::Overtaken) => {
@@ -116,9 +128,17 @@ impl PostgresLane {
         if let Some(moves) = self.moves {
             let parameters = rows.parameters(shape, vec![&member, &lane, &n, &moves, &is_alone]);
             let answer = self.session.run(self.target.answer_time, async |live| {
+                let opening = is_alone.then_some(moves);
+                if let Some(lost) = self.siblings.lost(live, (member, self.lane.lane), opening).await? {
+                    return Ok(Err(lost));
+                }
                 let statement = live.prepared(shape.statement()).await?;
-                live.client.query_opt(&statement, &parameters).await
+                live.client.query_opt(&statement, &parameters).await.map(Ok)
             })?;
+            let answer = match answer {
+                Ok(answer) => answer,
+                Err((last, answered)) => return Ok(Outcome::WentBack(last, answered)),
+            };
             if let Some(row) = answer.filter(|_| !self.session.was_warned()) {
                 return verdict(&row, 0).map(Outcome::Done);
             }
@@ -136,10 +156,10 @@ impl PostgresLane {
         let known = self.moves.replace(moves).filter(|_| is_alone).unwrap_or(moves);
         Ok(match n - last {
             _ if known < moves => Outcome::Fenced,
-            _ if known > moves => Outcome::WentBack(last),
+            _ if known > moves => Outcome::WentBack(last, n - 1),
             0 => Outcome::Done(verdict(&row, 2)?),
             1 => Outcome::Moved,
-            2.. => Outcome::WentBack(last),
+            2.. => Outcome::WentBack(last, n - 1),
             _ => Outcome::Overtaken,
         })
     }
@@ -183,6 +203,24 @@ impl Backend for PostgresLane {
 
     fn reader(&self) -> Box<dyn Reader> {
         Box::new(PostgresReader::new(Arc::clone(&self.target)))
+    }
+
+    fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
+        let further = |lane| {
+            let mut further = Self::member(Arc::clone(&self.target), LaneId { lane, ..self.lane }).ok()?;
+            (further.moves, further.alone) = (self.moves, self.alone.map(|_| 0));
+            further.siblings = Arc::clone(&self.siblings);
+            Some(Box::new(further) as Box<dyn Backend>)
+        };
+        (self.lane.lane + 1..self.target.lanes).map_while(further).collect()
+    }
+
+    fn connect(&mut self) -> Result<(), Fault> {
+        outside(|| self.session.run(self.target.answer_time, async |_| Ok(()))).map_err(engine)
+    }
+
+    fn gather_time(&self) -> Duration {
+        self.target.gather_time
     }
 
     fn sweeper(&self) -> Option<Box<dyn Sweeper>> {

@@ -24,6 +24,7 @@ mod register;
 mod restore;
 mod rows;
 mod session;
+mod siblings;
 mod statement;
 mod sweeper;
 mod trouble;
@@ -32,6 +33,7 @@ pub use config::{PostgresConfig, PostgresError};
 
 use crate::backend::{Backend, Fault};
 use crate::export_format::Secret;
+use crate::limits::LANES_MAX;
 use crate::register::{LaneId, Register, Shared};
 use config::Target;
 use lane::PostgresLane;
@@ -144,7 +146,7 @@ impl Postgres {
     }
 }
 
-/// Takes over the lane of a server without a cluster. Returns the name of a member if there is one.
+/// Takes over the lanes of a server without a cluster. Returns the name of a member if there is one.
 async fn take_alone(live: &mut Live) -> Result<Result<i64, String>, Error> {
     let transaction = live.client.transaction().await?;
     // The same lock as for a member that joins.
@@ -153,10 +155,12 @@ async fn take_alone(live: &mut Live) -> Result<Result<i64, String>, Error> {
         transaction.rollback().await?;
         return Ok(Err(row.try_get(0)?));
     }
-    let take = "INSERT INTO lanes AS l (member, lane, number, moves, fenced, conflict) \
-                VALUES ($1, 0, 0, 1, '{}', '{}') \
-                ON CONFLICT (member, lane) DO UPDATE SET number = 0, moves = l.moves + 1 RETURNING moves";
-    let moves = transaction.query_one(take, &[&register::ALONE]).await?.try_get(0)?;
+    let next = "SELECT coalesce(max(moves), 0) + 1 FROM lanes WHERE member = $1";
+    let moves: i64 = transaction.query_one(next, &[&register::ALONE]).await?.try_get(0)?;
+    let take = "INSERT INTO lanes (member, lane, number, moves, fenced, conflict) \
+                SELECT $1, generate_series(0, $3::integer - 1), 0, $2, '{}', '{}' \
+                ON CONFLICT (member, lane) DO UPDATE SET number = 0, moves = excluded.moves";
+    transaction.execute(take, &[&register::ALONE, &moves, &i32::from(LANES_MAX)]).await?;
     transaction.commit().await?;
     Ok(Ok(moves))
 }

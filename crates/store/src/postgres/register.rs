@@ -69,9 +69,9 @@ async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegisterReply, E
     // It consists of numbers, strings and addresses, which JSON can always represent.
     let json = serde_json::to_string(info).unwrap_or_default();
     transaction.execute(enter, &[&member, &&*info.name, &json]).await?;
-    let lane =
-        "INSERT INTO lanes (member, lane, number, moves, fenced, conflict) VALUES ($1, 0, 0, 0, '{}', '{}')";
-    transaction.execute(lane, &[&member]).await?;
+    let lanes = "INSERT INTO lanes (member, lane, number, moves, fenced, conflict) \
+                 SELECT $1, generate_series(0, $2::integer - 1), 0, 0, '{}', '{}'";
+    transaction.execute(lanes, &[&member, &i32::from(crate::limits::LANES_MAX)]).await?;
     // A server without a cluster must not write beside members.
     transaction.execute("DELETE FROM lanes WHERE member = $1", &[&ALONE]).await?;
     let count = "UPDATE cluster SET version = $1, last_member = $2";

@@ -10,6 +10,7 @@ use crate::row::{OwnedRow, Row};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use stentor_engine::LogId;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Error, Transaction};
 
@@ -17,11 +18,14 @@ const OWNERS: &str = "INSERT INTO owners AS o (owner, name, slot, tail) \
                       SELECT * FROM unnest($1::bytea[], $2::bytea[], $3::integer[], $4::bigint[]) \
                       ON CONFLICT (owner) DO UPDATE SET tail = greatest(o.tail, excluded.tail)";
 const RECORDS: &str = "INSERT INTO records (owner, collection, key, long_key, version, value) \
-     SELECT * FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bytea[]) \
-     ON CONFLICT (owner, collection, key) DO UPDATE SET version = excluded.version, value = excluded.value";
+     SELECT * FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bytea[])";
 const ENTRIES: &str = "INSERT INTO log (owner, id, value, contact) \
-                       SELECT * FROM unnest($1::bytea[], $2::bigint[], $3::bytea[], $4::bytea[]) \
-                       ON CONFLICT (owner, id) DO UPDATE SET value = excluded.value, contact = excluded.contact";
+                       SELECT * FROM unnest($1::bytea[], $2::bigint[], $3::bytea[], $4::bytea[])";
+/// The ends of these two statements that replace stored rows. They make each row cost about half as much again.
+const REPLACING: [&str; 2] = [
+    " ON CONFLICT (owner, collection, key) DO UPDATE SET version = excluded.version, value = excluded.value",
+    " ON CONFLICT (owner, id) DO UPDATE SET value = excluded.value, contact = excluded.contact",
+];
 
 /// Valid rows by their keys in the tables, each once.
 #[derive(Default)]
@@ -84,12 +88,21 @@ impl Restored {
         Ok(restored)
     }
 
-    /// Writes all rows in one transaction.
+    /// Writes all rows in one transaction. Some are there already if the answer to an earlier attempt was lost.
     pub(super) async fn put(&self, live: &mut Live) -> Result<(), Error> {
+        match self.put_with(live, ["", ""]).await {
+            Err(error) if error.code() == Some(&SqlState::UNIQUE_VIOLATION) => {
+                self.put_with(live, REPLACING).await
+            }
+            put => put,
+        }
+    }
+
+    async fn put_with(&self, live: &mut Live, [of_records, of_entries]: [&str; 2]) -> Result<(), Error> {
         let transaction = live.client.transaction().await?;
         self.put_owners(&transaction).await?;
-        self.put_records(&transaction).await?;
-        self.put_entries(&transaction).await?;
+        self.put_records(&transaction, of_records).await?;
+        self.put_entries(&transaction, of_entries).await?;
         transaction.commit().await
     }
 
@@ -101,7 +114,7 @@ impl Restored {
         transaction.execute(OWNERS, &[&stored, &names, &slots, &tails]).await.map(drop)
     }
 
-    async fn put_records(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
+    async fn put_records(&self, transaction: &Transaction<'_>, end: &str) -> Result<(), Error> {
         let owners: Vec<&[u8]> = self.records.keys().map(|(owner, ..)| &**owner).collect();
         let collections: Vec<&[u8]> = self.records.keys().map(|(_, name, _)| name.as_bytes()).collect();
         let keys: Vec<_> = self.records.keys().map(|(.., key)| names::key(key)).collect();
@@ -112,15 +125,15 @@ impl Restored {
         let values: Vec<&[u8]> = self.records.values().map(|(_, value)| &**value).collect();
         let parameters: [&(dyn ToSql + Sync); 6] =
             [&owners, &collections, &keys, &long_keys, &versions, &values];
-        transaction.execute(RECORDS, &parameters).await.map(drop)
+        transaction.execute(&[RECORDS, end].concat(), &parameters).await.map(drop)
     }
 
-    async fn put_entries(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
+    async fn put_entries(&self, transaction: &Transaction<'_>, end: &str) -> Result<(), Error> {
         let owners: Vec<&[u8]> = self.entries.keys().map(|(owner, _)| &**owner).collect();
         let ids: Vec<i64> = self.entries.keys().map(|(_, id)| *id).collect();
         let values: Vec<&[u8]> = self.entries.values().map(|entry| &*entry.value).collect();
         let contacts: Vec<Option<&[u8]>> =
             self.entries.values().map(|entry| entry.contact.as_deref().map(str::as_bytes)).collect();
-        transaction.execute(ENTRIES, &[&owners, &ids, &values, &contacts]).await.map(drop)
+        transaction.execute(&[ENTRIES, end].concat(), &[&owners, &ids, &values, &contacts]).await.map(drop)
     }
 }

@@ -81,6 +81,11 @@ impl Live {
         Self { client, statements: HashMap::new(), driver, is_warned }
     }
 
+    /// True if this connection has prepared the statement.
+    pub(super) fn has_prepared(&self, sql: &'static str) -> bool {
+        self.statements.contains_key(sql)
+    }
+
     /// Closes the connection. The server learns of it, unless it does not answer. So an unfinished transaction ends,
     /// and releases its locks.
     async fn end(self) {

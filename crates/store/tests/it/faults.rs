@@ -360,7 +360,7 @@ fn database_password_can_change_at_runtime() {
 
 /// The number of requests does not grow with the number of rows, so the time depends mainly on the connection.
 #[test]
-fn restore_needs_few_requests() {
+fn restore_and_export_need_few_requests() {
     let Some(server) = Server::shared() else { return };
     let proxy = Proxy::before(server.address());
     let postgres = Postgres::open(&proxy.config(&server.config(), server.address())).unwrap();
@@ -374,4 +374,11 @@ fn restore_needs_few_requests() {
     let asked = proxy.questions.load(Ordering::Relaxed) - before;
     assert!(asked < 50, "{asked}");
     assert_eq!(backend.reader().query(&user("u99@example.org"), &[Query::Tail]), [Rows::Tail(LogId(1_000))]);
+
+    // The portion is written again, as after a lost answer.
+    backend.restore((0..10_000).map(row).collect()).unwrap();
+    let before = proxy.questions.load(Ordering::Relaxed);
+    let exported = stentor_store::export(&*backend.reader(), None, &mut std::io::sink()).unwrap();
+    let asked = proxy.questions.load(Ordering::Relaxed) - before;
+    assert!(exported.rows == 10_100 && asked < 20, "{} rows in {asked} requests", exported.rows);
 }

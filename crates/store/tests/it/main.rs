@@ -14,6 +14,7 @@ mod export;
 mod faults;
 mod golden;
 mod kill;
+mod lanes;
 mod log;
 mod members;
 mod migrations;

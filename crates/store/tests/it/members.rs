@@ -1,6 +1,7 @@
 //! A store that several members share, and short functions for requests to it.
 
 use crate::engines::{append, set, user};
+use std::cell::Cell;
 use stentor_engine::{
     Batch, CommitError, Epoch, Key, MemberId, MemberInfo, Query, RegisterReply, RegisterRequest, Rows, Slot,
     Table, TableChange, WriteSet,
@@ -12,6 +13,11 @@ pub(crate) struct Bench {
     pub(crate) name: &'static str,
     pub(crate) shared: Box<dyn Shared>,
     pub(crate) other: Box<dyn Shared>,
+}
+
+thread_local! {
+    /// The number of the lane that [`Bench::lane`] opens.
+    pub(crate) static LANE: Cell<u16> = const { Cell::new(0) };
 }
 
 impl Bench {
@@ -51,7 +57,7 @@ impl Bench {
     }
 
     pub(crate) fn lane(&self, member: MemberId) -> Lane {
-        Lane { backend: self.shared.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 }
+        Lane { backend: self.shared.backend(LaneId { member, lane: LANE.get() }).unwrap(), number: 0 }
     }
 
     /// Joins a member that owns every slot in epoch 1.

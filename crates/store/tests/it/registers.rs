@@ -49,6 +49,20 @@ fn on_postgres() {
     Server::shared().into_iter().for_each(on);
 }
 
+/// The last lane of a member is as safe as the first.
+#[test]
+fn in_another_lane() {
+    LANE.set(stentor_store::limits::LANES_MAX - 1);
+    suite();
+    let Some(server) = Server::shared() else { return };
+    for run in [once, gaps, fencing, epochs] {
+        let postgres = Postgres::open(&server.config()).unwrap();
+        run(&mut Bench { name: "postgres", shared: Box::new(postgres.clone()), other: Box::new(postgres) });
+    }
+    // Tests may share a thread.
+    LANE.set(0);
+}
+
 #[test]
 fn through_a_connection_pool() {
     Server::pool().iter().for_each(on);

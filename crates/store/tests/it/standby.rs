@@ -170,3 +170,33 @@ fn standby_without_the_opening_stops_the_lane() {
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 11)]).len(), 1);
     assert!(matches!(lane.backend.failure(), Some(Failure::WentBack(_))), "{:?}", lane.backend.failure());
 }
+
+/// The lane that lost a batch may stay idle. No other lane writes behind the gap.
+#[test]
+fn loss_in_one_lane_stops_the_others() {
+    let Some(mut pair) = Pair::start() else { return };
+    let mut postgres = Postgres::open(&pair.config()).unwrap();
+    let alone = Postgres::open(&PostgresConfig { schema: "alone".to_owned(), ..pair.config() }).unwrap();
+    let member = join(&mut postgres, "one");
+    let firsts = [alone.alone().unwrap(), postgres.backend(LaneId { member, lane: 0 }).unwrap()];
+    let mut servers = firsts
+        .map(|first| [first.further_lanes().remove(0), first].map(|backend| Lane { backend, number: 0 }));
+    for [_, first] in &mut servers {
+        assert_eq!(first.commit(vec![entry(&romeo(), 1, 1)]), []);
+    }
+    pair.part();
+    for [second, first] in &mut servers {
+        assert_eq!(second.commit(vec![entry(&romeo(), 1, 2)]), []);
+        assert_eq!(first.backend.failure(), None);
+    }
+    pair.take_over();
+    for [_, first] in &mut servers {
+        assert_eq!(first.commit(vec![entry(&romeo(), 1, 3)]).len(), 1);
+        assert!(
+            matches!(first.backend.failure(), Some(Failure::WentBack(_))),
+            "{:?}",
+            first.backend.failure()
+        );
+        assert_eq!(first.tail(&romeo()), 1);
+    }
+}

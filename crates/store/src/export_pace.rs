@@ -1,0 +1,84 @@
+//! Makes an export rest while the store has other work, so that it leaves most of a core and of the disk to that work.
+
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// The work between two rests.
+const WORK_TIME: Duration = Duration::from_millis(2);
+/// The rest as a multiple of the work. It is not more, because a database cannot vacuum while the export lasts.
+const REST_FACTOR: u32 = 2;
+/// The longest rest. After a longer wait for the store, there is nothing to make up for.
+const REST_MAX: Duration = Duration::from_millis(50);
+/// How long the store counts as busy after a batch.
+const BUSY_TIME: Duration = Duration::from_millis(500);
+
+/// The output of an export. The time between its writes is the export's work.
+pub(crate) struct Paced<'a> {
+    to: &'a mut dyn Write,
+    /// The number of finished batches. On an engine whose commits wait for the export it stands still, so the export
+    /// does not rest.
+    batches: &'a AtomicU64,
+    pace: Pace,
+    resumed: Instant,
+}
+
+#[derive(Debug)]
+struct Pace {
+    batches: u64,
+    busy_until: Instant,
+    worked: Duration,
+}
+
+impl Pace {
+    /// The rest after some more work.
+    fn rest(&mut self, worked: Duration, batches: u64, now: Instant) -> Option<Duration> {
+        if std::mem::replace(&mut self.batches, batches) != batches {
+            self.busy_until = now + BUSY_TIME;
+        }
+        self.worked = if now < self.busy_until { self.worked + worked } else { Duration::ZERO };
+        (self.worked >= WORK_TIME).then(|| (std::mem::take(&mut self.worked) * REST_FACTOR).min(REST_MAX))
+    }
+}
+
+impl<'a> Paced<'a> {
+    pub(crate) fn new(to: &'a mut dyn Write, batches: &'a AtomicU64) -> Self {
+        let now = Instant::now();
+        let pace = Pace { batches: batches.load(Ordering::Relaxed), busy_until: now, worked: Duration::ZERO };
+        Self { to, batches, pace, resumed: now }
+    }
+}
+
+impl Write for Paced<'_> {
+    #[expect(clippy::disallowed_methods, reason = "an export blocks, and is not for an arbiter")]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let now = Instant::now();
+        if let Some(rest) = self.pace.rest(now - self.resumed, self.batches.load(Ordering::Relaxed), now) {
+            std::thread::sleep(rest);
+        }
+        let written = self.to.write(bytes);
+        self.resumed = Instant::now();
+        written
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn export_rests_only_beside_writes() {
+        let (start, step) = (Instant::now(), Duration::from_millis(1));
+        let mut pace = Pace { batches: 7, busy_until: start, worked: Duration::ZERO };
+        let mut rests = |steps: std::ops::Range<u32>, batches: fn(u32) -> u64| {
+            steps.filter_map(|at| pace.rest(step, batches(at), start + step * at)).sum::<Duration>()
+        };
+        assert_eq!(rests(0..1_000, |_| 7), Duration::ZERO);
+        assert_eq!(rests(1_000..2_000, |at| u64::from(at / 100)), step * 2_000);
+        assert_eq!(rests(3_000..4_000, |_| 19), Duration::ZERO);
+    }
+}

@@ -1,0 +1,143 @@
+//! Decides when a small batch waits for more sets. A commit in a database costs several times as much as one more row
+//! in it. So under steady traffic, batches begin at intervals. Nothing waits if it would gain nothing:
+//!
+//! - while there are few writes, so that a lone message leaves at once;
+//! - while the waiting brings no further sets. Then the writers wait for their own results, as an import does.
+
+use std::time::{Duration, Instant};
+
+/// Sets with which a batch is large enough. The cost of the commit itself is then a small part.
+const ENOUGH: usize = 32;
+/// The number of intervals over which sets are counted.
+const WINDOW_INTERVALS: u32 = 16;
+/// The sets in such a window from which traffic is steady: one and a half for each interval.
+const STEADY_SETS: usize = 24;
+/// Waits in a row whose second half brought no set, after which the waiting is suspended.
+const FRUITLESS_MAX: u32 = 8;
+/// The first and the longest suspension. Each is twice as long as the last one, until a wait brings a set again.
+const SUSPENSION: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Gathering {
+    interval: Duration,
+    /// The beginning of the current window, its sets, and those of the window before.
+    window: (Instant, usize, usize),
+    /// Since when the next batch has waited.
+    since: Option<Instant>,
+    fruitless: u32,
+    suspended_until: Instant,
+    suspension: Duration,
+}
+
+impl Gathering {
+    /// An interval of zero turns the waiting off.
+    pub(super) fn new(interval: Duration, now: Instant) -> Self {
+        let (window, suspension) = ((now, 0, 0), SUSPENSION.0);
+        Self { interval, window, since: None, fruitless: 0, suspended_until: now, suspension }
+    }
+
+    /// Counts new sets.
+    pub(super) fn arrived(&mut self, sets: usize, now: Instant) {
+        let (length, (begin, current, _)) = (self.interval * WINDOW_INTERVALS, self.window);
+        if now >= begin + length {
+            self.window = (now, 0, if now < begin + length * 2 { current } else { 0 });
+        }
+        self.window.1 += sets;
+    }
+
+    /// For how many sets the next batch waits, and until when at most. `None` if it does not wait. `last` is the
+    /// beginning of the batch before it.
+    pub(super) fn due(&mut self, last: Instant, now: Instant) -> Option<(usize, Instant)> {
+        let at = last + self.interval;
+        if now >= at || self.window.2 < STEADY_SETS || now < self.suspended_until {
+            return None;
+        }
+        self.since.get_or_insert(now);
+        Some((ENOUGH, at))
+    }
+
+    /// A batch begins. `joined` tells when the last set arrived during a wait.
+    pub(super) fn began(&mut self, now: Instant, joined: impl FnOnce() -> Option<Instant>) {
+        let Some(since) = self.since.take().filter(|since| *since < now) else { return };
+        if joined().is_some_and(|joined| joined >= since + (now - since) / 2) {
+            (self.fruitless, self.suspension) = (0, SUSPENSION.0);
+            return;
+        }
+        self.fruitless += 1;
+        if self.fruitless == FRUITLESS_MAX {
+            self.suspended_until = now + self.suspension;
+            (self.fruitless, self.suspension) = (0, (self.suspension * 2).min(SUSPENSION.1));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cmp::Reverse;
+    use std::collections::BinaryHeap;
+
+    const INTERVAL: Duration = Duration::from_millis(15);
+    const COMMIT: Duration = Duration::from_millis(1);
+    const TRIAL: Duration = Duration::from_secs(60);
+
+    /// Runs one lane on a virtual clock. Each of the `writes` is a time, and the number of sets that follow it, each
+    /// once the one before is committed. Returns the numbers of batches, of sets, and of batches that waited.
+    fn run(interval: Duration, writes: impl Iterator<Item = (Duration, u32)>) -> (usize, usize, usize) {
+        let start = Instant::now();
+        let mut coming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
+        let mut gathering = Gathering::new(interval, start);
+        let (mut now, mut last, mut counts) = (start, start, (0, 0, 0));
+        while let Some(Reverse((first, _))) = coming.peek().filter(|_| now < start + TRIAL) {
+            now = now.max(*first);
+            gathering.arrived(0, now);
+            let (enough, end) = gathering.due(last, now).unwrap_or((usize::MAX, now));
+            let mut batch = Vec::new();
+            while batch.len() < enough && coming.peek().is_some_and(|Reverse((at, _))| *at <= end) {
+                batch.extend(coming.pop().map(|Reverse(write)| write));
+            }
+            let joined = batch.last().map(|(at, _)| *at).unwrap();
+            last = if batch.len() < enough { end } else { joined.max(now) };
+            gathering.arrived(batch.len(), last);
+            gathering.began(last, || Some(joined).filter(|joined| *joined > now));
+            counts = (counts.0 + 1, counts.1 + batch.len(), counts.2 + usize::from(last > now));
+            now = last + COMMIT;
+            let following = batch.iter().filter_map(|(_, more)| more.checked_sub(1));
+            coming.extend(following.map(|more| Reverse((now + COMMIT / 10, more))));
+        }
+        counts
+    }
+
+    /// Messages at this rate. Each has a set of its sender, and then one of its recipient.
+    fn messages(rate: u32) -> impl Iterator<Item = (Duration, u32)> {
+        (0..rate * 50).map(move |number| (Duration::from_secs(1) * number / rate, 1))
+    }
+
+    #[test]
+    fn steady_messages_share_their_commits() {
+        assert_eq!(run(Duration::ZERO, messages(200)), (20_000, 20_000, 0));
+        let (batches, sets, _) = run(INTERVAL, messages(200));
+        assert!(sets == 20_000 && batches < 3_500, "{batches} commits for 10,000 messages");
+    }
+
+    #[test]
+    fn lone_messages_do_not_wait() {
+        for rate in [1, 10, 40] {
+            assert_eq!(run(INTERVAL, messages(rate)).2, 0, "{rate} a second");
+        }
+    }
+
+    #[test]
+    fn writers_that_await_their_results_hardly_wait() {
+        for writers in [1, 16] {
+            let endless = || (0..writers).map(|_| (Duration::ZERO, u32::MAX));
+            let (unhindered, (batches, _, waits)) =
+                (run(Duration::ZERO, endless()).0, run(INTERVAL, endless()));
+            assert!(
+                waits < 100 && batches * 100 > unhindered * 97,
+                "{writers}: {batches} of {unhindered}, {waits}"
+            );
+        }
+    }
+}

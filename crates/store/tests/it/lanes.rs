@@ -1,0 +1,197 @@
+//! A server with several lanes.
+
+use crate::engines::*;
+use crate::members::{Lane, entry, romeo};
+use crate::postgres::{Server, Sql, until};
+use std::collections::HashMap;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use stentor_engine::limits::BATCH_SETS_MAX;
+use stentor_engine::{Batch, CommitError, Key, WriteSet};
+use stentor_store::postgres::{Postgres, PostgresConfig};
+use stentor_store::{
+    Backend, Committed, Completion, Failure, Fault, MemoryBackend, OwnedRow, Reader, Refusal, Store,
+};
+
+struct Results(Sender<Committed>);
+
+impl Completion for Results {
+    fn committed(&self, results: Vec<Committed>) {
+        results.into_iter().for_each(|result| self.0.send(result).unwrap());
+    }
+    fn room(&self) {}
+}
+
+fn open(backend: Box<dyn Backend>) -> (Store, Receiver<Committed>) {
+    let (store, (results, heard)) = (Store::over(backend).unwrap(), channel());
+    store.register(0, Arc::new(Results(results)));
+    (store, heard)
+}
+
+fn write(store: &Store, owner: &Key, ticket: u64) {
+    store.write(0, WriteSet { ticket, ..entry(owner, 1, ticket) }).unwrap();
+}
+
+fn next(heard: &Receiver<Committed>) -> (Key, u64, Result<(), CommitError>) {
+    let Committed { owner, ticket, result, .. } = heard.recv_timeout(Duration::from_secs(60)).unwrap();
+    (owner, ticket, result)
+}
+
+fn users(count: usize) -> Vec<Key> {
+    (0..count).map(|number| user(&format!("u{number}@example.org"))).collect()
+}
+
+/// A lock on one owner's row stands for a long statement.
+#[test]
+fn slow_batch_holds_up_only_its_slots() {
+    let Some(server) = Server::shared() else { return };
+    let config = server.config();
+    let (store, heard) = open(Postgres::open(&config).unwrap().alone().unwrap());
+    let juliet = user("juliet@example.org");
+    write(&store, &romeo(), 1);
+    assert_eq!(next(&heard), (romeo(), 1, Ok(())));
+    let sql = Sql::new(&server.url);
+    sql.run(&format!("SET search_path TO \"{}\"; BEGIN; SELECT 1 FROM owners FOR UPDATE", config.schema));
+    write(&store, &romeo(), 2);
+    let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted \
+                   AND transactionid::text::bigint = pg_current_xact_id()::text::bigint";
+    until("the batch waits", || sql.number(waiting) == 1);
+    write(&store, &romeo(), 3);
+    for ticket in 1..=3 {
+        write(&store, &juliet, ticket);
+        assert_eq!(next(&heard), (juliet.clone(), ticket, Ok(())));
+    }
+    sql.run("COMMIT");
+    assert_eq!([next(&heard), next(&heard)], [(romeo(), 2, Ok(())), (romeo(), 3, Ok(()))]);
+    assert_eq!(sql.number("SELECT count(*) FROM lanes WHERE number > 0"), 2);
+    store.close();
+}
+
+/// An entry that overtook an earlier one would make the store refuse that one.
+#[test]
+fn owners_keep_their_order_across_lanes() {
+    let Some(server) = Server::shared() else { return };
+    let config = server.config();
+    let (store, heard) = open(Postgres::open(&config).unwrap().alone().unwrap());
+    let owners = users(700);
+    for ticket in 1..=6 {
+        owners.iter().for_each(|owner| write(&store, owner, ticket));
+    }
+    store.close();
+    let mut tickets = HashMap::new();
+    for Committed { owner, ticket, result, .. } in heard.try_iter() {
+        assert_eq!((tickets.insert(owner, ticket).unwrap_or(0) + 1, result), (ticket, Ok(())));
+    }
+    assert!(tickets.len() == 700 && tickets.values().all(|last| *last == 6));
+    let stored = Sql::new(&server.url).number(&format!("SELECT count(*) FROM \"{}\".log", config.schema));
+    assert_eq!(stored, 4_200);
+}
+
+#[test]
+fn new_server_fences_every_lane() {
+    let Some(server) = Server::shared() else { return };
+    let postgres = Postgres::open(&PostgresConfig { lanes: 3, ..server.config() }).unwrap();
+    let lane = |backend| Lane { backend, number: 0 };
+    let mut lanes: Vec<Lane> = postgres.alone().unwrap().further_lanes().into_iter().map(lane).collect();
+    assert_eq!(lanes.len(), 2);
+    assert_eq!(lanes[0].commit(vec![entry(&romeo(), 1, 1)]), []);
+    let mut heir = lane(postgres.alone().unwrap().further_lanes().remove(0));
+    for lane in &mut lanes {
+        assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
+    }
+    assert_eq!(heir.commit(vec![entry(&romeo(), 1, 2)]), []);
+}
+
+/// Two lanes in memory. A batch reports its lane and size, and then waits for the gate of its lane.
+#[derive(Clone)]
+struct Gated {
+    lane: usize,
+    memory: MemoryBackend,
+    gates: Arc<[Mutex<()>; 2]>,
+    begun: Sender<(usize, usize)>,
+    can_connect: bool,
+    gather_time: Duration,
+}
+
+fn gated(can_connect: bool, gather_time: Duration) -> (Gated, Receiver<(usize, usize)>) {
+    let ((begun, begins), memory) = (channel(), MemoryBackend::new());
+    (Gated { lane: 0, memory, gates: Arc::default(), begun, can_connect, gather_time }, begins)
+}
+
+impl Backend for Gated {
+    fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+        self.begun.send((self.lane, batch.sets.len())).unwrap();
+        drop(self.gates[self.lane].lock());
+        self.memory.commit(batch)
+    }
+    fn reader(&self) -> Box<dyn Reader> {
+        self.memory.reader()
+    }
+    fn failure(&self) -> Option<Failure> {
+        None
+    }
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
+        self.begun.send((self.lane, rows.len())).unwrap();
+        self.memory.restore(rows)
+    }
+    fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
+        vec![Box::new(Self { lane: 1, ..self.clone() })]
+    }
+    fn connect(&mut self) -> Result<(), Fault> {
+        self.begun.send((self.lane, 0)).unwrap();
+        self.can_connect.then_some(()).ok_or(Fault::Engine("too many clients".to_owned()))
+    }
+    fn gather_time(&self) -> Duration {
+        self.gather_time
+    }
+}
+
+#[test]
+fn lane_without_a_connection_gets_no_batch() {
+    let (backend, begins) = gated(false, Duration::ZERO);
+    let (gates, (store, heard)) = (Arc::clone(&backend.gates), open(Box::new(backend)));
+    let gate = gates[0].lock();
+    write(&store, &romeo(), 1);
+    assert_eq!(begins.recv(), Ok((0, 1)));
+    users(BATCH_SETS_MAX).iter().for_each(|owner| write(&store, owner, 1));
+    assert_eq!(begins.recv(), Ok((1, 0)), "it tries to connect");
+    drop(gate);
+    store.close();
+    assert_eq!(begins.try_iter().collect::<Vec<_>>(), [(0, BATCH_SETS_MAX)]);
+    assert_eq!(heard.try_iter().filter(|set| set.result.is_ok()).count(), BATCH_SETS_MAX + 1);
+}
+
+/// Even with a long time for gathering, a write without steady traffic does not wait, and needs no second lane.
+#[test]
+fn lone_writes_use_the_first_lane_at_once() {
+    let (backend, begins) = gated(true, Duration::from_secs(3_600));
+    let (store, heard) = open(Box::new(backend));
+    for ticket in 1..=5 {
+        write(&store, &romeo(), ticket);
+        assert_eq!(next(&heard), (romeo(), ticket, Ok(())));
+    }
+    store.close();
+    assert_eq!(begins.try_iter().collect::<Vec<_>>(), [(0, 1); 5]);
+}
+
+#[test]
+fn restore_uses_every_lane_in_large_portions() {
+    let mut source = MemoryBackend::new();
+    let sets =
+        users(100).iter().map(|owner| set(owner, (1..=99).map(|id| append(id, "x")).collect())).collect();
+    assert_eq!(source.commit(&Batch { number: 1, sets }), []);
+    let exported = |backend: &dyn Backend| {
+        let mut text = Vec::new();
+        stentor_store::export(&*backend.reader(), None, &mut text).unwrap();
+        text
+    };
+    let ((mut backend, begins), text) = (gated(true, Duration::ZERO), exported(&source));
+    assert_eq!(stentor_store::restore(&mut backend, &text[..]).unwrap().rows, 10_000);
+    let portions: Vec<_> = begins.try_iter().filter(|(_, rows)| *rows > 0).collect();
+    assert!(
+        portions.len() <= 4 && [0, 1].iter().all(|lane| portions.iter().any(|(by, _)| by == lane)),
+        "{portions:?}"
+    );
+    assert!(exported(&backend) == text);
+}
