@@ -235,7 +235,7 @@ impl RemoteDomain {
         let is_component = component.is_some();
         let has_contacts = component.is_some_and(|it| it.rights.presence == Watched::Contacts);
         self.links.entry(from.clone()).or_default();
-        self.note_watcher(&from, &stanza);
+        self.note_watcher(&from, &stanza, effects);
         let link = self.links.entry(from).or_default();
         let item = link.item(stanza, None, now.unix);
         let (refused, why) = match &link.state {

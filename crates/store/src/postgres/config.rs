@@ -2,12 +2,13 @@
 
 use super::dial::Place;
 use crate::limits::LANES_MAX;
+use crate::readers::Reading;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -41,6 +42,8 @@ pub struct PostgresConfig {
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
     pub patience: Duration,
+    /// The number of [readers](Reading::readers). `None`: it follows from the number of cores.
+    pub readers: Option<usize>,
 }
 
 impl PostgresConfig {
@@ -61,14 +64,25 @@ impl PostgresConfig {
             lanes: Self::LANES,
             gather_time: Self::GATHER_TIME,
             patience: Duration::from_secs(120),
+            readers: None,
         }
     }
 }
 
 impl fmt::Debug for PostgresConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { url, password: _, password_file, is_tls, ca_file, schema, lanes, gather_time, patience } =
-            self;
+        let Self {
+            url,
+            password: _,
+            password_file,
+            is_tls,
+            ca_file,
+            schema,
+            lanes,
+            gather_time,
+            patience,
+            readers,
+        } = self;
         let place = url.rsplit_once('@').map_or(&**url, |(_, place)| place);
         f.debug_struct("PostgresConfig")
             .field("place", &place)
@@ -79,6 +93,7 @@ impl fmt::Debug for PostgresConfig {
             .field("lanes", lanes)
             .field("gather_time", gather_time)
             .field("patience", patience)
+            .field("readers", readers)
             .finish_non_exhaustive()
     }
 }
@@ -145,6 +160,9 @@ pub(super) struct Target {
     pub(super) answer_time: Duration,
     /// The hosts, for messages.
     pub(super) place: String,
+    pub(super) reading: Reading,
+    /// Counts the statements of all lanes and readers.
+    pub(super) statements: Arc<AtomicU64>,
 }
 
 /// The longest time for a statement. Also the longest time for which another one can hold a lock.
@@ -194,6 +212,11 @@ impl Target {
             gather_time: config.gather_time,
             patience: config.patience,
             answer_time: ANSWER_TIME_MAX,
+            reading: Reading {
+                readers: config.readers.unwrap_or_else(|| Reading::default().readers),
+                is_batched: true,
+            },
+            statements: Arc::default(),
             place: hosts(&parsed).iter().map(shown).collect::<Vec<_>>().join(", "),
         })
     }
