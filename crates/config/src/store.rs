@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use stentor_store::Engine;
+use stentor_store::limits::LANES_MAX;
 
 use super::Config;
 use super::rule::{File, Integer, OneOf, Optional};
@@ -53,6 +54,10 @@ pub struct StoreConfig {
     pub password_file: Option<PathBuf>,
     /// How the connections are protected.
     pub tls: StoreTls,
+    /// The most connections to PostgreSQL that commit at the same time.
+    pub lanes: u64,
+    /// Milliseconds from one small commit to the next, while traffic is steady.
+    pub gather_milliseconds: u64,
     /// PEM file of the authorities for the database's certificate. `None`: those of the system.
     pub authority: Option<PathBuf>,
     /// The connections to PostgreSQL for logins and other lookups. Zero: it follows from the number of cores.
@@ -70,6 +75,8 @@ impl Default for StoreConfig {
             url: None,
             password_file: None,
             tls: StoreTls::default(),
+            lanes: 4,
+            gather_milliseconds: 15,
             authority: None,
             readers: 0,
         }
@@ -111,6 +118,20 @@ impl Component for StoreConfig {
             "readers",
             &At(|config: &mut Self| &mut config.readers, Integer { min: 0, max: 256, unit: "connections" }),
         ),
+        restart(
+            "lanes",
+            &At(
+                |config: &mut Self| &mut config.lanes,
+                Integer { min: 1, max: LANES_MAX as u64, unit: "connections" },
+            ),
+        ),
+        restart(
+            "gather_milliseconds",
+            &At(
+                |config: &mut Self| &mut config.gather_milliseconds,
+                Integer { min: 0, max: 100, unit: "milliseconds" },
+            ),
+        ),
     ];
 }
 
@@ -126,7 +147,7 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     if store.tls == StoreTls::Off && store.authority.is_some() {
         reader.at(root, &["store", "authority"], "has no effect with tls = \"off\"", "only one of the two");
     }
-    for key in ["url", "password_file", "tls", "authority", "readers"] {
+    for key in ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"] {
         if !is_shared && root.node(&["store", key]).is_some() {
             let what = format!("has no effect with the engine {engine:?}");
             reader.at(root, &["store", key], &what, "with engine = \"postgres\"");

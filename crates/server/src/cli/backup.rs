@@ -3,12 +3,14 @@
 use std::fmt::Display;
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_config::Config;
 use stentor_store::Store;
 
 use super::accounts::unexpected;
 use super::output::{Failure, FailureKind, Output};
+use super::progress::{Counted, Progress};
 use super::{ConfigSource, connect, restore};
 use crate::control::{BackupReport, ControlClient, ControlErrorKind, ControlRequest, ControlResponse};
 
@@ -16,20 +18,28 @@ use crate::control::{BackupReport, ControlClient, ControlErrorKind, ControlReque
 pub(super) fn run(source: &ConfigSource, path: &Path, output: &Output) -> Result<(), Failure> {
     let origin = origin(source, output)?;
     if path == Path::new("-") {
-        return print(origin);
+        let count = AtomicU64::new(0);
+        return with_progress(output, &|| count.load(Ordering::Relaxed), || print(origin, &count));
     }
     // The server may run in another folder, so the path must be absolute.
     let path = std::path::absolute(path)?;
-    let report = match origin {
-        Origin::Server(client) => by_server(client, path)?,
+    let size = || path.metadata().map_or(0, |file| file.len());
+    let report = with_progress(output, &size, || match origin {
+        Origin::Server(client) => by_server(client, path.clone()),
         Origin::Store(config) => by_store(&config, |store| {
-            crate::operations::write_backup(store, path)
+            crate::operations::write_backup(store, path.clone())
                 .map_err(|error| Failure::new(error.kind, error.message))
-        })?,
-    };
+        }),
+    })?;
     output.print(&report, |report| {
         vec![format!("{}: {} rows, {} bytes", report.path.display(), report.rows, report.bytes)]
     })
+}
+
+/// Shows the progress only on a terminal, because cron mails whatever a nightly backup prints.
+fn with_progress<T>(output: &Output, bytes: &(dyn Fn() -> u64 + Sync), work: impl FnOnce() -> T) -> T {
+    let progress = Progress { verb: "written", bytes, total: None };
+    if io::stderr().is_terminal() { progress.show(output, work) } else { work() }
 }
 
 /// Who reads the data.
@@ -49,9 +59,9 @@ fn origin(source: &ConfigSource, output: &Output) -> Result<Origin, Failure> {
 }
 
 /// Writes a backup to the standard output. It is a failure if the reader does not take all of it.
-fn print(origin: Origin) -> Result<(), Failure> {
-    let mut out = io::stdout().lock();
-    if out.is_terminal() {
+fn print(origin: Origin, count: &AtomicU64) -> Result<(), Failure> {
+    let mut out = Counted(io::stdout().lock(), count);
+    if out.0.is_terminal() {
         let message =
             "a backup has secrets, and is not written to a terminal: pipe it to a program, or name a file";
         return Err(Failure::of(FailureKind::Usage, message));

@@ -6,9 +6,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use stentor_config::{Listener, settings_digest};
+use stentor_store::postgres::Connections;
 
 use super::output::{Failure, Output};
 use super::source::ConfigSource;
+use crate::control::ControlErrorKind;
+use crate::wiring;
 
 /// Prints every mistake of the configuration. It fails if one of them prevents a start.
 pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure> {
@@ -36,6 +39,27 @@ pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure>
         }
         lines
     })
+}
+
+/// `stentor check database`. It is a command of its own, because `stentor check` uses no network.
+pub(super) fn database(source: &ConfigSource, output: &Output) -> Result<(), Failure> {
+    let config = source.read()?.config;
+    if config.store.embedded().is_some() {
+        return Err(Failure::new(
+            ControlErrorKind::Refused,
+            "this server uses no database: store.engine is not \"postgres\"",
+        ));
+    }
+    let unavailable = |error: String| Failure::new(ControlErrorKind::Unavailable, format!("store: {error}"));
+    let database = wiring::database(&config).map_err(|error| unavailable(error.to_string()))?;
+    let member = config.cluster.as_ref().map(|member| member.name.as_str());
+    let connections = Connections::of(&database, member).map_err(|error| unavailable(error.to_string()))?;
+    if !connections.are_enough() {
+        return Err(Failure::new(ControlErrorKind::Refused, connections.to_string()));
+    }
+    let Connections { each, servers, allowed, .. } = connections;
+    let data = serde_json::json!({ "servers": servers, "each": each, "needed": connections.needed(), "allowed": allowed });
+    output.print(&data, |_| vec![connections.to_string()])
 }
 
 /// Says what is open, and to whom.

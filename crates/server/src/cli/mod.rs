@@ -14,6 +14,7 @@ mod manual;
 mod members;
 mod output;
 mod password;
+mod progress;
 mod proxy;
 mod restore;
 mod rooms;
@@ -81,6 +82,7 @@ fn run(arguments: Arguments, output: &Output) -> Result<(), Failure> {
         Command::Serve => run_server(source, output),
         Command::Init(init) => init::run(&init, config.as_deref(), output),
         Command::Check { what: None } => check::run(&source, output),
+        Command::Check { what: Some(CheckCommand::Database) } => check::database(&source, output),
         Command::Check { what: Some(CheckCommand::Push { jid }) } => {
             devices::check_push(&mut connect(&source, output)?, jid, output)
         }

@@ -114,6 +114,14 @@ impl Output {
         );
     }
 
+    /// Prints how far a long command is.
+    pub(super) fn progress(&self, text: &str) {
+        match self.is_json {
+            true => tell([serde_json::json!({ "progress": text }).to_string()]),
+            false => tell([format!("stentor: {text}")]),
+        }
+    }
+
     /// Prints why a command failed, and returns the exit code.
     pub(super) fn failure(&self, failure: &Failure) -> ExitCode {
         if self.is_json {

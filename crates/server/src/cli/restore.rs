@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_config::Config;
 use stentor_engine::MemberId;
@@ -16,6 +17,7 @@ use stentor_store::{Backend, Having, ImportError, Imported, LaneId, Secret, Shar
 
 use super::files::failure;
 use super::output::{Failure, Output};
+use super::progress::{Counted, Progress};
 use crate::control::{ControlClient, ControlErrorKind};
 use crate::wiring;
 
@@ -35,17 +37,23 @@ pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), F
         true => Box::new(std::io::stdin()),
         false => Box::new(File::open(path).map_err(|error| failure(path, &error))?),
     };
-    let input = BufReader::new(TextReader::new(file));
+    let count = AtomicU64::new(0);
+    let total = path.metadata().ok().filter(|_| path != Path::new("-")).map(|file| file.len());
+    let progress = Progress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
+    let input = BufReader::new(TextReader::new(Counted(file, &count)));
     let (place, imported) = match config.store.embedded() {
         Some(store) => {
             if let Some(parent) = config.store.path.parent() {
                 std::fs::create_dir_all(parent)?;
             }
-            let imported = stentor_store::import(&store, input);
+            let imported = progress.show(output, || stentor_store::import(&store, input));
             give_to_owner(&config.store.path, &config.data)?;
             (config.store.path.display().to_string(), imported)
         }
-        None => (config.store.url.clone().unwrap_or_default(), restore_shared(config, input)?),
+        None => (
+            config.store.url.clone().unwrap_or_default(),
+            progress.show(output, || restore_shared(config, input))?,
+        ),
     };
     let is_partly_there = config.store.embedded().is_none();
     let summary = imported.map_err(|error| not_imported(error, path, &place, is_partly_there))?;

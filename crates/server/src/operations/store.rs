@@ -1,13 +1,16 @@
 //! Backups as files: exports of the store that only their owner can read.
 
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 use stentor_store::Store;
 
 use crate::control::{BackupReport, ControlError, ControlErrorKind};
+
+/// Bytes after which the file is synced. The commits of the store would wait behind one long sync at the end.
+const UNSYNCED_BYTES_MAX: usize = 1024 * 1024;
 
 /// Writes an export of `store` to a new file. An incomplete file is removed. This function blocks.
 pub(crate) fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, ControlError> {
@@ -41,7 +44,27 @@ pub(crate) fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport,
 }
 
 fn export(store: &Store, file: &mut File) -> Result<(u64, u64), stentor_store::ExportError> {
-    let summary = store.export(file)?;
+    let summary = store.export(&mut Synced { file, unsynced: 0 })?;
     file.sync_all()?;
     Ok((summary.rows, file.metadata()?.len()))
+}
+
+/// A file that is synced in portions.
+struct Synced<'a> {
+    file: &'a mut File,
+    unsynced: usize,
+}
+
+impl Write for Synced<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced >= UNSYNCED_BYTES_MAX {
+            self.file.sync_data()?;
+            self.unsynced = 0;
+        }
+        self.file.write(bytes).inspect(|written| self.unsynced += written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
 }

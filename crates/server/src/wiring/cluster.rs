@@ -13,7 +13,7 @@ use stentor_runtime::Membership;
 use stentor_runtime::cluster::{
     Cluster, ClusterConfig, ClusterHandle, EndingError, Endpoint, JoinError, Joined, TlsMaterial,
 };
-use stentor_store::postgres::{Postgres, PostgresConfig};
+use stentor_store::postgres::{Connections, Postgres, PostgresConfig};
 use stentor_store::{LaneId, Secret, Shared, Store};
 use tokio::sync::oneshot;
 
@@ -56,10 +56,12 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
     let offered = offered_secret(&config.data)?;
     tracing::info!(url = config.store.url, "opening the store");
     let claimed_by = config.cluster.as_ref().map(|member| member.id.clone());
+    let name = config.cluster.as_ref().map(|member| member.name.clone());
     let opened = blocking(move || {
         let postgres = Postgres::open(&database)?;
         claimed_by.map_or(Ok(()), |cluster| postgres.claim(&cluster))?;
         let secret = Secret(postgres.secret(offered)?);
+        warn_of_connections(&database, name.as_deref());
         Ok::<_, ServeError>((postgres, secret))
     });
     let (postgres, secret) = opened.await??;
@@ -77,6 +79,16 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
         Store::over(postgres.backend(lane).map_err(ServeError::Lane)?).map_err(ServeError::from)
     });
     Ok(Ground::new(store.await??, secret, Some(joined)))
+}
+
+/// Warns if the database allows too few connections. The server starts nevertheless, because it opens most of them only
+/// under load.
+fn warn_of_connections(database: &PostgresConfig, member: Option<&str>) {
+    match Connections::of(database, member) {
+        Ok(connections) if connections.are_enough() => {}
+        Ok(connections) => tracing::warn!(reason = %connections, "the database allows too few connections"),
+        Err(error) => tracing::debug!(%error, "could not read the database's limit of connections"),
+    }
 }
 
 /// Runs work that waits for the store on a thread of its own, so that signals are still handled. If a signal ends the
@@ -99,6 +111,8 @@ pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
     let mut database =
         PostgresConfig::new(format!("{}?sslmode={mode}", store.url.as_deref().unwrap_or_default()));
     database.readers = usize::try_from(store.readers).ok().filter(|readers| *readers > 0);
+    database.lanes = u16::try_from(store.lanes).unwrap_or(u16::MAX);
+    database.gather_time = Duration::from_millis(store.gather_milliseconds);
     database.ca_file.clone_from(&store.authority);
     let password = store.password_file.as_deref().map(settings::secret_line).transpose()?;
     database.password = password.map(|password| password.plain.to_string());

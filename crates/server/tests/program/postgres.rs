@@ -233,3 +233,35 @@ fn both_readings_of_the_password_file_work() {
     assert!(Command::new("psql").args([&postgres.url, "-qc", &change]).status().expect("it runs").success());
     backs_up();
 }
+
+/// The database of the tests allows 60 connections, of which 3 are for its administrators.
+#[test]
+fn too_few_connections_are_reported() {
+    let Some(postgres) = Postgres::start() else { return };
+    let folder = with_certificates();
+    let run_with = |arguments: &[&str], readers, name| {
+        let more = [("STENTOR__STORE__READERS", readers), ("STENTOR__CLUSTER__NAME", name)];
+        on(&postgres, folder.path(), arguments, &[MEMBER, &more].concat())
+    };
+    let check = |readers, name| {
+        let checked = run_with(&["check", "database"], readers, name).output().expect("it runs");
+        (
+            checked.status.code(),
+            String::from_utf8_lossy(&[checked.stdout, checked.stderr].concat()).into_owned(),
+        )
+    };
+    let fine =
+        "this server opens up to 15 connections to the database; it allows 57, which is enough for 3\n";
+    assert_eq!(check("4", "a"), (Some(0), fine.to_owned()));
+    let mut server = Server::of(&mut run_with(&["serve"], "40", "a"));
+    let log = format!("{:?}", server.until("ready"));
+    assert!(log.contains("Raise max_connections by at least 12"), "{log}");
+    let (code, told) = check("14", "b");
+    assert_eq!(code, Some(1), "{told}");
+    assert!(
+        told.contains("2 members open up to 60 connections to the database, 30 each, but it allows only 57"),
+        "{told}"
+    );
+    assert!(run(folder.path(), &["stop"]).status.success());
+    assert_eq!(server.end(), Some(0));
+}

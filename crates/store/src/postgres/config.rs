@@ -47,11 +47,6 @@ pub struct PostgresConfig {
 }
 
 impl PostgresConfig {
-    /// The default number of lanes.
-    pub const LANES: u16 = 4;
-    /// The default time between small batches.
-    pub const GATHER_TIME: Duration = Duration::from_millis(15);
-
     /// The default settings.
     pub fn new(url: impl Into<String>) -> Self {
         Self {
@@ -61,8 +56,8 @@ impl PostgresConfig {
             is_tls: None,
             ca_file: None,
             schema: "stentor".to_owned(),
-            lanes: Self::LANES,
-            gather_time: Self::GATHER_TIME,
+            lanes: 4,
+            gather_time: Duration::from_millis(15),
             patience: Duration::from_secs(120),
             readers: None,
         }

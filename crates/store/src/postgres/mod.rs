@@ -9,12 +9,14 @@
 //!   routing table.
 //! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
 //!   fails.
+//! - `siblings.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
 //!   `config.rs`: the address and TLS settings. `trouble.rs`: the errors after which a retry makes sense.
 //!
 //! Every lane, reader and handle has its own connection, which is opened when it is first needed.
 
 mod config;
+mod connections;
 mod dial;
 mod export;
 mod fold;
@@ -34,6 +36,7 @@ mod sweeper;
 mod trouble;
 
 pub use config::{PostgresConfig, PostgresError};
+pub use connections::Connections;
 
 use crate::backend::{Backend, Fault};
 use crate::export_format::Secret;
