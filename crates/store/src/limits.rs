@@ -29,10 +29,13 @@ pub const LOOKUP_ENTRIES_MAX: u32 = 20;
 pub const GATHER_TIME: std::time::Duration = std::time::Duration::from_millis(3);
 /// The readers count as busy after a statement with this many questions, and while a statement is under way.
 pub const GATHER_FROM: usize = 3;
-/// Owners that are read in one go, when those of some slots are selected from all.
-pub const OWNERS_PAGE: usize = 1_024;
 /// The most lanes of a server. The store has a row for each.
 pub const LANES_MAX: u16 = 8;
+/// Owners that get their marks in one commit of a migration. A slow database does this well within the time limit of a
+/// statement.
+pub const MIGRATED_OWNERS_MAX: u32 = 1_000;
+/// The time between two log messages about the progress of a migration.
+pub const PROGRESS_PAUSE: std::time::Duration = std::time::Duration::from_secs(5);
 /// The newest entries of a log that the commit of an erasure deletes itself. Most guests and rooms need no sweeper.
 pub const ERASED_AT_ONCE: usize = 64;
 /// Entries of an erased log that the sweeper deletes in one go. This takes about as long as a small batch.

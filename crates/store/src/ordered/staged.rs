@@ -55,6 +55,7 @@ impl<'a, V: View> Staged<'a, V> {
             Write::Delete { collection, key } => self.remove(Place::Record(collection.0, key)),
             Write::Append(append) => self.append(append)?,
             Write::Amend { id, value } => self.amend(*id, value.as_deref())?,
+            Write::Trim { first, last } => self.trim(*first, *last)?,
             Write::Erase => self.erase()?,
         }
         Ok(())
@@ -93,6 +94,15 @@ impl<'a, V: View> Staged<'a, V> {
         Ok(())
     }
 
+    fn trim(&mut self, first: LogId, last: LogId) -> Result<(), Fault> {
+        let [start, end] = [first, last].map(|id| self.keys.row(Place::Log(id)));
+        let staged =
+            self.changes.range(start..=end).map(|(key, _)| layout::parse(key).map(|(_, place)| place));
+        let staged = staged.filter_map(|place| if let Ok(Place::Log(id)) = place { Some(id) } else { None });
+        staged.collect::<Vec<_>>().into_iter().try_for_each(|id| self.amend(id, None))?;
+        erasure::delete_entries(self.view, &self.keys, (first, last), &mut self.changes, |_| true).map(drop)
+    }
+
     /// Removes the owner's records and newest entries, and puts the floor above the other entries.
     fn erase(&mut self) -> Result<(), Fault> {
         self.changes.values_mut().for_each(|value| *value = None);
@@ -109,10 +119,7 @@ impl<'a, V: View> Staged<'a, V> {
 
     /// Deletes the erased entries from `id` on, so that the floor does not hide a new entry with this id.
     fn lower_floor(&mut self, id: LogId) -> Result<(), Fault> {
-        let below = match self.changes.get(&erasure::floor_key(&self.keys)) {
-            Some(staged) => staged.as_deref().map_or(Ok(LogId(0)), layout::read_id)?,
-            None => erasure::floor(self.view, &self.keys)?,
-        };
+        let below = erasure::staged_floor(self.view, &self.keys, &self.changes)?;
         if id < below {
             erasure::delete_entries(self.view, &self.keys, (id, below), &mut self.changes, |_| true)?;
             erasure::set_floor(&self.keys, id, &mut self.changes);

@@ -21,6 +21,7 @@ mod dial;
 mod export;
 mod fold;
 mod lane;
+mod marks;
 mod migrate;
 mod names;
 mod questions;

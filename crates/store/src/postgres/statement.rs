@@ -59,12 +59,13 @@ const PARTS: &[Part] = &[
     (Group::Appended, "entries", "e", &[IX, OWNER, ID, VALUE, ("contact", "bytea")]),
     (Group::Named, "named", "n", &[IX, OWNER, SLOT, NAME]),
     (Group::Put, "puts", "p", RECORD),
-    (Group::Removed, "removed", "a", &[IX, OWNER, ID]),
+    (Group::Removed, "removed", "a", &[IX, OWNER, ID, ("last", "bigint")]),
     (Group::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
     (Group::Rare, "replaced", "q", RECORD),
     (Group::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
     (Group::Rare, "erased", "x", &[IX, OWNER, FIRST_ID, ("is_kept", "boolean")]),
     (Group::Rare, "guards", "g", &[IX, OWNER, COLLECTION, KEY, VERSION]),
+    (Group::Rare, "accounts", "k", &[IX, OWNER, ("skeleton", "bytea")]),
 ];
 
 static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| Shape::all().map(Shape::render).collect());

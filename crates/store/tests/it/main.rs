@@ -16,6 +16,7 @@ mod golden;
 mod kill;
 mod lanes;
 mod log;
+mod marks_in_postgres;
 mod members;
 mod migrations;
 mod model;
