@@ -29,6 +29,8 @@ pub const LOOKUP_ENTRIES_MAX: u32 = 20;
 pub const GATHER_TIME: std::time::Duration = std::time::Duration::from_millis(3);
 /// The readers count as busy after a statement with this many questions, and while a statement is under way.
 pub const GATHER_FROM: usize = 3;
+/// The most lanes of a server. The store has a row for each.
+pub const LANES_MAX: u16 = 8;
 /// Owners that get their marks in one commit of a migration. A slow database does this well within the time limit of a
 /// statement.
 pub const MIGRATED_OWNERS_MAX: u32 = 1_000;
@@ -39,7 +41,7 @@ pub const ERASED_AT_ONCE: usize = 64;
 /// Entries of an erased log that the sweeper deletes in one go. This takes about as long as a small batch.
 pub const SWEPT_ENTRIES_MAX: usize = 256;
 /// Rows in one commit of a restore.
-pub const RESTORE_ROWS_MAX: usize = 1_024;
+pub const RESTORE_ROWS_MAX: usize = 4_096;
 /// The bytes of their values. Above this, a commit gets no further row. A database can store this many within the
 /// time limit of a statement, even if it is far away.
 pub const RESTORE_BYTES_MAX: usize = 1024 * 1024;
