@@ -97,6 +97,7 @@ fn occupant_notices_nothing_after_an_outage() {
     assert!(scene.sent_away().concat().contains("<ping "));
     scene.sends(A, &format!("<presence type='unavailable' to='{SEAT}'/>"));
     scene.sent_away();
+    scene.arrives(&format!("<presence type='unavailable' from='{SEAT}' to='{A}'/>"));
     scene.passes(3_600);
     assert_eq!(scene.sent_away(), [""; 0]);
 }
@@ -206,4 +207,30 @@ fn quick_return_to_remote_room_leaves_no_ghost() {
     scene.closes(A);
     let sent = scene.sent_away().concat();
     assert!(sent.contains(&format!("to='{SEAT}'")) && sent.contains("type='unavailable'"), "{sent}");
+}
+
+#[test]
+fn lost_leaving_is_repeated_until_confirmed() {
+    let (mut scene, _) = entered();
+    let leaves = format!("to='{SEAT}' from='{A}' type='unavailable'");
+    scene.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+    scene.domain_dies(THERE);
+    scene.sent_unacknowledged();
+    scene.passes(10);
+    scene.reaches(THERE);
+    assert!(scene.sent_away().concat().contains(&leaves));
+    scene.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+    scene.passes(20);
+    assert_eq!(scene.sent_away(), [""; 0]);
+
+    // A repeat of the request to enter has reached the room after that.
+    scene.clear();
+    shows_in(&mut scene);
+    scene.passes(30);
+    assert!(scene.sent_away().concat().contains(&leaves));
+
+    scene.sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    shows_in(&mut scene);
+    scene.passes(120);
+    assert!(!scene.sent_away().concat().contains(&leaves), "the client has entered again");
 }

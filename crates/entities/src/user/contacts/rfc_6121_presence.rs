@@ -71,7 +71,7 @@ impl User {
         let Some(resource) = self.resources.get_mut(index) else { return };
         resource.has_last_items = false;
         let directed = resource.directed.take();
-        self.leaves_seat(index, None);
+        self.leaves_seat(now, index, None, effects);
         self.leaves_stays(index);
         let Some(resource) = self.resources.get_mut(index) else { return };
         let was_available = resource.presence.take().is_some();
@@ -310,7 +310,7 @@ impl User {
                 self.add_decided(&mut stanza);
                 self.takes_seat(now, index, &stanza, effects);
             }
-            _ => self.leaves_seat(index, Some(&to)),
+            _ => self.leaves_seat(now, index, Some(&to), effects),
         }
         let is_subscribed = self.sees_presence(&to);
         let is_served = self.hosts.responsible(&to) != Responsible::Nobody;

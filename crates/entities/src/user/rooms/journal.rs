@@ -152,7 +152,7 @@ impl User {
                 self.received(now, stanza, false, effects);
             }
             if has_gap {
-                self.unseat(index, effects);
+                self.unseat(now, index, effects);
             }
             if let Some(resource) = self.resources.get_mut(index) {
                 advance(resource, last, effects);

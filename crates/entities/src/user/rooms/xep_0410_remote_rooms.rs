@@ -4,6 +4,7 @@
 //! gets the messages that it missed. It is notified only if the room refuses the request. Rooms of this server check
 //! their occupants themselves.
 
+mod leaving;
 mod reflections;
 mod seats;
 
@@ -15,6 +16,7 @@ use crate::user::contacts::bare_presence;
 use crate::user::feature::Feature;
 use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
+use leaving::Left;
 use seats::Seat;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::ElementBuilder;
@@ -95,7 +97,13 @@ impl User {
     }
 
     /// A client leaves a room, or all of them.
-    pub(crate) fn leaves_seat(&mut self, index: usize, address: Option<&Jid>) {
+    pub(crate) fn leaves_seat(
+        &mut self,
+        now: Now,
+        index: usize,
+        address: Option<&Jid>,
+        effects: &mut Effects,
+    ) {
         let Some(resource) = self.resources.get_mut(index).filter(|_| !self.rooms.seats.is_empty()) else {
             return;
         };
@@ -105,17 +113,21 @@ impl User {
         for seat in self.rooms.seats.seats.extract_if(.., |seat| is_left(seat)).collect::<Vec<_>>() {
             resource.switches.set(&format!("{SWITCH}{}", seat.address), None);
             resource.switches.set(&format!("{ENTERING}{}", seat.address), None);
-            if !self.mail.is_quiet() && self.rooms.seats.left.len() < SEATS_MAX {
-                self.rooms.seats.left.push((seat.client, seat.address));
+            let left = &mut self.rooms.seats.left;
+            left.retain(|it| !it.is_of(seat.client.as_str(), seat.address.as_str()));
+            if left.len() < SEATS_MAX {
+                left.push(Left::new(now, seat.client, seat.address));
             }
         }
+        self.schedule_rooms(now, effects);
     }
 
-    fn leaves_at(&mut self, place: usize, effects: &mut Effects) {
+    fn leaves_at(&mut self, now: Now, place: usize, effects: &mut Effects) {
         let Some(Seat { client, address, .. }) = self.rooms.seats.seats.get(place) else { return };
         let (client, address) = (client.clone(), address.to_jid());
         if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
-            self.leaves_seat(index, Some(&address));
+            self.leaves_seat(now, index, Some(&address), effects);
+            self.rooms.seats.note_gone(client.as_str(), address.as_str(), true);
             if let Some(resource) = self.resources.get_mut(index) {
                 resource.forget_directed(&address);
                 resource.show(effects);
@@ -127,6 +139,7 @@ impl User {
     pub(crate) fn watch_remote_rooms(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { now, stanza, .. } = received;
         self.note_reflection(now, stanza, effects);
+        self.note_leaving(stanza);
         let Some(from) = stanza.from().filter(|_| !self.rooms.seats.is_empty()) else {
             return Step::Continue;
         };
@@ -178,7 +191,7 @@ impl User {
                 self.deliver_to_named(stanza.clone(), effects);
                 return true;
             }
-            PresenceType::Unavailable => self.leaves_at(place, effects),
+            PresenceType::Unavailable => self.leaves_at(now, place, effects),
             PresenceType::Error if seat.is_in && is_unreachable(stanza) => {
                 // The client is not notified of an outage, since the server brings it back into the room.
                 seat.ask = now.monotonic + AGAIN;
@@ -187,7 +200,7 @@ impl User {
             }
             PresenceType::Error => {
                 let (client, address) = (seat.client.clone(), seat.address.clone());
-                self.leaves_at(place, effects);
+                self.leaves_at(now, place, effects);
                 if is_ours {
                     // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
                     self.show_gone(&client, &address, &["110", "333"], effects);
@@ -234,7 +247,7 @@ impl User {
     }
 
     /// Takes a client out of all these rooms, because it has missed messages. It can enter again, and fetch them.
-    pub(super) fn unseat(&mut self, index: usize, effects: &mut Effects) {
+    pub(super) fn unseat(&mut self, now: Now, index: usize, effects: &mut Effects) {
         let Some(client) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return };
         let seats = self.rooms.seats.seats.iter().enumerate().filter(|(_, seat)| seat.client == client);
         let seats: Vec<(usize, FullJid)> = seats.map(|(place, seat)| (place, seat.address.clone())).collect();
@@ -242,7 +255,7 @@ impl User {
             let mut presence = bare_presence(PresenceType::Unavailable, client.to_jid());
             presence.set_to(Some(address.to_jid()));
             self.route(presence, effects);
-            self.leaves_at(place, effects);
+            self.leaves_at(now, place, effects);
             self.show_gone(&client, &address, &["110", "333"], effects);
         }
     }
@@ -323,11 +336,13 @@ impl User {
             pings.push(ping);
         }
         pings.into_iter().for_each(|ping| self.route(ping, effects));
+        self.repeat_leaving(now, effects);
         self.schedule_rooms(now, effects);
     }
 
     fn schedule_rooms(&mut self, now: Now, effects: &mut Effects) {
-        let next = self.rooms.seats.seats.iter().map(|seat| seat.ask).min();
+        let next = self.rooms.seats.seats.iter().map(|seat| seat.ask);
+        let next = next.chain(self.rooms.seats.left.iter().filter_map(Left::due)).min();
         if let Some(next) = next.filter(|next| self.rooms.seats.due.is_none_or(|due| *next < due)) {
             self.rooms.seats.due = Some(next);
             Timer::SelfPing.set(next.saturating_sub(now.monotonic), effects);

@@ -13,10 +13,7 @@ impl User {
     /// Settles the message that a stanza reflects, if it does. The client may have left the room since.
     pub(super) fn note_reflection(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         if self.mail.is_quiet() {
-            if !self.rooms.seats.left.is_empty() {
-                self.rooms.seats.left = Vec::new();
-            }
-            return;
+            return self.forget_left();
         }
         let (Some(from), Some(to), Some(id)) = (stanza.from(), stanza.to(), stanza.id()) else { return };
         if stanza.kind() != Kind::Message || stanza.message_type() != MessageType::Groupchat {
@@ -27,7 +24,7 @@ impl User {
         };
         let seats = &self.rooms.seats;
         if !seats.seats.iter().any(|seat| is_own(&seat.client, &seat.address))
-            && !seats.left.iter().any(|(client, address)| is_own(client, address))
+            && !seats.left.iter().any(|left| left.is_of(to.as_str(), from.as_str()))
         {
             return;
         }

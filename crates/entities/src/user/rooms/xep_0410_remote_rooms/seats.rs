@@ -1,5 +1,6 @@
 //! XEP-0410, version 1.1.0: what an account knows about its clients in rooms of other servers.
 
+use super::leaving::Left;
 use super::{BROKEN, ENTERING, SEATS_MAX, SILENT};
 use crate::seldom::Empty;
 use crate::user::sessions::Resource;
@@ -41,8 +42,8 @@ pub(crate) struct Seats {
     pub(super) seats: Vec<Seat>,
     /// When the timer runs out, on the monotonic clock.
     pub(super) due: Option<u64>,
-    /// Clients and their addresses in rooms that they left while messages of the account were under way.
-    pub(super) left: Vec<(FullJid, FullJid)>,
+    /// The seats that clients have left lately, or while messages of the account were under way.
+    pub(super) left: Vec<Left>,
     /// True if the account was told that it has reached [`NICKS_MAX`].
     has_all_nicks: bool,
 }
