@@ -100,6 +100,9 @@ fn sessions_are_listed_and_ended(cluster: &Cluster) -> Result {
     let all: Vec<_> = (0..FEW).map(|number| format!("{}/load", accounts::jid(number))).collect();
     for name in MEMBERS {
         assert_eq!(sessions(cluster, name, &[])?, all, "{name}");
+        let users = cluster.ask(name, &["user", "list"])?;
+        let counts = users.as_array().into_iter().flatten().filter_map(|user| user.get("sessions")?.as_u64());
+        assert_eq!(counts.sum::<u64>(), u64::from(FEW), "{name}");
     }
     assert_eq!(sessions(cluster, "c", &["--user", &accounts::jid(4)])?, all.get(4..5).unwrap_or_default());
     // Members can end sessions of any member. Client N is connected to the member with the index N modulo 3.
@@ -218,6 +221,12 @@ fn one_hangs(cluster: &mut Cluster, place: usize) -> Result {
     let told_before = cluster.whole_log_of(at(place)).lines().count();
     let mut load = chat(cluster)?;
     cluster.signal(at(place), "STOP")?;
+    let users = cluster.ask(other_than(place), &["user", "list"])?;
+    assert_eq!(
+        users.as_array().map(Vec::len),
+        Some(CLIENTS as usize + 1),
+        "a silent member hides no account"
+    );
     settled_without(cluster, place)?;
     load.wait_until("back", expected.len() as u64)?;
     cluster.signal(at(place), "CONT")?;
