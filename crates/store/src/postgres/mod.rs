@@ -9,12 +9,14 @@
 //!   routing table.
 //! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
 //!   fails.
+//! - `siblings.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
 //!   `config.rs`: the address and TLS settings. `trouble.rs`: the errors after which a retry makes sense.
 //!
 //! Every lane, reader and handle has its own connection, which is opened when it is first needed.
 
 mod config;
+mod connections;
 mod dial;
 mod export;
 mod fold;
@@ -29,14 +31,17 @@ mod restore;
 mod rows;
 mod select;
 mod session;
+mod siblings;
 mod statement;
 mod sweeper;
 mod trouble;
 
 pub use config::{PostgresConfig, PostgresError};
+pub use connections::Connections;
 
 use crate::backend::{Backend, Fault};
 use crate::export_format::Secret;
+use crate::limits::LANES_MAX;
 use crate::register::{LaneId, Register, Shared};
 use config::Target;
 use lane::PostgresLane;
@@ -149,7 +154,7 @@ impl Postgres {
     }
 }
 
-/// Takes over the lane of a server without a cluster. Returns the name of a member if there is one.
+/// Takes over the lanes of a server without a cluster. Returns the name of a member if there is one.
 async fn take_alone(live: &mut Live) -> Result<Result<i64, String>, Error> {
     let transaction = live.client.transaction().await?;
     // The same lock as for a member that joins.
@@ -158,10 +163,12 @@ async fn take_alone(live: &mut Live) -> Result<Result<i64, String>, Error> {
         transaction.rollback().await?;
         return Ok(Err(row.try_get(0)?));
     }
-    let take = "INSERT INTO lanes AS l (member, lane, number, moves, fenced, conflict) \
-                VALUES ($1, 0, 0, 1, '{}', '{}') \
-                ON CONFLICT (member, lane) DO UPDATE SET number = 0, moves = l.moves + 1 RETURNING moves";
-    let moves = transaction.query_one(take, &[&register::ALONE]).await?.try_get(0)?;
+    let next = "SELECT coalesce(max(moves), 0) + 1 FROM lanes WHERE member = $1";
+    let moves: i64 = transaction.query_one(next, &[&register::ALONE]).await?.try_get(0)?;
+    let take = "INSERT INTO lanes (member, lane, number, moves, fenced, conflict) \
+                SELECT $1, generate_series(0, $3::integer - 1), 0, $2, '{}', '{}' \
+                ON CONFLICT (member, lane) DO UPDATE SET number = 0, moves = excluded.moves";
+    transaction.execute(take, &[&register::ALONE, &moves, &i32::from(LANES_MAX)]).await?;
     transaction.commit().await?;
     Ok(Ok(moves))
 }
