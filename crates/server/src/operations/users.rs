@@ -186,9 +186,15 @@ impl Operator {
         let owners = owners.iter().take(CONTROL_PAGE_ENTRIES_MAX);
         let accounts: Vec<_> = owners.filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
         let sessions = members::count_sessions(&self.administration, &accounts).await;
-        let mut entries = Vec::with_capacity(accounts.len());
-        for (jid, sessions) in accounts.into_iter().zip(sessions) {
-            entries.push(super::activity::entry(&self.administration, jid, sessions).await?);
+        // All questions wait at the same time, so that the store answers many in one statement.
+        let read = |(jid, sessions)| {
+            let administration = self.administration.clone();
+            tokio::spawn(async move { super::activity::entry(&administration, jid, sessions).await })
+        };
+        let reading: Vec<_> = accounts.into_iter().zip(sessions).map(read).collect();
+        let mut entries = Vec::with_capacity(reading.len());
+        for entry in reading {
+            entries.push(entry.await.map_err(|fault| error(ControlErrorKind::Fault, fault.to_string()))??);
         }
         Ok(ControlResponse::Users(UserPage { entries, has_more }))
     }
