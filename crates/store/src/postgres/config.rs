@@ -1,6 +1,7 @@
 //! The settings for the connection to the database.
 
 use super::dial::Place;
+use crate::limits::LANES_MAX;
 use crate::readers::Reading;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
@@ -34,6 +35,10 @@ pub struct PostgresConfig {
     /// The schema for the tables. It is created if it does not exist. With different schemas, several clusters can
     /// share a database.
     pub schema: String,
+    /// The number of lanes, up to [`LANES_MAX`].
+    pub lanes: u16,
+    /// See [`Backend::gather_time`](crate::Backend::gather_time).
+    pub gather_time: Duration,
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
     pub patience: Duration,
@@ -51,6 +56,8 @@ impl PostgresConfig {
             is_tls: None,
             ca_file: None,
             schema: "stentor".to_owned(),
+            lanes: 4,
+            gather_time: Duration::from_millis(15),
             patience: Duration::from_secs(120),
             readers: None,
         }
@@ -59,7 +66,18 @@ impl PostgresConfig {
 
 impl fmt::Debug for PostgresConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { url, password: _, password_file, is_tls, ca_file, schema, patience, readers } = self;
+        let Self {
+            url,
+            password: _,
+            password_file,
+            is_tls,
+            ca_file,
+            schema,
+            lanes,
+            gather_time,
+            patience,
+            readers,
+        } = self;
         let place = url.rsplit_once('@').map_or(&**url, |(_, place)| place);
         f.debug_struct("PostgresConfig")
             .field("place", &place)
@@ -67,6 +85,8 @@ impl fmt::Debug for PostgresConfig {
             .field("is_tls", is_tls)
             .field("ca_file", ca_file)
             .field("schema", schema)
+            .field("lanes", lanes)
+            .field("gather_time", gather_time)
             .field("patience", patience)
             .field("readers", readers)
             .finish_non_exhaustive()
@@ -128,6 +148,8 @@ pub(super) struct Target {
     pub(super) was_reached: AtomicBool,
     pub(super) tls: MakeRustlsConnect,
     pub(super) schema: String,
+    pub(super) lanes: u16,
+    pub(super) gather_time: Duration,
     pub(super) patience: Duration,
     /// The longest time for a statement.
     pub(super) answer_time: Duration,
@@ -181,6 +203,8 @@ impl Target {
             was_reached: AtomicBool::new(false),
             tls: MakeRustlsConnect::new(client_config(authorities)?),
             schema: config.schema.clone(),
+            lanes: config.lanes.clamp(1, LANES_MAX),
+            gather_time: config.gather_time,
             patience: config.patience,
             answer_time: ANSWER_TIME_MAX,
             reading: Reading {
