@@ -369,4 +369,8 @@ fn number_of_bosh_sessions_is_a_setting() {
                  ver='1.6' xmpp:version='1.0' xmlns:xmpp='urn:xmpp:xbosh'/>";
     let (first, second) = (bosh(&server, begin), bosh(&server, begin));
     assert!(first.contains(" sid='") && second.contains("policy-violation"), "{first}\n{second}");
+    let sid = first.split(" sid='").nth(1).and_then(|rest| rest.split('\'').next()).expect("an id");
+    let end =
+        format!("<body xmlns='http://jabber.org/protocol/httpbind' rid='2' sid='{sid}' type='terminate'/>");
+    bosh(&server, &end);
 }
