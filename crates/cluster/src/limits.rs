@@ -56,6 +56,14 @@ pub const UNREACHABLE_MS: u64 = stentor_engine::limits::ATTACH_TIME_MAX;
 /// How long a slot's next owner waits for the other members to hand over their sessions, in ms. The time is enough to
 /// fence one of them.
 pub const GATHER_MS: u64 = 12_000;
+/// How long a link must be down until a slot's next owner no longer waits for that member, in ms. By then a dead
+/// member is usually removed, and a lost connection was tried several times.
+pub const APART_MS: u64 = 5_000;
+/// The same if the link was silent for [`PEER_SILENT_MS`] before. The time is enough for a new connection.
+pub const APART_AFTER_SILENCE_MS: u64 = 1_000;
+/// The most slots of a member, in percent of its share by weight. A lower limit moves more slots between other members
+/// when one comes or goes. Clusters of up to some ten members hardly ever reach it.
+pub const SHARE_PERCENT_MAX: u64 = 110;
 
 const _: () = assert!(
     SILENT_MS * 100 >= LEASE_MS * 104 && OBSERVATION_GAP_MS > 2 * RENEW_MS && FRESH_MS > 2 * RENEW_MS,
@@ -86,6 +94,10 @@ pub const FANOUT_TARGETS_MAX: usize = 512;
 pub const LINK_EVENTS_MAX: usize = 65_536;
 /// The bytes of these events. The event that exceeds the limit is still accepted.
 pub const LINK_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The bytes of events that each link may hold, whatever the others hold. A link that works needs no more.
+pub const LINK_OWN_BYTES: usize = CREDIT_BYTES as usize;
+/// The bytes beyond that, of all links of a member together. That is enough for eight members that stand still.
+pub const LINKS_BYTES_MAX: usize = 8 * LINK_BYTES_MAX;
 /// Events that may be on the way to a member, or wait there to be handed to their entities.
 pub const CREDIT_EVENTS: u64 = 2_048;
 /// The bytes of these events. The event that exceeds the limit is still sent. A pair within one site is a millisecond
@@ -109,8 +121,10 @@ pub const BACKOFF_MAX_MS: u64 = 3_000;
 
 const _: () = assert!(PEER_SILENT_MS > 2 * HEARTBEAT_MS, "one heartbeat may be late");
 const _: () = assert!(LINK_BYTES_MAX as u64 > CREDIT_BYTES && LINK_EVENTS_MAX as u64 > CREDIT_EVENTS);
-const _: () =
-    assert!(BACKOFF_MAX_MS < GATHER_MS, "a lost connection is tried again while its hand-over is waited for");
+const _: () = assert!(
+    BACKOFF_MAX_MS * 5 / 4 < APART_MS && APART_MS < GATHER_MS,
+    "a lost connection is tried again while its hand-over is waited for"
+);
 
 /// The largest datagram of gossip. It passes every network that carries IPv6 (1,280 bytes), also through tunnels.
 pub const GOSSIP_DATAGRAM_BYTES_MAX: usize = 1_178;

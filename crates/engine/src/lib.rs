@@ -46,4 +46,4 @@ pub use storage::{
     Append, Collection, CommitError, Expect, LOG, LogId, LogRow, OPEN, OpenRuns, QUIET, Query, Record, Rows,
     Write, WriteSet,
 };
-pub use table::{Member, MemberInfo, Owner, StaleChange, Table, TableChange};
+pub use table::{Member, MemberInfo, Owner, StaleChange, Table, TableChange, TableDifference};

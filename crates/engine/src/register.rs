@@ -1,7 +1,7 @@
 //! Questions of members to the shared store, about leases and the routing table. The store decides. Gossip only makes
 //! this faster.
 
-use crate::{MemberId, MemberInfo, Table, TableChange};
+use crate::{MemberId, MemberInfo, Table, TableChange, TableDifference};
 
 /// A question to the register.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub enum RegisterRequest {
     Leases,
     /// The whole table: [`RegisterReply::Table`].
     Table,
+    /// The changes of the table after this version: [`RegisterReply::Difference`], or else the whole table.
+    Difference(u64),
     /// Changes the table. [`RegisterReply::Changed`] or [`RegisterReply::Stale`].
     Change(TableChange),
 }
@@ -52,6 +54,8 @@ pub enum RegisterReply {
     },
     /// The table.
     Table(Table),
+    /// The table, without the slots that have not moved since the version in the question.
+    Difference(TableDifference),
     /// The change is the table's next version.
     Changed {
         /// The table's new version.

@@ -110,12 +110,12 @@ impl Table {
         self.members.insert(id, Member { info, is_draining: false });
     }
 
-    /// Applies a change that was made from this version. The result is the next version.
+    /// Applies a change. The result is the next version.
     ///
     /// # Errors
-    /// The change was made from another version. Nothing was changed.
+    /// The change was made from another version, and depends on what has changed since. Nothing was changed.
     pub fn apply(&mut self, change: &TableChange) -> Result<(), StaleChange> {
-        if change.base != self.version {
+        if !self.accepts(change) {
             return Err(StaleChange);
         }
         self.version += 1;
@@ -132,11 +132,71 @@ impl Table {
         Ok(())
     }
 
+    fn accepts(&self, change: &TableChange) -> bool {
+        if change.given.is_empty() {
+            return change.base == self.version;
+        }
+        let is_unmoved = |(slot, owner): &(Slot, Owner)| {
+            self.owner(*slot) == *owner
+                && owner.member.is_some_and(|member| self.members.contains_key(&member))
+        };
+        let may_take = |(slot, to): &(Slot, MemberId)| {
+            self.member(*to)
+                .is_some_and(|member| !member.is_draining || self.owner(*slot).member == Some(*to))
+        };
+        change.base <= self.version
+            && change.given.iter().all(is_unmoved)
+            && change.moves.iter().all(may_take)
+    }
+
+    /// A checksum of the owners and epochs of all slots. It is the exclusive or of a number for each slot that has an
+    /// owner, so a store can update it from the slots that move. Stores keep it, so the formula must not change.
+    pub fn digest(&self) -> u64 {
+        // The finalizer of SplitMix64.
+        let mix = |sum: u64, part: u64| {
+            let sum = (sum ^ part).wrapping_add(0x9e37_79b9_7f4a_7c15);
+            let sum = (sum ^ (sum >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+            let sum = (sum ^ (sum >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+            sum ^ (sum >> 31)
+        };
+        let of_slot =
+            |(number, owner): (u64, &Owner)| Some(mix(mix(mix(0, number), owner.member?.0), owner.epoch.0));
+        (0..).zip(&self.slots).filter_map(of_slot).fold(0, |digest, number| digest ^ number)
+    }
+
+    /// The difference between this table and an older one, after which these slots have moved.
+    pub fn difference(&self, moved: impl IntoIterator<Item = Slot>) -> TableDifference {
+        let slots = moved.into_iter().map(|slot| (slot, self.owner(slot))).collect();
+        TableDifference { version: self.version, members: self.members.clone(), slots, digest: self.digest() }
+    }
+
+    /// The table that the difference leads to. `None` if that table does not follow from this one: the store has lost
+    /// changes that this one has.
+    pub fn updated(&self, difference: TableDifference) -> Option<Self> {
+        let TableDifference { version, members, slots, digest } = difference;
+        let mut table = Self { version, members, slots: self.slots.clone() };
+        slots.into_iter().for_each(|(slot, owner)| table.set(slot, owner));
+        (table.digest() == digest).then_some(table)
+    }
+
     fn set(&mut self, slot: Slot, owner: Owner) {
         if let Some(place) = self.slots.get_mut(usize::from(slot.number())) {
             *place = owner;
         }
     }
+}
+
+/// A version of the table, without the slots that have not moved since an older one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TableDifference {
+    /// The version.
+    pub version: u64,
+    /// All its members.
+    pub members: BTreeMap<MemberId, Member>,
+    /// The slots that have moved, ascending.
+    pub slots: Vec<(Slot, Owner)>,
+    /// Its [`Table::digest`].
+    pub digest: u64,
 }
 
 /// The change was made from another version of the table.
@@ -147,8 +207,12 @@ pub struct StaleChange;
 /// One change of the table. It is committed completely, as the next version, or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableChange {
-    /// The version from which it was made. Any other version refuses it.
+    /// The version from which it was made. Any other version refuses it, unless it has `given`.
     pub base: u64,
+    /// If an owner only gives its own slots away: all slots of `moves`, with their present owner. A later version
+    /// accepts such a change too, if these slots have not moved, the owner is still a member, and each next owner is a
+    /// member that may take slots. So owners do not compete for a version.
+    pub given: Vec<(Slot, Owner)>,
     /// Members that are removed, with their leases and lanes. A member that leaves also removes itself by this.
     pub removed: Vec<MemberId>,
     /// Counters of leases that must not have changed since they were read. These are the leases of members that are

@@ -329,9 +329,12 @@ impl Process {
         let mut arrived = Vec::new();
         let mut did = self.links.drive(now, self.version, &mut arrived, stage);
         if let Some(steward) = &mut self.steward {
-            for (member, is_linked) in std::mem::take(&mut self.links.changed) {
+            for (member, lost) in std::mem::take(&mut self.links.changed) {
                 did = true;
-                steward.linked(now, member, is_linked);
+                steward.linked(now, member, lost.is_none());
+                if lost == Some(stentor_cluster::link::LinkLost::Silent) {
+                    steward.was_silent(now, member);
+                }
             }
             if let Some(version) = self.links.awaited.take() {
                 steward.hint(now, Hint::Version(version));

@@ -115,7 +115,7 @@ pub enum Question {
     Renew,
     /// [`RegisterRequest::Leases`].
     Leases,
-    /// [`RegisterRequest::Table`].
+    /// [`RegisterRequest::Table`] or [`RegisterRequest::Difference`].
     Table,
     /// [`RegisterRequest::Change`].
     Change,
@@ -127,7 +127,7 @@ impl From<&RegisterRequest> for Question {
             RegisterRequest::Join(_) => Self::Join,
             RegisterRequest::Renew(_) => Self::Renew,
             RegisterRequest::Leases => Self::Leases,
-            RegisterRequest::Table => Self::Table,
+            RegisterRequest::Table | RegisterRequest::Difference(_) => Self::Table,
             RegisterRequest::Change(_) => Self::Change,
         }
     }

@@ -33,6 +33,11 @@ impl Awaited {
         self.members.is_empty() || now >= self.until
     }
 
+    /// True if only members are left that cannot answer.
+    pub(super) fn are_all(&self, cannot: impl Fn(MemberId) -> bool) -> bool {
+        self.members.iter().all(|member| cannot(*member))
+    }
+
     /// The members that have not answered.
     pub(super) fn into_members(self) -> Vec<MemberId> {
         self.members.into_iter().collect()

@@ -1,13 +1,16 @@
 //! The steward's state that exists both before and after it has joined: its copy of the table, questions under way,
 //! observed leases, and waiting actions.
 
+use super::placement::Placement;
 use super::questions::Questions;
 use super::watch::Watch;
 use super::{Action, Ending, Question, rendezvous};
 use crate::limits::{CHANGE_PAUSE_MS, CHANGE_PAUSES_MAX};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use stentor_engine::{MemberId, MemberInfo, RegisterReply, RegisterRequest, Slot, Table, TableChange};
+use stentor_engine::{
+    MemberId, MemberInfo, RegisterReply, RegisterRequest, Slot, Table, TableChange, TableDifference,
+};
 
 /// The runtime's request for this member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +37,8 @@ pub(super) struct Desk {
     heard: (u64, u64),
     /// Since when this member cannot be sure that its table is current. `None` if it is sure.
     unknown: Option<u64>,
+    /// True if the register's table does not follow from this member's by a difference.
+    needs_whole_table: bool,
     /// The change that is under way.
     change: Option<TableChange>,
     /// How many changes in a row were refused because another member's came first.
@@ -53,6 +58,7 @@ impl Desk {
             actions: VecDeque::new(),
             heard: (0, 0),
             unknown: Some(0),
+            needs_whole_table: true,
             change: None,
             stale: 0,
         }
@@ -70,7 +76,8 @@ impl Desk {
     /// Reads the table from the register, if a newer one may exist.
     pub(super) fn keep_table(&mut self, now: u64) {
         if self.unknown.is_some() || self.heard.0 > self.table.version() {
-            self.ask(now, RegisterRequest::Table);
+            let difference = RegisterRequest::Difference(self.table.version());
+            self.ask(now, if self.needs_whole_table { RegisterRequest::Table } else { difference });
         }
     }
 
@@ -79,6 +86,11 @@ impl Desk {
     pub(super) fn may_decide(&self) -> bool {
         let is_known = self.unknown.is_none() && self.heard.0 <= self.table.version();
         is_known && !self.questions.is_under_way(Question::Change)
+    }
+
+    /// True if the pause after a refused change is over.
+    pub(super) fn may_change(&self, now: u64) -> bool {
+        self.questions.may_ask(now, Question::Change)
     }
 
     /// Asks the register for a change, based on this member's table.
@@ -107,6 +119,7 @@ impl Desk {
     pub(super) fn forget_table(&mut self, now: u64) {
         (self.table, self.known, self.heard, self.has_gone_back) =
             (Arc::new(Table::empty()), now, (0, now), false);
+        self.needs_whole_table = true;
         self.doubt(now);
     }
 
@@ -116,14 +129,14 @@ impl Desk {
     }
 
     /// Handles an answer to a question that was sent at `sent`, in the same way before and after joining. Returns the
-    /// change, if one was made.
+    /// change with its version, if one was made.
     pub(super) fn answered(
         &mut self,
         sent: u64,
         now: u64,
         question: Question,
         reply: RegisterReply,
-    ) -> Option<TableChange> {
+    ) -> Option<(TableChange, u64)> {
         let change = if question == Question::Change { self.change.take() } else { None };
         match (question, reply) {
             (Question::Leases, RegisterReply::Leases { version, counters }) => {
@@ -135,15 +148,20 @@ impl Desk {
                 self.read_version(sent, now, version);
             }
             (Question::Table, RegisterReply::Table(table)) => self.read(sent, now, table),
+            (Question::Table, RegisterReply::Difference(difference)) => {
+                self.read_difference(sent, now, difference)
+            }
             (Question::Change, RegisterReply::Changed { version }) => {
                 self.stale = 0;
                 self.hear(now, version);
                 self.apply(now, version, change.as_ref());
-                return change;
+                return change.map(|change| (change, version));
             }
             (Question::Change, RegisterReply::Stale { version }) => {
                 self.read_version(sent, now, version);
-                for (member, _) in change.iter().flat_map(|change| &change.unchanged) {
+                // If only another change came first, the silent members need not be observed for another lease.
+                let by_lease = change.iter().filter(|change| change.base == version);
+                for (member, _) in by_lease.flat_map(|change| &change.unchanged) {
                     self.watch.forget(*member);
                 }
                 self.pause(now);
@@ -173,7 +191,18 @@ impl Desk {
         }
     }
 
+    fn read_difference(&mut self, sent: u64, now: u64, difference: TableDifference) {
+        // This member's own change may have overtaken the answer.
+        let is_overtaken = difference.version < self.table.version() && sent <= self.known;
+        match self.table.updated(difference) {
+            Some(table) => self.read(sent, now, table),
+            None if is_overtaken => {}
+            None => self.needs_whole_table = true,
+        }
+    }
+
     fn read(&mut self, sent: u64, now: u64, table: Table) {
+        self.needs_whole_table = false;
         if self.unknown.is_some_and(|since| sent >= since) {
             self.unknown = None;
         }
@@ -188,7 +217,8 @@ impl Desk {
         }
     }
 
-    /// This member's own change has the same result here as in the register. So the table need not be read again.
+    /// This member's own change has the same result here as in the register, unless another came between. Then the
+    /// table need not be read again.
     fn apply(&mut self, now: u64, version: u64, change: Option<&TableChange>) {
         let mut table = Table::clone(&self.table);
         let is_next = change.is_some_and(|change| table.apply(change).is_ok());
@@ -197,7 +227,7 @@ impl Desk {
         }
     }
 
-    /// If many members want to change the table at once, only one succeeds. So each waits for a random time.
+    /// If many members want to remove one or to leave at once, only one succeeds. So each waits for a random time.
     fn pause(&mut self, now: u64) {
         self.stale = self.stale.saturating_add(1);
         let most = 1_u64.checked_shl(self.stale).unwrap_or(u64::MAX).min(CHANGE_PAUSES_MAX);
@@ -228,11 +258,12 @@ impl Desk {
         if takers.is_empty() {
             takers = self.takers(|member| stay(member) && self.watch.silent(member).is_none());
         }
+        let placement = Placement::of(&self.takers(stay));
         let remain: BTreeSet<MemberId> =
             self.table.members().keys().copied().filter(|id| stay(*id)).collect();
         Slot::all()
             .filter(|slot| self.table.owner(*slot).member.is_none_or(|owner| !remain.contains(&owner)))
-            .filter_map(|slot| rendezvous::nearest(&takers, slot).map(|taker| (slot, taker)))
+            .filter_map(|slot| placement.best(&takers, slot).map(|taker| (slot, taker)))
             .collect()
     }
 

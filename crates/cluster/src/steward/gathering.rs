@@ -3,6 +3,10 @@
 //! A member that gains slots by a table sends its version to all others (`Version`). Each answers (`HandedOver`) once
 //! its own sessions have attached by that version or a later one. So no member needs to see every version, and one
 //! set of members is enough for all slots that were gained by the same version.
+//!
+//! A member with a link is awaited until the deadline, because it may only be busy. A member without one is awaited
+//! only until a new connection should have come. That time counts from the loss of the link, so a member that was cut
+//! off before delays no takeover.
 
 use super::awaited::Awaited;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,9 +18,14 @@ struct Gained {
     awaited: Awaited,
 }
 
-/// The gained slots, by the version of the table.
+/// The slots that are gathering.
 #[derive(Debug, Default)]
-pub(super) struct Gathering(BTreeMap<u64, Gained>);
+pub(super) struct Gathering {
+    /// By the version of the table.
+    gained: BTreeMap<u64, Gained>,
+    /// The members without a link, each with the time until which it is awaited.
+    unlinked: BTreeMap<MemberId, u64>,
+}
 
 impl Gathering {
     /// This member has gained slots by this version. The members in `waiting` may have sessions that must attach.
@@ -28,53 +37,73 @@ impl Gathering {
         waiting: BTreeSet<MemberId>,
     ) {
         if !slots.is_empty() {
-            self.0.insert(version, Gained { slots, awaited: Awaited::new(now, waiting) });
+            self.gained.insert(version, Gained { slots, awaited: Awaited::new(now, waiting) });
         }
     }
 
     /// This member has lost a slot, or has gained it again.
     pub(super) fn lost(&mut self, slot: Slot) {
-        for gained in self.0.values_mut() {
+        for gained in self.gained.values_mut() {
             gained.slots.remove(&slot);
         }
     }
 
     /// A member has handed over everything that moved by this version or an earlier one.
     pub(super) fn handed_over(&mut self, member: MemberId, version: u64) {
-        for gained in self.0.range_mut(..=version).map(|(_, gained)| gained) {
+        for gained in self.gained.range_mut(..=version).map(|(_, gained)| gained) {
             gained.awaited.answered(member);
         }
     }
 
+    /// There is no link with a member. It is not awaited after this time, or after an earlier one that was named.
+    pub(super) fn unlinked(&mut self, member: MemberId, until: u64) {
+        let known = self.unlinked.entry(member).or_insert(until);
+        *known = until.min(*known);
+    }
+
+    /// There is a link with a member.
+    pub(super) fn linked(&mut self, member: MemberId) {
+        self.unlinked.remove(&member);
+    }
+
     /// A member was removed, and its sessions are lost.
     pub(super) fn gone(&mut self, member: MemberId) {
+        self.unlinked.remove(&member);
         self.handed_over(member, u64::MAX);
     }
 
     /// This process stood still for so long. The deadlines move.
     pub(super) fn postpone(&mut self, by: u64) {
-        self.0.values_mut().for_each(|gained| gained.awaited.postpone(by));
+        self.gained.values_mut().for_each(|gained| gained.awaited.postpone(by));
+        self.unlinked.values_mut().for_each(|until| *until += by);
     }
 
     /// The slots for which no answer is awaited any more, each group with the members that have not answered.
     pub(super) fn complete(&mut self, now: u64) -> Vec<(Vec<Slot>, Vec<MemberId>)> {
-        let complete = self.0.extract_if(.., |_, gained| gained.awaited.is_over(now));
+        let is_apart = |member| self.unlinked.get(&member).is_some_and(|until| now >= *until);
+        let complete = self
+            .gained
+            .extract_if(.., |_, gained| gained.awaited.is_over(now) || gained.awaited.are_all(is_apart));
         let complete =
             complete.map(|(_, gained)| (gained.slots.into_iter().collect(), gained.awaited.into_members()));
         complete.filter(|(slots, _): &(Vec<Slot>, _)| !slots.is_empty()).collect()
     }
 
     pub(super) fn contains(&self, slot: Slot) -> bool {
-        self.0.values().any(|gained| gained.slots.contains(&slot))
+        self.gained.values().any(|gained| gained.slots.contains(&slot))
     }
 
     /// The newest version for which this member's answer is awaited.
     pub(super) fn waits_for(&self, member: MemberId) -> Option<u64> {
-        self.0.iter().rev().find(|(_, gained)| gained.awaited.contains(member)).map(|(version, _)| *version)
+        self.gained
+            .iter()
+            .rev()
+            .find(|(_, gained)| gained.awaited.contains(member))
+            .map(|(version, _)| *version)
     }
 
-    /// The next deadline.
-    pub(super) fn deadline(&self) -> Option<u64> {
-        self.0.values().map(|gained| gained.awaited.deadline()).min()
+    /// The times at which the wait for a member may end.
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = u64> {
+        self.gained.values().map(|gained| gained.awaited.deadline()).chain(self.unlinked.values().copied())
     }
 }

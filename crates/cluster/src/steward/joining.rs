@@ -31,7 +31,7 @@ pub(super) fn step(now: u64, desk: &mut Desk) -> Option<Ending> {
     }
     desk.ask(now, RegisterRequest::Leases);
     let silent = desk.silent(None);
-    if !silent.is_empty() {
+    if !silent.is_empty() && desk.may_change(now) {
         desk.change(now, desk.fence(&silent, |member| desk.watch.is_fresh(member)));
     }
     None

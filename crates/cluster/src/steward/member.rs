@@ -6,9 +6,10 @@ use super::gathering::Gathering;
 use super::moves::Moves;
 use super::parting::Parting;
 use super::passing::Passing;
+use super::placement::Placement;
 use super::{Action, Ending};
 use crate::PeerMessage;
-use crate::limits::{LEASE_MS, OBSERVATION_GAP_MS, UNREACHABLE_MS};
+use crate::limits::{APART_AFTER_SILENCE_MS, APART_MS, LEASE_MS, OBSERVATION_GAP_MS, UNREACHABLE_MS};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{MemberId, RegisterRequest, Slot, Table, TableChange};
@@ -31,6 +32,7 @@ pub(super) struct Membership {
     moves: Moves,
     passing: Passing,
     parting: Parting,
+    placement: Placement,
     /// True if the right owners of this member's slots may have changed.
     is_changed: bool,
     /// The members that could be given slots when this was last checked.
@@ -62,6 +64,7 @@ impl Membership {
             moves: Moves::default(),
             passing: Passing::default(),
             parting: Parting::default(),
+            placement: Placement::default(),
             is_changed: false,
             takers: Vec::new(),
             links: BTreeMap::new(),
@@ -170,16 +173,25 @@ impl Membership {
         self.is_changed = true;
         if is_linked {
             self.unlinked.remove(&member);
+            self.gathering.linked(member);
         }
         let Some(unreachable_at) = self.links.get_mut(&member) else { return };
         if !is_linked {
             unreachable_at.get_or_insert(now + UNREACHABLE_MS);
+            self.gathering.unlinked(member, now + APART_MS);
             self.parting.gone(member);
         } else if unreachable_at.take().is_some()
             && let Some(version) = self.gathering.waits_for(member)
         {
             // An earlier message may have been lost.
             desk.actions.push_back(Action::Tell(member, PeerMessage::Version(version)));
+        }
+    }
+
+    /// The link with a member was lost after a long silence.
+    pub(super) fn was_silent(&mut self, now: u64, member: MemberId) {
+        if self.links.get(&member).is_some_and(Option::is_some) {
+            self.gathering.unlinked(member, now + APART_AFTER_SILENCE_MS);
         }
     }
 
@@ -218,6 +230,9 @@ impl Membership {
             for slot in self.passing.take(now) {
                 self.moves.quiet(now, slot);
             }
+            if !self.passing.is_due() {
+                break;
+            }
             let others = self.waited_for();
             let tell = |number| others.iter().map(move |id| Action::Tell(*id, PeerMessage::Passing(number)));
             let Some(number) = self.passing.ask(now, others.iter().copied()) else { break };
@@ -225,11 +240,11 @@ impl Membership {
         }
     }
 
-    /// This member's own change was made, and its table is up to date.
-    pub(super) fn changed(&self, change: &TableChange, desk: &mut Desk) {
+    /// This member's own change has become this version of the table.
+    pub(super) fn changed(&self, change: &TableChange, version: u64, desk: &mut Desk) {
         let takers: BTreeSet<MemberId> = change.moves.iter().map(|(_, taker)| *taker).collect();
         for taker in takers.into_iter().filter(|taker| *taker != self.me) {
-            let message = PeerMessage::Version(change.base + 1);
+            let message = PeerMessage::Version(version);
             desk.actions.push_back(Action::Tell(taker, message));
         }
     }
@@ -237,13 +252,8 @@ impl Membership {
     /// The times at which something must be done, unless something else happens before.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = u64> {
         let unreachable = self.links.values().filter_map(|at| *at);
-        let deadlines = [
-            self.gathering.deadline(),
-            self.moves.deadline(),
-            self.passing.deadline(),
-            self.parting.deadline(),
-        ];
-        deadlines.into_iter().flatten().chain(unreachable)
+        let deadlines = [self.moves.deadline(), self.passing.deadline(), self.parting.deadline()];
+        deadlines.into_iter().flatten().chain(unreachable).chain(self.gathering.deadlines())
     }
 
     fn is_installed(&self) -> bool {
@@ -259,6 +269,7 @@ impl Membership {
         for id in others.iter().filter(|id| before.member(**id).is_none()) {
             self.links.insert(*id, Some(now + UNREACHABLE_MS));
             self.unlinked.insert(*id, false);
+            self.gathering.unlinked(*id, now + APART_MS);
             let info = after.member(*id).map(|member| member.info.clone());
             desk.actions.extend(info.map(|info| Action::Connect(*id, info)));
         }
@@ -330,6 +341,9 @@ impl Membership {
     /// Decides what to change. The table is the newest known version.
     fn decide(&mut self, now: u64, desk: &mut Desk) {
         if matches!(desk.wish, Wish::Leave(_)) {
+            if !desk.may_change(now) {
+                return;
+            }
             let removed = vec![self.me];
             let moves = desk.give_out(&removed, |member| self.is_fit(member, desk));
             return desk.change(now, TableChange { removed, moves, ..TableChange::default() });
@@ -341,6 +355,9 @@ impl Membership {
         let silent = desk.silent(Some(self.me));
         let is_to_fence = !silent.is_empty() || self.has_orphans && desk.before(Some(self.me)) == 0;
         if is_to_fence && !self.is_apart(desk) {
+            if !desk.may_change(now) {
+                return;
+            }
             let change = desk.fence(&silent, |member| self.is_fit(member, desk));
             if !change.removed.is_empty() || !change.moves.is_empty() {
                 return desk.change(now, change);
@@ -359,7 +376,8 @@ impl Membership {
         }
         let moves = self.moves.ready(now);
         if !moves.is_empty() {
-            desk.change(now, TableChange { moves, ..TableChange::default() });
+            let given = moves.iter().map(|(slot, _)| (*slot, self.installed.owner(*slot))).collect();
+            desk.change(now, TableChange { given, moves, ..TableChange::default() });
         }
     }
 
@@ -367,8 +385,9 @@ impl Membership {
     fn move_away(&mut self, desk: &mut Desk) {
         let takers = desk.takers(|member| self.is_fit(member, desk));
         self.takers = takers.iter().map(|(id, _)| *id).collect();
+        self.placement.update(&desk.takers(|_| true));
         let elsewhere = |slot: &Slot| {
-            let taker = super::rendezvous::nearest(&takers, *slot)?;
+            let taker = self.placement.best(&takers, *slot)?;
             (taker != self.me && !self.gathering.contains(*slot)).then_some((*slot, taker))
         };
         let wanted = self.installed.slots_of(self.me).filter_map(|slot| elsewhere(&slot)).collect();

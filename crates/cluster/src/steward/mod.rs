@@ -10,12 +10,12 @@
 //!   readings that show this must follow each other closely. If the store was away, or this process paused, the
 //!   observation starts again. The change that removes the member gives all its slots to others. It is refused if the
 //!   member has renewed its lease meanwhile.
-//! - **The right owner of a slot** follows from the names and weights of members. Each owner moves only its own
-//!   slots, and only to a member that is nearer to the slot, has a link with it, and was seen alive. So a move may be
-//!   late if the members' knowledge differs, but slots never move back and forth without end. A slot quiesces before
-//!   it moves.
-//! - **A gained slot** is gathering until each other member has handed over its sessions, was removed, or
-//!   [`crate::limits::GATHER_MS`] have passed.
+//! - **The right owner of a slot** follows from the names and weights of the table's members. Each owner moves only
+//!   its own slots, and only to a member that suits the slot better, has a link with it, and was seen alive. So a move
+//!   may be late if the members' knowledge differs, but slots never move back and forth without end. A slot quiesces
+//!   before it moves. Moves of different owners do not refuse each other.
+//! - **A gained slot** is gathering until each other member has handed over its sessions, was removed, or had no link
+//!   for [`crate::limits::APART_MS`]. That takes at most [`crate::limits::GATHER_MS`].
 //! - **A member has drained** when all other members use a table in which it owns nothing.
 //! - **If a change has no answer**, because the store was away, the steward reads the table again to learn the
 //!   result.
@@ -32,6 +32,7 @@ mod member;
 mod moves;
 mod parting;
 mod passing;
+mod placement;
 mod questions;
 mod rendezvous;
 mod watch;
@@ -124,8 +125,8 @@ impl Steward {
             (Stage::Member(member), News::Renewed) => member.renewed(sent, &mut self.desk),
             (Stage::Member(member), News::Leases) => member.looked(&self.desk),
             (Stage::Member(member), News::Other) => {
-                if let Some(change) = change {
-                    member.changed(&change, &mut self.desk);
+                if let Some((change, version)) = change {
+                    member.changed(&change, version, &mut self.desk);
                 }
             }
             _ => {}
@@ -156,6 +157,14 @@ impl Steward {
             membership.linked(now, member, is_linked, &mut self.desk);
         }
         self.tick(now);
+    }
+
+    /// The link with a member is down because nothing came on it for seconds. That time counts as time without a
+    /// link. Call this after [`Steward::linked`].
+    pub fn was_silent(&mut self, now: u64, member: MemberId) {
+        if let Stage::Member(membership) = &mut self.stage {
+            membership.was_silent(now, member);
+        }
     }
 
     /// Nothing of a slot that quiesces is under way here any more. All messages of its entities are on the links.

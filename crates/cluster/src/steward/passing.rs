@@ -31,10 +31,14 @@ impl Passing {
         self.ended.push(slot);
     }
 
-    /// Begins the next question to these members, if there is a slot for it and no other question is under way.
-    /// Returns its number.
+    /// True if there is a slot for the next question, and no other question is under way.
+    pub(super) fn is_due(&self) -> bool {
+        !self.ended.is_empty() && self.asked.is_none()
+    }
+
+    /// Begins the next question to these members, if it is due. Returns its number.
     pub(super) fn ask(&mut self, now: u64, members: impl Iterator<Item = MemberId>) -> Option<u64> {
-        if self.ended.is_empty() || self.asked.is_some() {
+        if !self.is_due() {
             return None;
         }
         let slots = core::mem::take(&mut self.ended);

@@ -28,11 +28,27 @@ impl Questions {
         }
     }
 
-    /// True if this question may be asked. The question then counts as under way.
+    fn state(&self, question: Question) -> Kind {
+        let [join, renew, leases, table, change] = self.0;
+        match question {
+            Question::Join => join,
+            Question::Renew => renew,
+            Question::Leases => leases,
+            Question::Table => table,
+            Question::Change => change,
+        }
+    }
+
+    /// True if this question may be asked.
+    pub(super) fn may_ask(&self, now: u64, question: Question) -> bool {
+        !self.is_under_way(question) && now >= self.state(question).due
+    }
+
+    /// The same. The question then counts as under way.
     pub(super) fn ask(&mut self, now: u64, question: Question) -> bool {
-        let kind = self.kind(question);
-        let may = kind.sent.is_none() && now >= kind.due;
+        let may = self.may_ask(now, question);
         if may {
+            let kind = self.kind(question);
             kind.sent = Some(now);
             kind.due = match question {
                 Question::Renew | Question::Leases => now + RENEW_MS,
@@ -64,15 +80,7 @@ impl Questions {
     }
 
     pub(super) fn is_under_way(&self, question: Question) -> bool {
-        let [join, renew, leases, table, change] = self.0;
-        let kind = match question {
-            Question::Join => join,
-            Question::Renew => renew,
-            Question::Leases => leases,
-            Question::Table => table,
-            Question::Change => change,
-        };
-        kind.sent.is_some()
+        self.state(question).sent.is_some()
     }
 
     /// When the next question of each kind is due, except for those under way.

@@ -1,5 +1,5 @@
-//! Computes which member a slot belongs to, by weighted rendezvous hashing (Thaler and Ravishankar 1998;
-//! Schindelhauer and Schomaker 2005). Each member has a distance to each slot, and the nearest member gets the slot.
+//! Computes which member is nearest to a slot, by weighted rendezvous hashing (Thaler and Ravishankar 1998;
+//! Schindelhauer and Schomaker 2005). Each member has a distance to each slot, and usually the nearest one gets it.
 //! A member that joins takes slots from all others in proportion, and one that leaves gives slots to all in
 //! proportion. The distance depends on the member's name, not its id, so a member that comes back gets the same
 //! slots. All members must compute the same result, so only whole numbers are used.
@@ -8,20 +8,36 @@ use stentor_engine::{MemberId, MemberInfo, Slot};
 
 /// Fraction bits of the logarithm.
 const FRACTION_BITS: u32 = 24;
+/// Further bits of a distance, which make up for the division by the weight.
+const WEIGHT_BITS: u32 = 16;
 
 /// The member that is nearest to the slot. `None` if no member has a weight above zero.
 pub(super) fn nearest(members: &[(MemberId, &MemberInfo)], slot: Slot) -> Option<MemberId> {
-    let distances =
-        members.iter().filter_map(|(id, info)| distance(info, slot).map(|distance| (distance, *id)));
-    distances.min().map(|(_, id)| id)
+    nearest_beyond(members, slot, None).map(|(_, id)| id)
 }
 
-/// The distance of a member from a slot. `None` for a weight of zero: such a member gets no slots.
-fn distance(info: &MemberInfo, slot: Slot) -> Option<u64> {
-    let weight = u64::from(info.weight);
-    // An exponential distribution whose rate is the weight: -ln(u) / weight, up to a constant factor. The 16 bits
-    // more make up for the division by the weight.
-    (minus_log2(number(&info.name, u64::from(slot.number()))) << 16).checked_div(weight)
+/// The nearest member that is farther from the slot than `beyond`, with its distance. Of two members with the same
+/// distance, the one with the lower id is nearer.
+pub(super) fn nearest_beyond(
+    members: &[(MemberId, &MemberInfo)],
+    slot: Slot,
+    beyond: Option<(u64, MemberId)>,
+) -> Option<(u64, MemberId)> {
+    let mut nearest: Option<(u64, MemberId)> = None;
+    for (id, info) in members.iter().filter(|(_, info)| info.weight > 0) {
+        let (hash, weight) = (number(&info.name, u64::from(slot.number())), u64::from(info.weight));
+        // -log2(u) is at least 1 - u. That saves the logarithm for most members.
+        let least = (!hash >> (64 - FRACTION_BITS)) << WEIGHT_BITS;
+        if nearest.is_some_and(|(distance, _)| least >= (distance + 1) * weight) {
+            continue;
+        }
+        // An exponential distribution whose rate is the weight: -ln(u) / weight, up to a constant factor.
+        let found = Some(((minus_log2(hash) << WEIGHT_BITS) / weight, *id));
+        if found > beyond && (nearest.is_none() || found < nearest) {
+            nearest = found;
+        }
+    }
+    nearest
 }
 
 /// FNV-1a over a name and a number, then the finalizer of MurmurHash3, because FNV mixes its last bytes poorly.
@@ -53,11 +69,11 @@ fn minus_log2(hash: u64) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-    fn info(name: &str, weight: u16) -> MemberInfo {
+    pub(crate) fn info(name: &str, weight: u16) -> MemberInfo {
         let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
         MemberInfo { name: name.into(), link: address, gossip: address, weight, wire: (1, 1), settings: 0 }
     }

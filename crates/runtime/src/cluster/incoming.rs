@@ -69,6 +69,9 @@ impl Core {
         }
         if was_linked {
             self.steward.linked(now, member, false);
+            if lost == LinkLost::Silent {
+                self.steward.was_silent(now, member);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_cluster::PeerMessage;
 use stentor_cluster::arbiter::{Load, ToMember, open};
-use stentor_cluster::link::{Link, LinkEvent, LinkSettings, Weight};
+use stentor_cluster::link::{Link, LinkEvent, LinkLost, LinkSettings, Weight};
 use stentor_cluster::wire::{Carried, Hello, Refusal, Version, encode};
 use stentor_engine::{MemberId, MemberInfo};
 
@@ -30,8 +30,8 @@ pub(super) struct Links {
     ends: BTreeMap<MemberId, End>,
     /// Incomplete greetings of incoming connections.
     greetings: BTreeMap<u64, BytesMut>,
-    /// Links that came up or were lost.
-    pub changed: Vec<(MemberId, bool)>,
+    /// Links that came up, or were lost for this reason.
+    pub changed: Vec<(MemberId, Option<LinkLost>)>,
     /// The version of the table for which a message waits.
     pub awaited: Option<u64>,
 }
@@ -186,13 +186,13 @@ impl Links {
                 did = true;
                 match event {
                     LinkEvent::Connect => stage.connect(*member, end.to),
-                    LinkEvent::Up => self.changed.push((*member, true)),
+                    LinkEvent::Up => self.changed.push((*member, None)),
                     LinkEvent::Down(lost) => {
                         stage.trace(|| format!("link with {member:?}: {lost}"));
                         stage.coverage.links_lost += 1;
-                        self.changed.push((*member, false));
+                        self.changed.push((*member, Some(lost)));
                         // The code that handles the next connection closes a replaced one.
-                        if lost != stentor_cluster::link::LinkLost::Replaced
+                        if lost != LinkLost::Replaced
                             && let Some(connection) = end.connection.take()
                         {
                             stage.close(connection);

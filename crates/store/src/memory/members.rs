@@ -6,13 +6,15 @@ use crate::register::{LaneId, Register};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use stentor_engine::{
-    Batch, CommitError, Key, MemberId, MemberInfo, Planted, RegisterReply, RegisterRequest, Table,
+    Batch, CommitError, Key, MemberId, MemberInfo, Planted, RegisterReply, RegisterRequest, Slot, Table,
     TableChange,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Members {
     pub(super) table: Arc<Table>,
+    /// For each slot, the version of the table by which it last moved.
+    moved: Arc<BTreeMap<Slot, u64>>,
     leases: BTreeMap<MemberId, u64>,
     lanes: BTreeMap<LaneId, Last>,
     /// The last member id that was assigned.
@@ -30,7 +32,14 @@ struct Last {
 impl Default for Members {
     fn default() -> Self {
         let table = Arc::new(Table::empty());
-        Self { table, leases: BTreeMap::new(), lanes: BTreeMap::new(), last: 0, planted: Planted::default() }
+        Self {
+            table,
+            moved: Arc::default(),
+            leases: BTreeMap::new(),
+            lanes: BTreeMap::new(),
+            last: 0,
+            planted: Planted::default(),
+        }
     }
 }
 
@@ -87,15 +96,17 @@ impl Members {
 
     fn change(&mut self, change: &TableChange) -> RegisterReply {
         let is_unchanged = |(member, counter): &(MemberId, u64)| self.leases.get(member) == Some(counter);
-        let is_current = change.base == self.table.version() && change.unchanged.iter().all(is_unchanged);
-        if !is_current || Arc::make_mut(&mut self.table).apply(change).is_err() {
+        if !change.unchanged.iter().all(is_unchanged) || Arc::make_mut(&mut self.table).apply(change).is_err()
+        {
             return RegisterReply::Stale { version: self.table.version() };
         }
+        let version = self.table.version();
+        Arc::make_mut(&mut self.moved).extend(change.moves.iter().map(|(slot, _)| (*slot, version)));
         for member in &change.removed {
             self.leases.remove(member);
         }
         self.lanes.retain(|lane, _| !change.removed.contains(&lane.member));
-        RegisterReply::Changed { version: self.table.version() }
+        RegisterReply::Changed { version }
     }
 }
 
@@ -127,6 +138,10 @@ impl Register for Memory {
                 counters: members.leases.iter().map(|(&member, &counter)| (member, counter)).collect(),
             },
             RegisterRequest::Table => RegisterReply::Table((*members.table).clone()),
+            RegisterRequest::Difference(since) => {
+                let moved = members.moved.iter().filter(|(_, version)| *version > since);
+                RegisterReply::Difference(members.table.difference(moved.map(|(slot, _)| *slot)))
+            }
             RegisterRequest::Change(change) => members.change(change),
         }
     }

@@ -11,6 +11,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sql/0002.sql"),
     include_str!("sql/0003.sql"),
     include_str!("sql/0004.sql"),
+    include_str!("sql/0007.sql"),
 ];
 
 /// The longest time for the update of the tables to a new version. It may have to create an index of all messages.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use stentor_engine::{
     Epoch, Member, MemberId, MemberInfo, Owner, RegisterReply, RegisterRequest, Slot, Table, TableChange,
+    TableDifference,
 };
 use tokio_postgres::{Client, Error, Row, Transaction};
 
@@ -22,12 +23,23 @@ const RENEW: &str = "WITH renewed AS (UPDATE members SET lease = lease + 1 WHERE
                      SELECT version, (SELECT count(*) FROM renewed) FROM cluster";
 const LEASES: &str =
     "SELECT c.version, m.id, m.lease FROM cluster c LEFT JOIN members m ON true ORDER BY m.id";
-/// One statement, so that all parts are from the same state.
-const TABLE: &str = "SELECT c.version, \
-    ARRAY(SELECT id FROM members ORDER BY id), ARRAY(SELECT info FROM members ORDER BY id), \
-    ARRAY(SELECT is_draining FROM members ORDER BY id), ARRAY(SELECT number FROM slots ORDER BY number), \
-    ARRAY(SELECT member FROM slots ORDER BY number), ARRAY(SELECT epoch FROM slots ORDER BY number) FROM cluster c";
-const VERSION: &str = "SELECT version, last_member FROM cluster FOR UPDATE";
+/// Reads the table with some of its slots. It is one statement, so that all parts are from the same state.
+macro_rules! table_with_slots {
+    ($condition:literal) => {
+        concat!(
+            "WITH s AS (SELECT number, member, epoch FROM slots WHERE ", $condition, ") SELECT c.version, \
+            ARRAY(SELECT id FROM members ORDER BY id), ARRAY(SELECT info FROM members ORDER BY id), \
+            ARRAY(SELECT is_draining FROM members ORDER BY id), ARRAY(SELECT number FROM s ORDER BY number), \
+            ARRAY(SELECT member FROM s ORDER BY number), ARRAY(SELECT epoch FROM s ORDER BY number), c.digest \
+            FROM cluster c"
+        )
+    };
+}
+const TABLE: &str = table_with_slots!("true");
+/// The upper end makes the planner expect few rows, and use the index.
+const DIFFERENCE: &str = table_with_slots!("version > $1 AND version <= (SELECT version FROM cluster)");
+const NAMED_SLOTS: &str = table_with_slots!("number = ANY ($1)");
+const VERSION: &str = "SELECT version, last_member, digest FROM cluster FOR UPDATE";
 
 /// Answers a request. It is repeated only if nothing was done, or if repeating does no harm.
 pub(super) fn ask(session: &mut Session, request: &RegisterRequest) -> RegisterReply {
@@ -42,6 +54,9 @@ pub(super) fn ask(session: &mut Session, request: &RegisterRequest) -> RegisterR
             }
             RegisterRequest::Leases => (true, session.run(TIME_MAX, leases)),
             RegisterRequest::Table => (true, session.run(TIME_MAX, table)),
+            RegisterRequest::Difference(since) => {
+                (true, session.run(TIME_MAX, async |live| difference(live, *since).await))
+            }
             RegisterRequest::Change(made) => {
                 (false, session.run(TIME_MAX, async |live| change(&mut live.client, made).await))
             }
@@ -107,17 +122,33 @@ async fn leases(live: &mut Live) -> Result<RegisterReply, Error> {
 
 async fn table(live: &mut Live) -> Result<RegisterReply, Error> {
     let statement = live.prepared(TABLE).await?;
-    let row = live.client.query_one(&statement, &[]).await?;
+    let parts = parts(&live.client.query_one(&statement, &[]).await?)?;
+    Ok(parts.map_or_else(RegisterReply::Failed, |parts| RegisterReply::Table(table_of(parts))))
+}
+
+async fn difference(live: &mut Live, since: u64) -> Result<RegisterReply, Error> {
+    let statement = live.prepared(DIFFERENCE).await?;
+    let row = live.client.query_one(&statement, &[&number(since)]).await?;
+    if row.try_get::<_, Option<i64>>("digest")?.is_none() {
+        return table(live).await;
+    }
+    Ok(parts(&row)?.map_or_else(RegisterReply::Failed, RegisterReply::Difference))
+}
+
+/// A table in which only the slots that were read have an owner.
+fn table_of(parts: TableDifference) -> Table {
+    Table::from_parts(parts.version, parts.members, parts.slots)
+}
+
+/// The result of a statement that reads the table, or the reason why it is damaged.
+fn parts(row: &Row) -> Result<Result<TableDifference, String>, Error> {
     let (ids, infos, draining): (Vec<i64>, Vec<String>, Vec<bool>) =
         (row.try_get(1)?, row.try_get(2)?, row.try_get(3)?);
     let mut members = BTreeMap::new();
     for ((id, info), is_draining) in ids.into_iter().zip(infos).zip(draining) {
         match serde_json::from_str(&info) {
             Ok(info) => members.insert(MemberId(id.unsigned_abs()), Member { info, is_draining }),
-            Err(error) => {
-                let reason = format!("what member {id} says of itself cannot be read: {error}");
-                return Ok(RegisterReply::Failed(reason));
-            }
+            Err(error) => return Ok(Err(format!("what member {id} says of itself cannot be read: {error}"))),
         };
     }
     let (numbers, owners, epochs): (Vec<i32>, Vec<i64>, Vec<i64>) =
@@ -127,19 +158,29 @@ async fn table(live: &mut Live) -> Result<RegisterReply, Error> {
         let (member, epoch) = (Some(MemberId(member.unsigned_abs())), Epoch(epoch.unsigned_abs()));
         Some((slot, Owner { member, epoch }))
     });
-    Ok(RegisterReply::Table(Table::from_parts(unsigned(&row, 0)?, members, slots)))
+    let digest = row.try_get::<_, Option<i64>>("digest")?.unwrap_or(0).cast_unsigned();
+    Ok(Ok(TableDifference { version: unsigned(row, 0)?, members, slots: slots.collect(), digest }))
 }
 
 async fn change(client: &mut Client, change: &TableChange) -> Result<RegisterReply, Error> {
     let transaction = client.transaction().await?;
     let row = transaction.query_one(VERSION, &[]).await?;
-    let version = unsigned(&row, 0)?;
-    if version != change.base || !are_unchanged(&transaction, &change.unchanged).await? {
+    let (version, digest) = (unsigned(&row, 0)?, row.try_get::<_, Option<i64>>("digest")?);
+    // The slots that the change names are enough to decide about it. The first digest needs all.
+    let named = change.moves.iter().map(|(slot, _)| *slot).chain(change.given.iter().map(|(slot, _)| *slot));
+    let slots: Vec<Slot> = if digest.is_some() { named.collect() } else { Slot::all().collect() };
+    let numbers: Vec<i32> = slots.into_iter().map(|slot| slot.number().into()).collect();
+    let mut table = match parts(&transaction.query_one(NAMED_SLOTS, &[&numbers]).await?)? {
+        Ok(parts) => table_of(parts),
+        Err(reason) => return transaction.rollback().await.map(|()| RegisterReply::Failed(reason)),
+    };
+    let of_others = digest.map_or(0, |digest| digest.cast_unsigned() ^ table.digest());
+    if table.apply(change).is_err() || !are_unchanged(&transaction, &change.unchanged).await? {
         transaction.rollback().await?;
         return Ok(RegisterReply::Stale { version });
     }
     let removed: Vec<i64> = change.removed.iter().map(|member| number(member.0)).collect();
-    move_slots(&transaction, &change.moves, &removed).await?;
+    move_slots(&transaction, &change.moves, &removed, table.version()).await?;
     if !removed.is_empty() {
         transaction.execute("DELETE FROM members WHERE id = ANY ($1)", &[&removed]).await?;
     }
@@ -147,9 +188,10 @@ async fn change(client: &mut Client, change: &TableChange) -> Result<RegisterRep
         let drain = "UPDATE members SET is_draining = true WHERE id = $1";
         transaction.execute(drain, &[&number(member.0)]).await?;
     }
-    transaction.execute("UPDATE cluster SET version = version + 1", &[]).await?;
+    let digest = (of_others ^ table.digest()).cast_signed();
+    transaction.execute("UPDATE cluster SET version = version + 1, digest = $1", &[&digest]).await?;
     transaction.commit().await?;
-    Ok(RegisterReply::Changed { version: version + 1 })
+    Ok(RegisterReply::Changed { version: table.version() })
 }
 
 /// Checks that these leases are unchanged, and locks them. A renewal then waits. Afterwards it finds no lease, or
@@ -166,11 +208,12 @@ async fn are_unchanged(transaction: &Transaction<'_>, counters: &[(MemberId, u64
     Ok(counters.iter().all(|(member, counter)| leases.get(member) == Some(counter)))
 }
 
-/// Moves slots. The lanes are locked first, so that no batch is under way that saw the old owners.
+/// Moves slots by this version of the table. The lanes are locked first, so that no batch is under way that saw the old owners.
 async fn move_slots(
     transaction: &Transaction<'_>,
     moves: &[(Slot, MemberId)],
     removed: &[i64],
+    version: u64,
 ) -> Result<(), Error> {
     // A slot that is named twice moves twice, so its epoch grows by two.
     let mut targets: BTreeMap<i32, (i64, i64)> = BTreeMap::new();
@@ -192,10 +235,11 @@ async fn move_slots(
     let lost = "UPDATE lanes SET moves = moves + 1 \
                 WHERE member IN (SELECT member FROM slots WHERE number = ANY ($1))";
     transaction.execute(lost, &[&slots]).await?;
-    let give = "INSERT INTO slots AS s (number, member, epoch) \
-                SELECT * FROM unnest($1::integer[], $2::bigint[], $3::bigint[]) \
-                ON CONFLICT (number) DO UPDATE SET member = excluded.member, epoch = s.epoch + excluded.epoch";
-    transaction.execute(give, &[&slots, &to, &epochs]).await?;
+    let give = "INSERT INTO slots AS s (number, member, epoch, version) \
+                SELECT *, $4::bigint FROM unnest($1::integer[], $2::bigint[], $3::bigint[]) \
+                ON CONFLICT (number) DO UPDATE \
+                SET member = excluded.member, epoch = s.epoch + excluded.epoch, version = excluded.version";
+    transaction.execute(give, &[&slots, &to, &epochs, &number(version)]).await?;
     Ok(())
 }
 

@@ -22,6 +22,8 @@ const CASES: &[(&str, fn(&mut Bench))] = &[
     ("a member drains", draining),
     ("many slots move at once", moving_all),
     ("a change makes of the table what it makes of a copy", applying),
+    ("a difference has only the slots that moved", differences),
+    ("owners give slots away from the same version", giving),
     ("a batch is committed once", once),
     ("a batch that is not the next is refused", gaps),
     ("fencing ends the lane", fencing),
@@ -196,6 +198,57 @@ fn applying(bench: &mut Bench) {
         bench.change(change);
         assert_eq!(bench.table(), copy, "{}", bench.name);
     }
+}
+
+fn differences(bench: &mut Bench) {
+    let (one, two) = (bench.join("one"), bench.join("two"));
+    bench.give(one, Slot::all());
+    let before = bench.table();
+    bench.give(two, [slot(7), slot(9)]);
+    bench.join("three");
+    bench.give(one, [slot(9)]);
+    let RegisterReply::Difference(difference) = bench.ask(RegisterRequest::Difference(before.version()))
+    else {
+        panic!("{}: no difference", bench.name)
+    };
+    assert_eq!(difference, bench.table().difference([slot(7), slot(9)]), "{}", bench.name);
+    assert_eq!(before.updated(difference.clone()), Some(bench.table()));
+    let mut lost = before.clone();
+    lost.apply(&TableChange {
+        base: before.version(),
+        moves: vec![(slot(8), two)],
+        ..TableChange::default()
+    })
+    .unwrap();
+    assert_eq!(lost.updated(difference), None, "it has a change that the store has not");
+}
+
+fn giving(bench: &mut Bench) {
+    let [one, two, three, four] = ["one", "two", "three", "four"].map(|name| bench.join(name));
+    bench.give(one, [slot(1), slot(2)]);
+    bench.give(two, [slot(3), slot(4)]);
+    bench.give(four, [slot(5)]);
+    let table = bench.table();
+    let check = |bench: &mut Bench, number, to, is_accepted| {
+        let (given, moves) = (vec![(slot(number), table.owner(slot(number)))], vec![(slot(number), to)]);
+        let change = TableChange { base: table.version(), given, moves, ..TableChange::default() };
+        let reply = bench.ask(RegisterRequest::Change(change));
+        assert_eq!(
+            matches!(reply, RegisterReply::Changed { .. }),
+            is_accepted,
+            "{}: slot {number}: {reply:?}",
+            bench.name
+        );
+    };
+    check(bench, 1, three, true);
+    check(bench, 3, three, true);
+    check(bench, 1, two, false); // The slot has moved.
+    bench.change(TableChange { draining: Some(two), removed: vec![four], ..TableChange::default() });
+    check(bench, 2, two, false); // The next owner drains.
+    check(bench, 2, four, false); // The next owner was removed.
+    check(bench, 5, one, false); // The owner was removed.
+    check(bench, 4, two, true); // The slot stays after all.
+    assert_eq!(bench.table().slots_of(three).collect::<Vec<_>>(), [slot(1), slot(3)]);
 }
 
 fn once(bench: &mut Bench) {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+mod crowd;
 mod process;
 mod register;
 mod world;
@@ -9,7 +10,7 @@ mod world;
 use process::info;
 use stentor_cluster::Ending;
 use stentor_cluster::limits::UNREACHABLE_MS;
-use stentor_engine::{RegisterRequest, Slot};
+use stentor_engine::{RegisterRequest, Slot, TableChange};
 use world::{Store, World};
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
@@ -227,6 +228,43 @@ fn unreachable_member_does_not_block_takeover() {
     let began = world.now;
     world.until("it has left", |world| world.processes[1].ending == Some(Ending::Left));
     world.check(world.now - began < 8_000, || format!("to leave took {} ms", world.now - began));
+}
+
+/// The two that are cut off from each other both reach the store, so neither is removed.
+#[test]
+fn lost_link_does_not_delay_takeover() {
+    for (seed, before) in [(16, 0), (17, 20_000)] {
+        let mut world = settled(seed, &NAMES[..4]);
+        world.is_calm = true;
+        world.run(5_000);
+        world.cut(0, 2);
+        world.run(before);
+        world.kill(1);
+        let died = world.now;
+        world.until("it is removed", |world| world.register.table.members().len() == 3);
+        world.until("its slots are served", |world| world.is_current() && world.is_gathered());
+        world.check(world.now - died < 5_500, || format!("it took {} ms", world.now - died));
+    }
+}
+
+/// The store is replaced so quickly that no question fails, and is at a higher version before a member looks.
+#[test]
+fn difference_to_another_history_is_not_applied() {
+    let mut world = settled(18, &NAMES[..2]);
+    world.run(5_000);
+    let (mut other, id) = (world.register.clone(), world.processes[0].id.unwrap());
+    let mut own = other.table.slots_of(id).collect::<Vec<_>>().into_iter();
+    let mut next_epoch = |register: &mut register::Register| {
+        let (base, moves) = (register.table.version(), vec![(own.next().unwrap(), id)]);
+        register.answer(&RegisterRequest::Change(TableChange { base, moves, ..TableChange::default() }));
+    };
+    next_epoch(&mut world.register);
+    world.until("all have the change", World::is_current);
+    next_epoch(&mut other);
+    next_epoch(&mut other);
+    world.register = other;
+    world.until("all have the newer table", World::is_current);
+    assert!(world.processes.iter().all(|process| *process.table == world.register.table));
 }
 
 #[test]

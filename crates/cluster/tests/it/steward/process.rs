@@ -27,6 +27,8 @@ pub(crate) struct Process {
     pub(crate) joined_by: u64,
     pub(crate) table: Arc<Table>,
     pub(crate) handed_over: u64,
+    /// The members without a link, each with the time since when, by our clock.
+    pub(crate) unlinked: BTreeMap<MemberId, u64>,
     /// Our slots that are still being handed over, with the time at which that began, by our clock.
     pub(crate) gathering: BTreeMap<Slot, u64>,
     pub(crate) quiescing: BTreeSet<Slot>,
@@ -50,6 +52,7 @@ impl Process {
             joined_by: 0,
             table: Arc::new(Table::empty()),
             handed_over: 0,
+            unlinked: BTreeMap::new(),
             gathering: BTreeMap::new(),
             quiescing: BTreeSet::new(),
             quiet: BTreeSet::new(),

@@ -9,12 +9,31 @@ pub(crate) struct Register {
     pub(crate) counters: BTreeMap<MemberId, u64>,
     /// For each slot, the version of the table at which it got its present owner.
     pub(crate) moved: BTreeMap<Slot, u64>,
+    pub(crate) costs: Costs,
     next: u64,
+}
+
+/// What the members have asked of the register.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Costs {
+    /// Changes that were made, and the slots that they moved.
+    pub(crate) changes: usize,
+    pub(crate) moved: usize,
+    pub(crate) refused: usize,
+    /// Readings of the table, and the rows of slots in them.
+    pub(crate) readings: usize,
+    pub(crate) slots_read: usize,
 }
 
 impl Register {
     pub(crate) fn new() -> Self {
-        Self { table: Table::empty(), counters: BTreeMap::new(), moved: BTreeMap::new(), next: 1 }
+        Self {
+            table: Table::empty(),
+            counters: BTreeMap::new(),
+            moved: BTreeMap::new(),
+            costs: Costs::default(),
+            next: 1,
+        }
     }
 
     pub(crate) fn answer(&mut self, request: &RegisterRequest) -> RegisterReply {
@@ -42,13 +61,27 @@ impl Register {
                 let counters = self.counters.iter().map(|(member, counter)| (*member, *counter)).collect();
                 RegisterReply::Leases { version, counters }
             }
-            RegisterRequest::Table => RegisterReply::Table(self.table.clone()),
+            RegisterRequest::Table => {
+                self.costs.readings += 1;
+                self.costs.slots_read += self.moved.len();
+                RegisterReply::Table(self.table.clone())
+            }
+            RegisterRequest::Difference(since) => {
+                let moved = self.moved.iter().filter(|(_, version)| *version > since);
+                let difference = self.table.difference(moved.map(|(slot, _)| *slot));
+                self.costs.readings += 1;
+                self.costs.slots_read += difference.slots.len();
+                RegisterReply::Difference(difference)
+            }
             RegisterRequest::Change(change) => {
                 let is_as_read =
                     |(member, counter): &(MemberId, u64)| self.counters.get(member) == Some(counter);
                 if !change.unchanged.iter().all(is_as_read) || self.table.apply(change).is_err() {
+                    self.costs.refused += 1;
                     return RegisterReply::Stale { version };
                 }
+                self.costs.changes += 1;
+                self.costs.moved += change.moves.len();
                 for gone in &change.removed {
                     self.counters.remove(gone);
                 }

@@ -5,7 +5,7 @@ use super::process::{Process, info};
 use super::register::Register;
 use crate::random::Random;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_cluster::limits::{GATHER_MS, MOVES_MAX};
+use stentor_cluster::limits::{APART_MS, GATHER_MS, MOVES_MAX};
 use stentor_cluster::{Action, Ending, PeerMessage, Question};
 use stentor_engine::{MemberId, RegisterReply, RegisterRequest, Slot, TableChange};
 
@@ -36,8 +36,12 @@ pub(crate) struct World {
     pub(crate) register: Register,
     pub(crate) processes: Vec<Process>,
     pub(crate) store: Store,
+    /// True if no message between members is lost or very late.
+    pub(crate) is_calm: bool,
     events: BTreeMap<(u64, u64), (usize, Event)>,
     serial: u64,
+    /// Pairs of processes that cannot reach each other, the lower index first.
+    cut: BTreeSet<(usize, usize)>,
     /// The arrival time of the last message on each link. No message arrives before an earlier one.
     links: BTreeMap<(MemberId, MemberId), u64>,
 }
@@ -54,8 +58,10 @@ impl World {
             register: Register::new(),
             processes: Vec::new(),
             store: Store::Up,
+            is_calm: false,
             events: BTreeMap::new(),
             serial: 0,
+            cut: BTreeSet::new(),
             links: BTreeMap::new(),
         }
     }
@@ -94,6 +100,13 @@ impl World {
 
     pub(crate) fn link(&mut self, at: usize, member: MemberId, is_linked: bool) {
         self.later(0, at, Event::Linked(member, is_linked));
+    }
+
+    /// Cuts the link between two members for good.
+    pub(crate) fn cut(&mut self, one: usize, other: usize) {
+        self.cut.insert((one.min(other), one.max(other)));
+        self.link(one, self.processes[other].id.unwrap(), false);
+        self.link(other, self.processes[one].id.unwrap(), false);
     }
 
     fn later(&mut self, delay: u64, at: usize, event: Event) {
@@ -147,8 +160,8 @@ impl World {
     }
 
     fn answer(&mut self, at: usize, request: &RegisterRequest) -> RegisterReply {
-        let owners: BTreeMap<Slot, _> =
-            Slot::all().map(|slot| (slot, self.register.table.owner(slot))).collect();
+        let slots = Slot::all().take_while(|_| matches!(request, RegisterRequest::Change(_)));
+        let owners: Vec<_> = slots.map(|slot| (slot, self.register.table.owner(slot))).collect();
         let reply = self.register.answer(request);
         if let (RegisterRequest::Change(change), RegisterReply::Changed { .. }) = (request, &reply) {
             for (slot, before) in &owners {
@@ -201,6 +214,11 @@ impl World {
             }
             Event::Linked(member, is_linked) => {
                 if process.table.member(member).is_some() {
+                    if is_linked {
+                        process.unlinked.remove(&member);
+                    } else {
+                        process.unlinked.entry(member).or_insert(clock);
+                    }
                     process.steward.linked(clock, member, is_linked);
                 }
             }
@@ -220,10 +238,13 @@ impl World {
                     self.processes[at].joined_by = self.register.table.version();
                 }
                 Action::Lease { .. } | Action::Gone(_) | Action::Unreachable(_) => {}
-                Action::Connect(member, _) if self.is_apart(at, member) => {}
                 Action::Connect(member, _) => {
-                    let delay = self.random.between(5, 300);
-                    self.later(delay, at, Event::Linked(member, true));
+                    let clock = self.processes[at].clock(self.now);
+                    self.processes[at].unlinked.insert(member, clock);
+                    if !self.is_apart(at, member) {
+                        let delay = self.random.between(5, 300);
+                        self.later(delay, at, Event::Linked(member, true));
+                    }
                 }
                 Action::Install(table) => {
                     let version = table.version();
@@ -271,7 +292,7 @@ impl World {
     }
 
     /// Checks that every member that was there when the slot moved has handed over, unless the time for that has run
-    /// out.
+    /// out, or there was no link with it for long.
     fn gathered(&mut self, at: usize, slots: &[Slot]) {
         for slot in slots {
             let since = self.processes[at].gathering.remove(slot);
@@ -284,7 +305,10 @@ impl World {
                 continue;
             }
             let moved = self.register.moved.get(slot).copied().unwrap_or(0);
-            for member in process.table.members().keys() {
+            let is_cut_off = |member: &MemberId| {
+                process.unlinked.get(member).is_some_and(|since| process.clock(self.now) >= since + APART_MS)
+            };
+            for member in process.table.members().keys().filter(|member| !is_cut_off(member)) {
                 let owes = |process: &&Process| {
                     !process.is_apart && process.joined_by < moved && process.handed_over < moved
                 };
@@ -298,8 +322,8 @@ impl World {
     fn tell(&mut self, at: usize, to: MemberId, message: PeerMessage) {
         let Some(from) = self.processes[at].id else { return };
         let Some(target) = self.place_of(to) else { return };
-        let most = if self.random.chance(5) { 3_000 } else { 30 };
-        if self.is_apart(target, from) {
+        let most = if self.random.chance(5) && !self.is_calm { 3_000 } else { 30 };
+        if self.is_apart(target, from) || self.cut.contains(&(at.min(target), at.max(target))) {
             return;
         }
         let arrives = self.now + self.random.between(1, most);
@@ -307,7 +331,7 @@ impl World {
         *last = (*last).max(arrives);
         let delay = *last - self.now;
         // A link ends only when one of its members ends. A message can still be lost at that moment.
-        if !self.random.chance(1) {
+        if !self.random.chance(1) || self.is_calm {
             self.later(delay, target, Event::Told(from, message));
         }
     }
@@ -338,12 +362,20 @@ impl World {
         ids.len() == alive.len() && ids == members && (ids.iter().all(is_fair)) && self.is_quiet()
     }
 
-    fn is_quiet(&self) -> bool {
-        self.alive().iter().all(|at| {
-            let process = &self.processes[*at];
-            let is_current = process.table.version() == self.register.table.version();
-            let is_open = process.gathering.is_empty() && process.quiescing.is_empty();
-            is_current && is_open && process.steward.may_release(process.clock(self.now))
-        })
+    /// True if every living process has the register's table.
+    pub(crate) fn is_current(&self) -> bool {
+        self.alive().iter().all(|at| self.processes[*at].table.version() == self.register.table.version())
+    }
+
+    /// True if no living process waits for the sessions of a slot.
+    pub(crate) fn is_gathered(&self) -> bool {
+        self.alive().iter().all(|at| self.processes[*at].gathering.is_empty())
+    }
+
+    pub(crate) fn is_quiet(&self) -> bool {
+        let serves = |process: &Process| {
+            process.quiescing.is_empty() && process.steward.may_release(process.clock(self.now))
+        };
+        self.is_current() && self.is_gathered() && self.alive().iter().all(|at| serves(&self.processes[*at]))
     }
 }

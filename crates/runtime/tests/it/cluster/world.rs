@@ -43,7 +43,8 @@ pub(crate) struct Away {
 
 impl Register for Away {
     fn ask(&mut self, request: &RegisterRequest) -> RegisterReply {
-        let is_hidden = self.hides_table.load(Ordering::SeqCst) && *request == RegisterRequest::Table;
+        let is_hidden = self.hides_table.load(Ordering::SeqCst)
+            && matches!(request, RegisterRequest::Table | RegisterRequest::Difference(_));
         if is_hidden || self.is_away.load(Ordering::SeqCst) {
             self.failed.fetch_add(1, Ordering::SeqCst);
             return RegisterReply::Failed("it is away".to_owned());
