@@ -10,18 +10,21 @@
 //! Frames are lost only if one of the two members ends. A [`Link`] is for one incarnation of the peer. For another
 //! incarnation it is replaced, and [`Link::into_unacknowledged`] returns the frames that may not have arrived.
 
+mod budget;
 mod incoming;
 mod outgoing;
 mod settings;
 
 use crate::limits::{BACKOFF_MAX_MS, BACKOFF_MS, CONNECT_MS, HEARTBEAT_MS, PEER_SILENT_MS, TELL_MS};
 use crate::wire::{Class, Encoded, Frame, Hello, Received, Refusal, Status, Version, WireError};
+use budget::Borrowed;
 use bytes::{Bytes, BytesMut};
 use incoming::{Incoming, Next};
 use outgoing::Outgoing;
 use std::collections::VecDeque;
 use stentor_engine::Planted;
 
+pub use budget::LinkBudget;
 pub use incoming::{Arrived, Weight};
 pub use settings::{LinkLimits, LinkSettings};
 
@@ -85,6 +88,7 @@ pub struct Link {
     control: VecDeque<Bytes>,
     answers: Outgoing,
     events: Outgoing,
+    borrowed: Borrowed,
     incoming: Incoming,
     table: u64,
     happened: VecDeque<LinkEvent>,
@@ -102,6 +106,7 @@ impl Link {
             control: VecDeque::new(),
             answers: Outgoing::default(),
             events: Outgoing::default(),
+            borrowed: Borrowed::default(),
             incoming: Incoming::default(),
             table,
             happened: VecDeque::new(),
@@ -113,6 +118,13 @@ impl Link {
     pub fn limited(mut self, limits: LinkLimits) -> Self {
         self.limits = limits;
         self.incoming.limit(limits.credit_events, limits.credit_bytes);
+        self
+    }
+
+    /// Lets the link share its memory with the other links of this budget.
+    #[must_use]
+    pub fn within(mut self, budget: &LinkBudget) -> Self {
+        self.borrowed = Borrowed::new(budget.clone());
         self
     }
 
@@ -146,12 +158,15 @@ impl Link {
             // Only the link itself makes such frames.
             Class::Control => {}
         }
+        self.borrowed.holds(self.events.bytes());
         Ok(())
     }
 
     /// True if an event would be accepted.
     pub fn has_room(&self) -> bool {
-        self.events.len() < self.limits.events_max && self.events.bytes() < self.limits.bytes_max
+        self.events.len() < self.limits.events_max
+            && self.events.bytes() < self.limits.bytes_max
+            && self.borrowed.has_room()
     }
 
     /// The requested connection is open.
@@ -313,6 +328,7 @@ impl Link {
         } else {
             self.part(now, LinkLost::Refused(Refusal::OtherHistory));
         }
+        self.borrowed.holds(self.events.bytes());
     }
 
     fn heard(&mut self, now: u64) {
@@ -373,6 +389,7 @@ impl Link {
     fn begin(&mut self, now: u64, received: Received) {
         self.events.acknowledge(received.events);
         self.answers.acknowledge(received.answers);
+        self.borrowed.holds(self.events.bytes());
         self.events.rewind();
         self.answers.rewind();
         self.incoming.begin();

@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use stentor_cluster::arbiter::{HandOvers, Report, rerouted};
-use stentor_cluster::link::LinkSettings;
+use stentor_cluster::link::{Link, LinkBudget, LinkSettings};
 use stentor_cluster::wire::Version;
 use stentor_cluster::{
     Action, Ending, Gossip, GossipConfig, GossipKeys, GossipOutput, Hint, PeerMessage, Steward,
@@ -58,6 +58,7 @@ pub(super) struct Core {
     links: Vec<(MemberId, Arc<Channel>, Target)>,
     /// If this member leaves: how long it waits at most for others to receive its last frames.
     leaving: Option<u64>,
+    link_budget: LinkBudget,
     pub(super) is_changed: bool,
     /// The number of refused connections, by reason.
     pub(super) strangers: BTreeMap<&'static str, u64>,
@@ -108,6 +109,7 @@ impl Core {
             gathering: BTreeSet::new(),
             quiescing: BTreeSet::new(),
             hand_overs: HandOvers::new(0),
+            link_budget: LinkBudget::default(),
             links: Vec::new(),
             leaving: None,
             is_changed: false,
@@ -258,7 +260,8 @@ impl Core {
         tracing::info!(member = member.0, name = %info.name, address = %info.link, "connecting to a member");
         let (now, name) = (now_ms(), self.info.name.clone());
         let settings = LinkSettings { cluster: self.cluster_number, me, name, peer: member };
-        let channel = Arc::new(Channel::new(now, settings, self.table.version(), version));
+        let link = Link::new(now, settings, self.table.version()).within(&self.link_budget);
+        let channel = Arc::new(Channel::new(link, version));
         match server_name(&info.name) {
             Ok(name) => {
                 let target = Target { address: info.link, name };

@@ -3,9 +3,10 @@
 use super::pair::{Pair, settings};
 use bytes::{Bytes, BytesMut};
 use stentor_cluster::limits::{
-    BACKOFF_MAX_MS, CREDIT_EVENTS, HEARTBEAT_MS, LINK_BYTES_MAX, LINK_EVENTS_MAX, PEER_SILENT_MS,
+    BACKOFF_MAX_MS, CREDIT_EVENTS, HEARTBEAT_MS, LINK_BYTES_MAX, LINK_EVENTS_MAX, LINK_OWN_BYTES,
+    LINKS_BYTES_MAX, PEER_SILENT_MS,
 };
-use stentor_cluster::link::{Full, Link, LinkEvent, LinkLost};
+use stentor_cluster::link::{Full, Link, LinkBudget, LinkEvent, LinkLost};
 use stentor_cluster::wire::{Carried, Class, Hello, Received, Refusal, Version, encode};
 use stentor_engine::MemberId;
 
@@ -112,6 +113,35 @@ fn buffer_of_events_is_limited() {
     };
     check(1, LINK_EVENTS_MAX);
     check(LINK_BYTES_MAX / 2, 2);
+}
+
+#[test]
+fn links_of_a_member_share_one_budget() {
+    const EVENT_BYTES: usize = 256 * 1024;
+    // All frames share these bytes.
+    let event = Carried::Question { id: 1, body: Bytes::from(vec![0; EVENT_BYTES]) };
+    let event = encode(Version::V2, &event).unwrap();
+    let fill = |link: &mut Link| while link.send(event.clone()).is_ok() {};
+    let budget = LinkBudget::default();
+    let mut links: Vec<_> = (3..101).map(|peer| Link::new(0, settings(1, peer), 1).within(&budget)).collect();
+    links.iter_mut().for_each(fill);
+    let held: usize = links.iter().map(|link| link.waiting().1).sum();
+    assert!(held <= LINKS_BYTES_MAX + 99 * (LINK_OWN_BYTES + EVENT_BYTES), "{held}");
+    assert!(links[0].waiting().1 >= LINK_BYTES_MAX, "one member that stands still has a whole buffer");
+    // A link that works goes on beside them.
+    let mut pair = Pair::new();
+    pair.ends[0].link = Link::new(0, settings(1, 2), 1).within(&budget);
+    for _ in 0..2 {
+        (0..4).for_each(|_| pair.send(0, Class::Event, EVENT_BYTES).unwrap());
+        assert_eq!(pair.send(0, Class::Event, 1), Err(Full));
+        pair.run(1_000);
+        assert!(pair.all_arrived());
+    }
+    // The links with removed members return their part.
+    let mut last = links.pop().unwrap();
+    drop(links);
+    fill(&mut last);
+    assert!(last.waiting().1 >= LINK_BYTES_MAX);
 }
 
 #[test]

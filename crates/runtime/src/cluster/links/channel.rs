@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use stentor_cluster::PeerMessage;
 use stentor_cluster::arbiter::{Load, ToMember, open};
-use stentor_cluster::link::{Arrived, Link, LinkEvent, LinkSettings, Weight};
+use stentor_cluster::link::{Arrived, Link, LinkEvent, Weight};
 use stentor_cluster::wire::{Carried, Hello, Refusal, Version, WireError, encode};
 use tokio::sync::Notify;
 use tokio_rustls::TlsStream;
@@ -64,8 +64,8 @@ impl Wired {
 }
 
 impl Channel {
-    pub(crate) fn new(now: u64, settings: LinkSettings, table: u64, version: Version) -> Self {
-        let link = Some(Link::new(now, settings, table));
+    pub(crate) fn new(link: Link, version: Version) -> Self {
+        let link = Some(link);
         let wired = Mutex::new(Wired { link, connection: 0, accepted: None, happened: Vec::new() });
         Self { version, arrivals: Mutex::new(None), wired, wake: Notify::new() }
     }
@@ -292,6 +292,7 @@ fn not_encoded(error: WireError) {
 mod tests {
     use super::*;
     use stentor_cluster::limits::LINK_EVENTS_MAX;
+    use stentor_cluster::link::LinkSettings;
     use stentor_cluster::wire::Source;
     use stentor_engine::{Ask, Command, Epoch, Event, Key, MemberId, Reply, SessionKey, Slot, ToSession};
     use stentor_xmpp::{BareJid, StreamCondition, StreamError};
@@ -322,7 +323,7 @@ mod tests {
     #[test]
     fn full_link_returns_refused_messages() {
         let settings = LinkSettings { cluster: 1, me: MemberId(1), name: "a".into(), peer: MemberId(2) };
-        let channel = Channel::new(0, settings, 1, Version::common(Version::RANGE).unwrap());
+        let channel = Channel::new(Link::new(0, settings, 1), Version::common(Version::RANGE).unwrap());
         let many = (0..LINK_EVENTS_MAX as u64).map(question).collect();
         assert_eq!(channel.send(many).unwrap().len(), 0, "there is room");
 
@@ -354,7 +355,7 @@ mod tests {
     #[test]
     fn closed_link_returns_its_messages() {
         let settings = LinkSettings { cluster: 1, me: MemberId(1), name: "a".into(), peer: MemberId(2) };
-        let channel = Channel::new(0, settings, 1, Version::common(Version::RANGE).unwrap());
+        let channel = Channel::new(Link::new(0, settings, 1), Version::common(Version::RANGE).unwrap());
         assert!(channel.send(vec![question(1)]).is_ok());
         assert_eq!(channel.close().len(), 1);
         assert_eq!(channel.send(vec![question(2), stanza(1)]).unwrap_err().len(), 2);

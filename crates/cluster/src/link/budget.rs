@@ -1,0 +1,42 @@
+//! The memory that all links of a member share. Without it, a member that is cut off from 99 others would fill 99
+//! buffers.
+
+use crate::limits::{LINK_OWN_BYTES, LINKS_BYTES_MAX};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// The bytes that the links of a member hold beyond their own. Clones count together.
+#[derive(Clone, Debug, Default)]
+pub struct LinkBudget(Arc<AtomicUsize>);
+
+/// One link's part of the budget. It is returned when this is dropped.
+#[derive(Debug, Default)]
+pub(super) struct Borrowed {
+    budget: LinkBudget,
+    bytes: usize,
+}
+
+impl Borrowed {
+    pub(super) fn new(budget: LinkBudget) -> Self {
+        Self { budget, bytes: 0 }
+    }
+
+    /// True if the link may hold more.
+    pub(super) fn has_room(&self) -> bool {
+        self.bytes == 0 || self.budget.0.load(Ordering::Relaxed) < LINKS_BYTES_MAX
+    }
+
+    /// The link now holds so many bytes. A link that works stays within its own, and never touches the shared count.
+    pub(super) fn holds(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes.saturating_sub(LINK_OWN_BYTES));
+        if self.bytes != before {
+            self.budget.0.fetch_add(self.bytes.wrapping_sub(before), Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Borrowed {
+    fn drop(&mut self) {
+        self.holds(0);
+    }
+}
