@@ -106,7 +106,7 @@ start() {
     as_user tee -a "$dir/data/postgresql.conf" >/dev/null <<-END
 		listen_addresses = '127.0.0.1'
 		unix_socket_directories = ''
-		max_connections = 60
+		max_connections = ${STENTOR_DATABASE_CONNECTIONS:-60}
 		fsync = on
 		synchronous_commit = on
 	END
