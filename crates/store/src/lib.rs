@@ -55,14 +55,16 @@ mod register;
 mod restore;
 mod row;
 mod store;
+mod sweeper;
 mod unsynced;
 mod writer;
 
-pub use backend::{Backend, Failure, Fault, Having, Reader, Refusal};
+pub use backend::{Backend, Failure, Fault, Having, Reader, Refusal, Sweeper};
 pub use directory::DirectoryError;
 pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;
 pub use memory::{Memory, MemoryBackend};
+pub use readers::Reading;
 pub use register::{LaneId, Register, Shared};
 pub use restore::{ImportError, Imported, import, restore};
 pub use row::{OwnedRow, Owner, Row};

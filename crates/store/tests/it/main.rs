@@ -9,6 +9,7 @@
 mod conformance;
 mod directory;
 mod engines;
+mod erasure;
 mod export;
 mod faults;
 mod golden;
@@ -20,6 +21,7 @@ mod model;
 mod owners;
 mod postgres;
 mod power;
+mod readers;
 mod registers;
 mod standby;
 mod sync;
