@@ -3,6 +3,7 @@
 
 use super::super::clock::now_ms;
 use super::arrivals::Arrivals;
+use crate::planted::link_limits;
 use crate::socket::Socket;
 use bytes::{Bytes, BytesMut};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -65,7 +66,7 @@ impl Wired {
 
 impl Channel {
     pub(crate) fn new(link: Link, version: Version) -> Self {
-        let link = Some(link);
+        let link = Some(link.limited(link_limits()));
         let wired = Mutex::new(Wired { link, connection: 0, accepted: None, happened: Vec::new() });
         Self { version, arrivals: Mutex::new(None), wired, wake: Notify::new() }
     }
