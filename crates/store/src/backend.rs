@@ -1,13 +1,15 @@
 //! The interface of a storage engine: commit a batch, answer questions, export all rows, and restore them.
 
-use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, OWNERS_PAGE, VALUE_BYTES_MAX};
+use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, VALUE_BYTES_MAX};
+use crate::marks::{List, Mark};
 use crate::readers::Reading;
-use crate::row::{OwnedRow, Owner};
-use std::collections::{HashMap, HashSet};
+use crate::row::OwnedRow;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
-use stentor_engine::{Batch, Collection, CommitError, Key, LogId, OpenRuns, Query, Rows, Slot, Write};
+use stentor_engine::{Batch, CommitError, Key, LogId, OpenRuns, Query, Rows, Write};
 
 /// An owner whose write sets in a batch were not committed, and the reason.
 pub type Refusal = (Key, CommitError);
@@ -67,6 +69,28 @@ pub trait Backend: Send {
     /// The engine failed. Some of the rows may have been written.
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault>;
 
+    /// The further lanes of the same server, each for a thread of its own. They commit at the same time, but never the
+    /// same slot. If the store has lost a batch of one lane, every lane fails. They may also restore at the same time,
+    /// for different owners.
+    fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
+        Vec::new()
+    }
+
+    /// Makes one attempt to open the connection of a further lane. The lane gets batches only after that, so a
+    /// database that has no connection left delays nothing.
+    ///
+    /// # Errors
+    /// The lane cannot be used now.
+    fn connect(&mut self) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    /// The time from one small batch to the next, while traffic is steady. It is for engines whose commit costs much
+    /// more than a row.
+    fn gather_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// The sweeper, for a thread of its own. `None` if [`Write::Erase`] deletes everything at once.
     fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
         None
@@ -117,50 +141,12 @@ pub trait Reader: Send {
     /// The engine failed, or a row is damaged. The rows are then incomplete.
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault>;
 
-    /// Owners with such a row, in the order of [`Owner`]: at most `limit` after `after`. If there are fewer, the list
-    /// is complete. Other rows of an owner are skipped.
+    /// A page of a list: at most `limit` owners after `after`. If there are fewer, the list is complete. No other
+    /// owner is read.
     ///
     /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault>;
-
-    /// The same as [`Reader::owners`], for some slots only. This reads all owners. An engine that can find owners by
-    /// slot should replace it.
-    ///
-    /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    fn owners_of(
-        &self,
-        slots: &[Slot],
-        after: Option<&Owner>,
-        limit: usize,
-        having: Having,
-    ) -> Result<Vec<Owner>, Fault> {
-        let slots: HashSet<Slot> = slots.iter().copied().collect();
-        let mut found = Vec::new();
-        let mut after = after.cloned();
-        while found.len() < limit {
-            let page = self.owners(after.as_ref(), OWNERS_PAGE, having)?;
-            let is_last = page.len() < OWNERS_PAGE;
-            after = page.last().cloned();
-            found.extend(page.into_iter().filter(|owner| slots.contains(&owner.slot())));
-            if is_last {
-                break;
-            }
-        }
-        found.truncate(limit);
-        Ok(found)
-    }
-}
-
-/// A kind of row that an owner must have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Having {
-    /// A record of this collection.
-    Record(Collection),
-    /// A log entry that was not removed, and no record [`QUIET`](stentor_engine::QUIET). The owner may have something
-    /// to send.
-    Sending,
+    /// The engine failed, or a mark is damaged.
+    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault>;
 }
 
 /// Checks a write for what no engine accepts. The fault is in the entity that wrote it, so only that entity is
@@ -180,7 +166,10 @@ pub(crate) fn check(owner: &Key, write: &Write) -> Result<(), CommitError> {
         Write::Append(append) if !append.contact.as_deref().is_none_or(is_contact) => {
             return Err(CommitError::Store("the contact of an entry has a NUL, or is too long".to_owned()));
         }
-        Write::Append(_) | Write::Amend { .. } | Write::Erase => 0,
+        Write::Trim { first, last } if first > last || last.0 > LOG_ID_MAX => {
+            return Err(CommitError::Store("a range of entries is invalid".to_owned()));
+        }
+        Write::Append(_) | Write::Amend { .. } | Write::Trim { .. } | Write::Erase => 0,
     };
     // Eight bytes for the separators in the key.
     if owner_bytes + name_bytes + 8 > KEY_BYTES_MAX {

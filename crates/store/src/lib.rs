@@ -24,7 +24,8 @@
 //! # }
 //! ```
 //!
-//! - One thread commits all writes. A batch has all sets that arrived during the last commit.
+//! - One thread forms the batches. A batch has all sets that arrived during the last commit, or during
+//!   [`Backend::gather_time`]. [Further lanes](Backend::further_lanes) are used when the first one is not enough.
 //!   [`Completion::committed`] is called once for each batch and arbiter. Every set that [`Store::write`] has
 //!   accepted gets exactly one [`Committed`], in the order of its owner's tickets.
 //! - A refused owner stays refused until it writes its ticket 1 again. Its entity may have sent further sets before
@@ -43,26 +44,32 @@ mod backend;
 mod directory;
 mod export;
 mod export_format;
+mod export_pace;
 pub mod limits;
+mod marks;
 mod memory;
 #[cfg(any(feature = "fjall", feature = "sled"))]
 mod ordered;
 #[cfg(feature = "postgres")]
 pub mod postgres;
+#[cfg(any(feature = "fjall", feature = "sled", feature = "postgres"))]
+mod progress;
 mod queue;
 mod readers;
 mod register;
 mod restore;
+mod restore_lanes;
 mod row;
 mod store;
 mod sweeper;
 mod unsynced;
 mod writer;
 
-pub use backend::{Backend, Failure, Fault, Having, Reader, Refusal, Sweeper};
+pub use backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper};
 pub use directory::DirectoryError;
 pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;
+pub use marks::{Having, List, Mark};
 pub use memory::{Memory, MemoryBackend};
 pub use readers::Reading;
 pub use register::{LaneId, Register, Shared};

@@ -26,7 +26,7 @@ mod services;
 mod sessions;
 mod timer;
 
-use crate::archive::Ids;
+use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
 use crate::{Host, Hosts};
@@ -50,7 +50,7 @@ use stentor_engine::{
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub use account::{CREDENTIALS, DISABLED, GUEST, Inviting, invitation_uri};
-pub(crate) use components::{announced_delegations, announced_privileges};
+pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
 pub use foreign::Arrival;
@@ -74,8 +74,6 @@ pub mod collection {
     pub const ONLINE: Collection = Collection("online");
     /// One record for each installation of a client.
     pub const CLIENTS: Collection = Collection("clients");
-    /// One record for each invitation. They belong to the host itself.
-    pub const INVITATIONS: Collection = Collection("invitations");
     /// Single records, such as the roster's version, the last logout, and the log entries that one client has and
     /// others still need.
     pub const STATE: Collection = Collection("state");
@@ -107,8 +105,7 @@ pub struct User {
     ended: Vec<FullJid>,
     owed: Owed,
     gone: Gone,
-    /// When it last asked the store for old log entries, on the monotonic clock.
-    asked_for_old: u64,
+    expiry: Expiry,
     /// The last number given to an attachment.
     attachments: u64,
     mail: Mail,
@@ -167,7 +164,7 @@ impl Entity for User {
             ended: Vec::new(),
             owed: Owed::default(),
             gone: Gone::default(),
-            asked_for_old: 0,
+            expiry: Expiry::default(),
             attachments: 0,
             mail,
             paced: Seldom::default(),
@@ -291,7 +288,7 @@ impl User {
     /// Handles rows from the log, for a resource that catches up, or for another question.
     fn rows(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
         match token {
-            messages::EXPIRED => return self.remove_expired(now, &rows, effects),
+            messages::EXPIRED => return self.remove_expired(&rows, effects),
             _ if token & messages::EXPIRED != 0 => {
                 return self.considered(now, token, &rows, effects);
             }

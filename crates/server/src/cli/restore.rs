@@ -6,16 +6,17 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_config::Config;
 use stentor_engine::MemberId;
-use stentor_entities::user::collection;
 use stentor_files::TextReader;
 use stentor_store::postgres::Postgres;
-use stentor_store::{Backend, Having, ImportError, Imported, LaneId, Secret, Shared, Store};
+use stentor_store::{Backend, ImportError, Imported, LaneId, List, Secret, Shared, Store};
 
 use super::files::failure;
 use super::output::{Failure, Output};
+use super::progress::{Counted, Progress};
 use crate::control::{ControlClient, ControlErrorKind};
 use crate::wiring;
 
@@ -35,17 +36,23 @@ pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), F
         true => Box::new(std::io::stdin()),
         false => Box::new(File::open(path).map_err(|error| failure(path, &error))?),
     };
-    let input = BufReader::new(TextReader::new(file));
+    let count = AtomicU64::new(0);
+    let total = path.metadata().ok().filter(|_| path != Path::new("-")).map(|file| file.len());
+    let progress = Progress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
+    let input = BufReader::new(TextReader::new(Counted(file, &count)));
     let (place, imported) = match config.store.embedded() {
         Some(store) => {
             if let Some(parent) = config.store.path.parent() {
                 std::fs::create_dir_all(parent)?;
             }
-            let imported = stentor_store::import(&store, input);
+            let imported = progress.show(output, || stentor_store::import(&store, input));
             give_to_owner(&config.store.path, &config.data)?;
             (config.store.path.display().to_string(), imported)
         }
-        None => (config.store.url.clone().unwrap_or_default(), restore_shared(config, input)?),
+        None => (
+            config.store.url.clone().unwrap_or_default(),
+            progress.show(output, || restore_shared(config, input))?,
+        ),
     };
     let is_partly_there = config.store.embedded().is_none();
     let summary = imported.map_err(|error| not_imported(error, path, &place, is_partly_there))?;
@@ -171,10 +178,10 @@ fn not_served(config: &Config) -> Result<BTreeMap<String, u64>, Failure> {
     let mut domains = BTreeMap::new();
     let mut last = None;
     loop {
-        let page = store.owners(last.as_ref(), ACCOUNTS_PAGE, Having::Record(collection::ACCOUNT));
+        let page = store.marks(&List::Accounts, last.as_ref(), ACCOUNTS_PAGE);
         let page = page.map_err(|error| unavailable(&error))?;
         for account in &page {
-            let domain = account.address.rsplit('@').next().unwrap_or_default();
+            let domain = account.owner.address.rsplit('@').next().unwrap_or_default();
             if !config.hosts.iter().any(|host| host.domain == domain) {
                 *domains.entry(domain.to_owned()).or_default() += 1;
             }
