@@ -52,7 +52,7 @@ class Database:
     @contextlib.contextmanager
     def filling(self) -> Iterator[None]:
         """Waits for the disk only at the end. Then it does the upkeep, which would otherwise fall into a row."""
-        hurry = ["fsync", "full_page_writes", "autovacuum"]
+        hurry = ["fsync", "full_page_writes"]
         self.sql(*[f"ALTER SYSTEM SET {name} = off" for name in hurry], "SELECT pg_reload_conf()")
         yield
         run("vacuumdb", "--quiet", "--analyze", "--jobs=2", "--dbname", self.url)
