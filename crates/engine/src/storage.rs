@@ -18,15 +18,25 @@ impl LogId {
 impl LogId {
     /// Greater than any id, and within the range of every engine.
     pub const END: Self = Self(i64::MAX as u64);
+    /// The low bits of an id. The others are a time in milliseconds since 1970 UTC, which is not before that of its entry.
+    pub const SERIAL_BITS: u32 = 10;
+
+    /// The day of its time, counted from 1970 UTC.
+    pub fn day(self) -> u32 {
+        u32::try_from((self.0 >> Self::SERIAL_BITS) / (24 * 3_600 * 1_000)).unwrap_or(u32::MAX)
+    }
 }
 
-/// Records about an owner's log that the store itself reads: [`OPEN`] and [`QUIET`].
+/// Records about an owner's log that the store itself reads: [`OPEN`], [`QUIET`] and [`CHECKED`].
 pub const LOG: Collection = Collection("log");
 /// The record of [`LOG`] that names the entries that are not settled: an [`OpenRuns`]. Without it, all entries count
 /// as open.
 pub const OPEN: &str = "open";
 /// The record of [`LOG`] that exists while no entry has to be sent. An owner with this record is not loaded at start.
 pub const QUIET: &str = "quiet";
+/// The record of [`LOG`] that says how far old entries were removed: `{"v":1,"before":ID}`. The entries before this id
+/// have to stay for now, so their age does not make the owner due for [`Command::Expire`](crate::Command::Expire).
+pub const CHECKED: &str = "checked";
 
 /// The entries of a log that are not settled, as they are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +100,13 @@ pub enum Write {
         /// The new value, or none to remove it.
         value: Option<Bytes>,
     },
+    /// Removes the log entries from `first` to `last`. The writer must know that they are few.
+    Trim {
+        /// The first id of the range.
+        first: LogId,
+        /// The last one, which is not less than the first.
+        last: LogId,
+    },
     /// Removes everything of this owner: records and log.
     Erase,
 }
@@ -152,6 +169,26 @@ pub enum Query {
         /// At most this many.
         limit: u32,
     },
+    /// Records whose names are greater than `after` and less than `before`: [`Rows::Records`].
+    RecordsBetween {
+        /// The collection.
+        collection: Collection,
+        /// Only those after this name.
+        after: Option<Box<str>>,
+        /// Only those before this name.
+        before: Option<Box<str>>,
+        /// True if the last names come first.
+        is_backward: bool,
+        /// At most this many.
+        limit: u32,
+    },
+    /// Those of the named records that exist, in the order of `keys`: [`Rows::Records`].
+    RecordsNamed {
+        /// The collection.
+        collection: Collection,
+        /// The names of the records.
+        keys: Vec<Box<str>>,
+    },
     /// Entries of the log with an id greater than `after`, oldest first: [`Rows::Log`].
     LogAfter {
         /// The id before the first.
@@ -213,7 +250,7 @@ pub struct LogRow {
 pub enum Rows {
     /// To [`Query::Record`].
     Record(Option<Record>),
-    /// To [`Query::Records`].
+    /// To the queries of several records.
     Records(Vec<Record>),
     /// To the queries of a log.
     Log(Vec<LogRow>),

@@ -1,10 +1,14 @@
 //! The interface of a storage engine: commit a batch, answer questions, export all rows, and restore them.
 
-use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, OWNERS_PAGE, VALUE_BYTES_MAX};
-use crate::row::{OwnedRow, Owner};
-use std::collections::{HashMap, HashSet};
+use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, VALUE_BYTES_MAX};
+use crate::marks::{List, Mark};
+use crate::readers::Reading;
+use crate::row::OwnedRow;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
-use stentor_engine::{Batch, Collection, CommitError, Key, LogId, OpenRuns, Query, Rows, Slot, Write};
+use stentor_engine::{Batch, CommitError, Key, LogId, OpenRuns, Query, Rows, Write};
 
 /// An owner whose write sets in a batch were not committed, and the reason.
 pub type Refusal = (Key, CommitError);
@@ -63,6 +67,25 @@ pub trait Backend: Send {
     /// # Errors
     /// The engine failed. Some of the rows may have been written.
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault>;
+
+    /// The sweeper, for a thread of its own. `None` if [`Write::Erase`] deletes everything at once.
+    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+        None
+    }
+}
+
+/// Deletes the entries of erased logs.
+///
+/// [`Write::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *floor*: the id
+/// below which all entries are erased. No reader and no export sees those. An entry that is appended below the floor
+/// lowers it, and its commit deletes the erased entries in between.
+pub trait Sweeper: Send {
+    /// Deletes one portion of one log, whichever member has erased it. Returns the number of entries, or `None` if
+    /// there is no floor.
+    ///
+    /// # Errors
+    /// The engine failed. The call may be repeated.
+    fn sweep(&mut self) -> Result<Option<usize>, Fault>;
 }
 
 /// The reading side of an engine. It sees all committed batches, and nothing of a failed one.
@@ -70,56 +93,37 @@ pub trait Reader: Send {
     /// The answers, in order. All of them are from one state of the store.
     fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows>;
 
+    /// Answers the queries of several owners, as [`Reader::query`] does for each. `answer` gets the number of each
+    /// owner in `asked` once, with its answers. The failure of one owner's queries must not affect the others.
+    fn query_all(&self, asked: &[(Key, Vec<Query>)], answer: &mut (dyn FnMut(usize, Vec<Rows>) + Send)) {
+        for (at, (owner, queries)) in asked.iter().enumerate() {
+            answer(at, self.query(owner, queries));
+        }
+    }
+
+    /// How this engine is read best.
+    fn reading(&self) -> Reading {
+        Reading::default()
+    }
+
+    /// The counter of the statements that the engine sends to its database, for reads and commits. It stays zero for an
+    /// engine without a database.
+    fn statements(&self) -> Arc<AtomicU64> {
+        Arc::default()
+    }
+
     /// Passes every row of one state of the store to `each`, ordered by owner, until `each` returns false.
     ///
     /// # Errors
     /// The engine failed, or a row is damaged. The rows are then incomplete.
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault>;
 
-    /// Owners with such a row, in the order of [`Owner`]: at most `limit` after `after`. If there are fewer, the list
-    /// is complete. Other rows of an owner are skipped.
+    /// A page of a list: at most `limit` owners after `after`. If there are fewer, the list is complete. No other
+    /// owner is read.
     ///
     /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault>;
-
-    /// The same as [`Reader::owners`], for some slots only. This reads all owners. An engine that can find owners by
-    /// slot should replace it.
-    ///
-    /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    fn owners_of(
-        &self,
-        slots: &[Slot],
-        after: Option<&Owner>,
-        limit: usize,
-        having: Having,
-    ) -> Result<Vec<Owner>, Fault> {
-        let slots: HashSet<Slot> = slots.iter().copied().collect();
-        let mut found = Vec::new();
-        let mut after = after.cloned();
-        while found.len() < limit {
-            let page = self.owners(after.as_ref(), OWNERS_PAGE, having)?;
-            let is_last = page.len() < OWNERS_PAGE;
-            after = page.last().cloned();
-            found.extend(page.into_iter().filter(|owner| slots.contains(&owner.slot())));
-            if is_last {
-                break;
-            }
-        }
-        found.truncate(limit);
-        Ok(found)
-    }
-}
-
-/// A kind of row that an owner must have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Having {
-    /// A record of this collection.
-    Record(Collection),
-    /// A log entry that was not removed, and no record [`QUIET`](stentor_engine::QUIET). The owner may have something
-    /// to send.
-    Sending,
+    /// The engine failed, or a mark is damaged.
+    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault>;
 }
 
 /// Checks a write for what no engine accepts. The fault is in the entity that wrote it, so only that entity is
@@ -139,7 +143,10 @@ pub(crate) fn check(owner: &Key, write: &Write) -> Result<(), CommitError> {
         Write::Append(append) if !append.contact.as_deref().is_none_or(is_contact) => {
             return Err(CommitError::Store("the contact of an entry has a NUL, or is too long".to_owned()));
         }
-        Write::Append(_) | Write::Amend { .. } | Write::Erase => 0,
+        Write::Trim { first, last } if first > last || last.0 > LOG_ID_MAX => {
+            return Err(CommitError::Store("a range of entries is invalid".to_owned()));
+        }
+        Write::Append(_) | Write::Amend { .. } | Write::Trim { .. } | Write::Erase => 0,
     };
     // Eight bytes for the separators in the key.
     if owner_bytes + name_bytes + 8 > KEY_BYTES_MAX {

@@ -1,18 +1,20 @@
 //! The open store: one thread that writes, others that read, and the arbiters that get the results.
 
-use crate::backend::{Backend, Failure, Fault, Having, Reader};
+use crate::backend::{Backend, Failure, Fault, Reader};
 use crate::directory::{Directory, DirectoryError};
 use crate::export_format::Secret;
-use crate::limits::{QUESTIONS_WAITING_MAX, READERS, SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
+use crate::limits::{SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
+use crate::marks::{List, Mark};
 use crate::memory::MemoryBackend;
 use crate::queue::{NotTaken, Queue};
-use crate::row::Owner;
-use crate::{readers, writer};
+use crate::readers::Readers;
+use crate::{sweeper, writer};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
-use stentor_engine::{CommitError, Epoch, Key, Query, Refused, Rows, Slot, Write, WriteSet};
+use stentor_engine::{CommitError, Epoch, Key, Query, Refused, Rows, Write, WriteSet};
 
 /// The storage engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,12 +112,12 @@ fn open_engine(config: &Config, directory: Directory) -> Result<Box<dyn Backend>
             #[cfg(feature = "fjall")]
             Engine::Fjall => {
                 let table = crate::ordered::fjall::Fjall::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::new(table)))
+                Ok(Box::new(crate::ordered::Ordered::open(table)?))
             }
             #[cfg(feature = "sled")]
             Engine::Sled => {
                 let table = crate::ordered::sled::Sled::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::new(table)))
+                Ok(Box::new(crate::ordered::Ordered::open(table)?))
             }
             #[cfg(not(all(feature = "fjall", feature = "sled")))]
             _ => Err(Fault::Engine(format!("not built: {directory:?}"))),
@@ -170,7 +172,10 @@ pub struct Store {
 
 struct Inner {
     sets: Arc<Queue<(u16, WriteSet)>>,
-    questions: Arc<Queue<Question>>,
+    questions: Readers,
+    statements: Arc<AtomicU64>,
+    /// Wakes the sweeper.
+    erasures: Arc<Queue<()>>,
     arbiters: Arc<Arbiters>,
     /// Reads for exports, one at a time.
     exporter: Mutex<Box<dyn Reader>>,
@@ -228,17 +233,31 @@ impl Store {
     /// A thread could not be started. All others end.
     pub fn over(backend: Box<dyn Backend>) -> Result<Self, OpenError> {
         let sets = Arc::new(Queue::new(SETS_WAITING_MAX, SETS_WAITING_BYTES_MAX));
-        let questions = Arc::new(Queue::new(QUESTIONS_WAITING_MAX, usize::MAX));
+        let questions = Readers::new(|| backend.reader());
+        let statements = backend.reader().statements();
         let arbiters = Arc::new(Arbiters::default());
         let [exporter, lister] = [backend.reader(), backend.reader()].map(Mutex::new);
-        let readers: Vec<_> = (0..READERS).map(|_| backend.reader()).collect();
         let threads = Mutex::new(Vec::new());
-        let inner = Inner { sets, questions, arbiters, exporter, lister, threads };
+        let erasures = Arc::new(Queue::new(1, 0));
+        let inner = Inner {
+            sets,
+            questions,
+            statements,
+            erasures: Arc::clone(&erasures),
+            arbiters,
+            exporter,
+            lister,
+            threads,
+        };
         let (sets, arbiters) = (Arc::clone(&inner.sets), Arc::clone(&inner.arbiters));
-        inner.start("store-writer", move || writer::run(backend, &sets, &arbiters))?;
-        for reader in readers {
-            let (questions, arbiters) = (Arc::clone(&inner.questions), Arc::clone(&inner.arbiters));
-            inner.start("store-reader", move || readers::run(&*reader, &questions, &arbiters))?;
+        if let Some(sweeper) = backend.sweeper() {
+            let erasures = Arc::clone(&erasures);
+            inner.start("store-sweeper", move || sweeper::run(sweeper, &erasures))?;
+        }
+        inner.start("store-writer", move || writer::run(backend, &sets, &erasures, &arbiters))?;
+        for pool in inner.questions.threads() {
+            let arbiters = Arc::clone(&inner.arbiters);
+            inner.start("store-reader", move || pool.run(&arbiters))?;
         }
         Ok(Self { inner: Arc::new(inner), secret: None })
     }
@@ -283,12 +302,18 @@ impl Store {
     /// The question is returned, as in [`Store::write`].
     pub fn query(&self, question: Question) -> Result<(), (Refused, Question)> {
         let arbiter = question.arbiter;
-        self.inner.questions.push(arbiter, 0, question).map_err(|(why, question)| (why.into(), question))
+        let queue = self.inner.questions.queue_for(&question);
+        queue.push(arbiter, 0, question).map_err(|(why, question)| (why.into(), question))
     }
 
     /// The number of waiting write sets and questions.
     pub fn waiting(&self) -> (usize, usize) {
         (self.inner.sets.len(), self.inner.questions.len())
+    }
+
+    /// The number of statements that were sent to the database, for reads and commits. Zero without a database.
+    pub fn statements(&self) -> u64 {
+        self.inner.statements.load(Ordering::Relaxed)
     }
 
     /// Why the engine accepts no more writes, if it has failed: a commit failed, or it panicked. The store must then
@@ -309,26 +334,12 @@ impl Store {
         }
     }
 
-    /// A page of owners with such a row, see [`Reader::owners`]. This blocks the calling thread.
+    /// A page of a list, see [`Reader::marks`]. This blocks the calling thread.
     ///
     /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    pub fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault> {
-        self.lister().owners(after, limit, having)
-    }
-
-    /// A page of the owners of some slots, see [`Reader::owners_of`]. This blocks the calling thread.
-    ///
-    /// # Errors
-    /// The engine failed, or a row that was read is damaged.
-    pub fn owners_of(
-        &self,
-        slots: &[Slot],
-        after: Option<&Owner>,
-        limit: usize,
-        having: Having,
-    ) -> Result<Vec<Owner>, Fault> {
-        self.lister().owners_of(slots, after, limit, having)
+    /// The engine failed, or a mark is damaged.
+    pub fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
+        self.lister().marks(list, after, limit)
     }
 
     fn lister(&self) -> MutexGuard<'_, Box<dyn Reader>> {
@@ -351,6 +362,7 @@ impl Inner {
     fn close(&self) {
         self.sets.close();
         self.questions.close();
+        self.erasures.close();
     }
 }
 

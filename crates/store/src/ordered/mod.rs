@@ -1,10 +1,13 @@
 //! The store on any engine that has one ordered table of bytes, with atomic batches that are synced to disk.
 
+mod erasure;
 #[cfg(feature = "fjall")]
 pub(crate) mod fjall;
 #[cfg(feature = "fjall")]
 mod journal;
 mod layout;
+mod marks;
+mod migrate;
 mod read;
 #[cfg(feature = "sled")]
 pub(crate) mod sled;
@@ -12,13 +15,15 @@ mod staged;
 #[cfg(test)]
 mod tests;
 
-use crate::backend::{Backend, Failure, Fault, Having, Reader, Refusal, by_owner};
+use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper, by_owner};
+use crate::marks::facts::Changed;
+use crate::marks::{List, Mark};
 use crate::row::{OwnedRow, Owner, Row};
 use layout::{Keys, Place};
 use staged::Staged;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::{Bound, ControlFlow};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use stentor_engine::{Batch, CommitError, Key, Query, Rows};
 
 /// Changes by key. `None` removes the row.
@@ -64,11 +69,23 @@ pub(crate) struct Ordered<T> {
     table: T,
     /// The reason of the first failed commit.
     failure: Arc<OnceLock<String>>,
+    /// The writer and the sweeper take turns, because each changes what it has just read.
+    turn: Arc<Mutex<()>>,
 }
 
 impl<T: Table> Ordered<T> {
-    pub(crate) fn new(table: T) -> Self {
-        Self { table, failure: Arc::new(OnceLock::new()) }
+    /// The store in this table. If the table lacks marks, this builds them first.
+    pub(crate) fn open(table: T) -> Result<Self, Fault> {
+        migrate::run(&table)?;
+        Ok(Self::new(table))
+    }
+
+    fn new(table: T) -> Self {
+        Self { table, failure: Arc::new(OnceLock::new()), turn: Arc::default() }
+    }
+
+    fn take_turn(&self) -> MutexGuard<'_, ()> {
+        self.turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
@@ -77,8 +94,14 @@ impl<T: Table> Ordered<T> {
         let (mut changes, mut refused) = (Changes::new(), Vec::new());
         for (owner, sets) in by_owner(batch) {
             let mut staged = Staged::new(&view, owner);
-            match sets.iter().flat_map(|set| set.iter()).try_for_each(|write| staged.write(write)) {
-                Ok(()) => changes.extend(staged.into_changes()),
+            let writes = || sets.iter().flat_map(|set| set.iter());
+            let staged = writes().try_for_each(|write| staged.write(write)).and_then(|()| {
+                let mut own = staged.into_changes();
+                marks::update(&view, &Owner::from(owner), &Changed::by(writes()), &mut own)?;
+                Ok(own)
+            });
+            match staged {
+                Ok(own) => changes.extend(own),
                 Err(error) => refused.push((owner.clone(), error)),
             }
         }
@@ -102,6 +125,7 @@ impl<T: Table> Ordered<T> {
 
 impl<T: Table> Backend for Ordered<T> {
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+        let _turn = self.take_turn();
         let (changes, refused) = self.stage(batch);
         match self.apply(changes) {
             Ok(()) => refused,
@@ -117,14 +141,19 @@ impl<T: Table> Backend for Ordered<T> {
         Box::new(self.clone())
     }
 
+    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+        Some(Box::new(self.clone()))
+    }
+
     fn failure(&self) -> Option<Failure> {
         self.failure.get().cloned().map(Failure::Broken)
     }
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
-        let mut changes = Changes::new();
+        let (mut changes, mut changed) = (Changes::new(), BTreeMap::<Owner, Changed>::new());
         for OwnedRow { owner, row } in rows {
             let keys = Keys::from(&owner);
+            changed.entry(owner).or_default().restored(&row);
             let mut put = |place: Place<'_>, value| changes.insert(keys.row(place), Some(value));
             match row {
                 Row::Record { collection, key, version, value } => {
@@ -141,6 +170,9 @@ impl<T: Table> Backend for Ordered<T> {
                 }
             }
         }
+        let view = self.table.view();
+        changed.iter().try_for_each(|(owner, changed)| marks::update(&view, owner, changed, &mut changes))?;
+        drop(view);
         self.apply(changes)
     }
 }
@@ -166,10 +198,10 @@ impl<T: Table> Reader for Ordered<T> {
         read::rows(&self.table.view(), each)
     }
 
-    fn owners(&self, after: Option<&Owner>, limit: usize, having: Having) -> Result<Vec<Owner>, Fault> {
+    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
         if let Some(failure) = self.failure.get() {
             return Err(Fault::Engine(failure.clone()));
         }
-        read::owners(&self.table.view(), after, limit, having)
+        marks::list(&self.table.view(), list, after, limit)
     }
 }

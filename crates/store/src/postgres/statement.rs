@@ -2,6 +2,7 @@
 //! database time, even without rows. With little load, a batch is mostly one message, and then the parameters need no
 //! arrays either.
 
+use crate::limits::ERASED_AT_ONCE;
 use std::fmt::Write;
 use std::sync::LazyLock;
 
@@ -58,12 +59,13 @@ const PARTS: &[Part] = &[
     (Group::Appended, "entries", "e", &[IX, OWNER, ID, VALUE, ("contact", "bytea")]),
     (Group::Named, "named", "n", &[IX, OWNER, SLOT, NAME]),
     (Group::Put, "puts", "p", RECORD),
-    (Group::Removed, "removed", "a", &[IX, OWNER, ID]),
+    (Group::Removed, "removed", "a", &[IX, OWNER, ID, ("last", "bigint")]),
     (Group::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
     (Group::Rare, "replaced", "q", RECORD),
     (Group::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
     (Group::Rare, "erased", "x", &[IX, OWNER, FIRST_ID, ("is_kept", "boolean")]),
     (Group::Rare, "guards", "g", &[IX, OWNER, COLLECTION, KEY, VERSION]),
+    (Group::Rare, "accounts", "k", &[IX, OWNER, ("skeleton", "bytea")]),
 ];
 
 static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| Shape::all().map(Shape::render).collect());
@@ -114,6 +116,7 @@ impl Shape {
             "named" => self.has(Group::Named),
             "put" => self.has(Group::Put),
             "removed" => self.has(Group::Removed),
+            "usual" => !self.has_rare,
             _ => self.has_rare,
         }
     }
@@ -140,7 +143,7 @@ impl Shape {
             let names: Vec<&str> = columns.iter().map(|(name, _)| *name).collect();
             sql = sql.replace(&format!("{{{name}}}"), &format!("{rows} AS {alias}({})", names.join(", ")));
         }
-        sql
+        sql.replace("{erased_at_once}", &ERASED_AT_ONCE.to_string())
     }
 
     fn rows(self, group: Group, columns: &[(&str, &str)], parameters: &mut usize) -> String {

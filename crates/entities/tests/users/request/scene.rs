@@ -206,7 +206,7 @@ impl Scene {
                 Write::Put { key, value, .. } => key.len() + value.len(),
                 Write::Append(append) => append.value.len(),
                 Write::Amend { value, .. } => value.as_ref().map_or(0, |value| value.len()),
-                Write::Delete { .. } | Write::Erase => 0,
+                Write::Delete { .. } | Write::Trim { .. } | Write::Erase => 0,
             };
             assert!(bytes <= self.value_bytes_max, "{bytes} bytes are stored: {write:?}");
         }
@@ -231,7 +231,7 @@ impl Scene {
                 self.events.push_back((key.clone(), Event::Derived(token, keys)));
             }
             Sent::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
-            Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) => {}
+            Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) | Sent::LimitReached(_) => {}
         }
     }
 
