@@ -80,7 +80,10 @@ fn written(example: &str) -> Vec<String> {
 /// The settings of members have an example of their own.
 #[test]
 fn the_examples_have_every_setting() {
-    let (of_member, of_shared) = (written(MEMBER), ["url", "password_file", "tls", "authority"]);
+    let (of_member, of_shared) = (
+        written(MEMBER),
+        ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"],
+    );
     let only_of_members = |name: &String| {
         name.starts_with("cluster.")
             || name.strip_prefix("store.").is_some_and(|key| of_shared.contains(&key))
