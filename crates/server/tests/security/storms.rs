@@ -132,6 +132,7 @@ fn chat(mut client: Client, n: usize, messages: usize, may_begin: &AtomicBool) {
     }
     let mut next = 0;
     while next < messages {
+        assert!(begun.elapsed() < 12 * DEADLINE, "only {next} messages have arrived");
         let tag = client.until(">");
         assert!(!tag.contains("error"), "{tag}{}", client.until(">"));
         if tag.contains("urn:xmpp:ping") {

@@ -206,6 +206,8 @@ fn chance_comes_from_the_system() {
 /// as the process is either created once or listed here.
 const FOR_GOOD: &[(&str, &str)] = &[
     ("crates/net/src/session/pump.rs", "a buffer of an arbiter"),
+    ("crates/net/src/session/turns.rs", "the sessions of an arbiter that wait, until their turn"),
+    ("crates/runtime/src/backlog.rs", "a number for each write set of an arbiter, until its result"),
     ("crates/runtime/src/local.rs", "the registry of an arbiter: actors that live, each behind its gate"),
     ("crates/xml/src/framer/pool.rs", "scratch space of a few framers, of bounded size"),
 ];
