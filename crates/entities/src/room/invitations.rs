@@ -67,6 +67,7 @@ impl Room {
         if is_guest(&occupant.person) && matches!(self.hosts.entity_of(&invited), Some(Key::Domain(_))) {
             return Err(Condition::Forbidden.into());
         }
+        self.check_outbox(&invited)?;
         if makes_member {
             self.affiliations.check_room_for(&person)?;
         }
@@ -156,6 +157,7 @@ impl Room {
         let is_affiliated = is_known && self.affiliations.of(&to.to_bare()) > Affiliation::None;
         let inviter = inviter.or_else(|| is_affiliated.then(|| to.to_bare().to_jid()));
         let inviter = inviter.ok_or(Condition::ItemNotFound)?;
+        self.check_outbox(&inviter)?;
         let mut x = ElementBuilder::new("x", ns::MUC_USER).open("decline", ns::MUC_USER);
         x = x.attr("from", from.bare());
         x = decline.children().fold(x, ElementBuilder::child);

@@ -7,7 +7,7 @@ use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, LogId, Now, Record};
-use stentor_xmpp::{FullJid, Jid, Stanza, ns};
+use stentor_xmpp::{Condition, FullJid, Jid, Stanza, StanzaError, ns};
 
 /// The original message behind a mail of the room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +51,21 @@ fn name(id: LogId) -> String {
 }
 
 impl Room {
+    /// Checks that the room's outbox has room for a message to this address. Otherwise one sender could fill the memory
+    /// with messages for a server that is away.
+    pub(super) fn check_outbox(&self, to: &Jid) -> Result<(), StanzaError> {
+        let limits = &self.hosts.limits;
+        if self.hosts.entity_of(to).is_some_and(|target| self.mail.is_full(limits, &target)) {
+            let (messages, bytes) = (limits.outbox_max, limits.outbox_bytes_max);
+            let text = format!(
+                "The limit of private messages and invitations that wait in a room is {messages}, or {bytes} bytes. \
+                 Half of them may be for one other server."
+            );
+            return Err(StanzaError::from(Condition::ResourceConstraint).with_text(text));
+        }
+        Ok(())
+    }
+
     /// Sends a message on behalf of the client that sent `original`. Returns whether an entity answers for the
     /// recipient's address.
     pub(super) fn pass_on(

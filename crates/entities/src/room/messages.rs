@@ -39,7 +39,7 @@ impl Room {
             (MessageType::Groupchat, None) => self.said(now, stanza, effects),
             // 7.5.
             (MessageType::Groupchat, Some(_)) => Err(Condition::BadRequest.into()),
-            (_, Some(_)) => self.whispered(now, stanza, effects).map_err(Into::into),
+            (_, Some(_)) => self.whispered(now, stanza, effects),
             (_, None) => self.mediated(now, &stanza, effects),
         };
         decided.map_or_else(Outcome::Refused, |()| Outcome::Accepted)
@@ -102,7 +102,7 @@ impl Room {
     }
 
     /// Handles a private message, which goes to every client of the other occupant.
-    fn whispered(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> Result<(), Condition> {
+    fn whispered(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> Result<(), StanzaError> {
         let speaker = self.speaker(&stanza)?;
         let nick = stanza.to().and_then(Jid::resource).unwrap_or_default();
         let other = self.occupants.get(nick).ok_or(Condition::ItemNotFound)?;
@@ -110,13 +110,16 @@ impl Room {
             Senders::Anyone => Role::Visitor,
             Senders::Participants => Role::Participant,
             Senders::Moderators => Role::Moderator,
-            Senders::None => return Err(Condition::Forbidden),
+            Senders::None => return Err(Condition::Forbidden.into()),
         };
         if speaker.role < least {
-            return Err(Condition::Forbidden);
+            return Err(Condition::Forbidden.into());
         }
         let clients: Vec<Jid> = other.clients.iter().map(|client| client.jid.to_jid()).collect();
         let is_lasting = xep_0334_hints::is_lasting(&stanza);
+        if is_lasting {
+            self.check_outbox(&other.person.to_jid())?;
+        }
         let original = stanza.from().and_then(Jid::to_full).zip(stanza.to().cloned());
         let mut whispered = self.reflected(speaker, stanza);
         whispered.push(&ElementBuilder::new("x", ns::MUC_USER).build());

@@ -224,3 +224,19 @@ fn unacknowledged_messages_survive_the_domains_entity() {
         assert_eq!(texts_sent(&mut scene), ["4"], "room dies: {room_dies}");
     }
 }
+
+#[test]
+fn room_keeps_few_messages_for_an_absent_server() {
+    let (mut scene, link) = room();
+    scene.hears(THERE, lost(link));
+    scene.clear();
+    let private = |id| format!("<message to='{R}/romeo' type='chat' id='{id}'><body>psst</body></message>");
+    let refused = (0..1_000).find_map(|id| {
+        scene.sends(A, &private(id));
+        Some(id).zip(scene.take(A).into_iter().find(|got| got.contains("<resource-constraint ")))
+    });
+    assert!(refused.is_some_and(|(id, error)| id == 500 && error.contains("that wait in a room is 1000")));
+    let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'><invite to='tybalt@{THERE}'/></x>");
+    scene.sends(A, &format!("<message to='{R}'>{x}</message>"));
+    assert!(scene.take(A).concat().contains("<resource-constraint "));
+}
