@@ -2,7 +2,7 @@
 //! names, and old messages, without reading any other owner.
 //!
 //! The store derives an owner's marks from its rows, and changes them in the same commit. So an export has no marks,
-//! and a restore builds them. `docs/decisions/0026-marks-of-owners.md` gives the reasons.
+//! and a restore builds them. `docs/decisions/0024-marks-of-owners.md` gives the reasons.
 //!
 //! A mark has a kind, a place and an owner, and is ordered by them. An owner has at most one mark of each kind:
 //!
