@@ -131,7 +131,10 @@ impl Seat {
         let is_of_this_stay = |number: usize| {
             let history = traffic.history.borrow();
             history.messages.get(number).zip(history.stays.get(stay)).is_some_and(|(message, stay)| {
-                message.to == Address::Room(self.room) && message.sent >= stay.entered
+                // The error for a device that has gone can reach another device of its account.
+                history.device_of(message.stream) == self.device
+                    && message.to == Address::Room(self.room)
+                    && message.sent >= stay.entered
             })
         };
         let number = element::attribute(text, "id").and_then(|id| labelled(traffic, id));
