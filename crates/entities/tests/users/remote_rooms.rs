@@ -234,3 +234,20 @@ fn lost_leaving_is_repeated_until_confirmed() {
     scene.passes(120);
     assert!(!scene.sent_away().concat().contains(&leaves), "the client has entered again");
 }
+
+/// The room's answers are late: one more presence of the old stay, its end, and the new stay.
+#[test]
+fn late_answers_do_not_end_the_next_stay() {
+    let (mut scene, _) = entered();
+    scene.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+    scene.sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    scene.sent_away();
+    shows_in(&mut scene);
+    scene.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+    scene.clear();
+    shows_in(&mut scene);
+    scene.passes(120);
+    assert_eq!(scene.sent_away(), [""; 0]);
+    scene.closes(A);
+    assert!(scene.sent_away().concat().contains("type='unavailable'"), "the client stays as a ghost");
+}

@@ -127,7 +127,7 @@ impl User {
         let (client, address) = (client.clone(), address.to_jid());
         if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
             self.leaves_seat(now, index, Some(&address), effects);
-            self.rooms.seats.note_gone(client.as_str(), address.as_str(), true);
+            self.rooms.seats.end_checks(client.as_str(), address.as_str());
             if let Some(resource) = self.resources.get_mut(index) {
                 resource.forget_directed(&address);
                 resource.show(effects);
@@ -184,6 +184,7 @@ impl User {
         is_ours: bool,
         effects: &mut Effects,
     ) -> bool {
+        self.note_echo(now, place, stanza, effects);
         let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return false };
         match stanza.presence_type() {
             // The room answers in order. So this ends an earlier stay, and the answer to the request follows.

@@ -4,11 +4,12 @@
 //! of the request to enter can follow it. The occupant would stay as a ghost. The account therefore watches the room's
 //! answers for a while, and repeats the `unavailable` unless the last answer says that the client is out.
 
-use super::Seats;
+use super::{BROKEN, ENTERING, Seats};
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use stentor_engine::{Effects, Now};
-use stentor_xmpp::{FullJid, Kind, PresenceType, Stanza};
+use stentor_xml::Node;
+use stentor_xmpp::{FullJid, Kind, PresenceType, Stanza, ns};
 
 /// Milliseconds from the leaving to each check.
 const CHECKS: [u64; 4] = [10_000, 30_000, 60_000, 120_000];
@@ -43,13 +44,23 @@ impl Left {
 }
 
 impl Seats {
-    /// A room has said whether a client that has left it is out.
-    pub(super) fn note_gone(&mut self, client: &str, address: &str, is_gone: bool) {
+    /// The room itself has ended this stay, so there is no leaving to repeat.
+    pub(super) fn end_checks(&mut self, client: &str, address: &str) {
         self.left
             .iter_mut()
             .filter(|left| left.is_of(client, address))
-            .for_each(|left| left.is_gone = is_gone);
+            .for_each(|left| left.checks = CHECKS.len());
     }
+}
+
+/// True if an `unavailable` of a room gives no reason, so it answers the client's own (XEP-0045 7.14).
+fn is_echo(presence: &Stanza) -> bool {
+    let is_reason = |it: Node<'_>| {
+        it.is("destroy", ns::MUC_USER)
+            || it.is("status", ns::MUC_USER) && it.attribute("code").is_some_and(|code| code.starts_with('3'))
+    };
+    presence.presence_type() == PresenceType::Unavailable
+        && presence.child("x", ns::MUC_USER).is_none_or(|x| !x.children().any(is_reason))
 }
 
 impl User {
@@ -60,7 +71,24 @@ impl User {
         }
         if let Some((address, client)) = stanza.from().zip(stanza.to()) {
             let is_gone = stanza.presence_type() != PresenceType::Available;
-            self.rooms.seats.note_gone(client.as_str(), address.as_str(), is_gone);
+            let left = self.rooms.seats.left.iter_mut();
+            left.filter(|it| it.is_of(client.as_str(), address.as_str())).for_each(|it| it.is_gone = is_gone);
+        }
+    }
+
+    /// Handles the late answer to a leaving, for a client that has asked to enter again. A presence of the old stay may
+    /// have passed for the answer to that request. So the client counts as entering once more.
+    pub(super) fn note_echo(&mut self, now: Now, place: usize, presence: &Stanza, effects: &mut Effects) {
+        let Seats { seats, left, .. } = &mut *self.rooms.seats;
+        let Some(seat) = seats.get_mut(place).filter(|_| is_echo(presence)) else { return };
+        let has_left =
+            |it: &Left| it.due().is_some() && it.is_of(seat.client.as_str(), seat.address.as_str());
+        let resource = self.resources.iter_mut().find(|it| it.jid == seat.client && !seat.is_entered_by(it));
+        if let Some(resource) = resource.filter(|_| left.iter().any(has_left)) {
+            resource.switches.set(&format!("{ENTERING}{}", seat.address), Some(""));
+            resource.show(effects);
+            seat.ask = now.monotonic + BROKEN;
+            self.schedule_rooms(now, effects);
         }
     }
 
