@@ -2,7 +2,7 @@
 //!
 //! The peer may have handled a stanza without acknowledging it. Most repeats do little harm. But if a client has left a
 //! room and entered again, a repeat of the first `unavailable` would end its new stay, and the messages of its old stay
-//! would arrive in the new one.
+//! would arrive in the new one. An error for one of these messages would make the room remove the client.
 
 use super::link::Item;
 use std::collections::HashSet;
@@ -13,6 +13,8 @@ use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
 pub(super) struct Later {
     /// The sender and the recipient of each available presence.
     available: HashSet<(Jid, Jid)>,
+    /// Clients, each with a room that it has asked to enter.
+    entering: HashSet<(Jid, BareJid)>,
     /// Rooms, each with a client whose stay has ended, and who has entered again.
     renewed: HashSet<(BareJid, Jid)>,
 }
@@ -20,10 +22,18 @@ pub(super) struct Later {
 impl Later {
     /// Begins with the stanzas that were never sent.
     pub(super) fn of<'a>(waiting: impl IntoIterator<Item = &'a Item>) -> Self {
-        let available = waiting.into_iter().filter(|item| is_presence(&item.stanza, PresenceType::Available));
-        let available =
-            available.filter_map(|item| item.stanza.from().cloned().zip(item.stanza.to().cloned()));
-        Self { available: available.collect(), ..Self::default() }
+        let mut later = Self::default();
+        waiting.into_iter().for_each(|item| later.note(&item.stanza));
+        later
+    }
+
+    fn note(&mut self, stanza: &Stanza) {
+        let ends = stanza.from().zip(stanza.to()).filter(|_| is_presence(stanza, PresenceType::Available));
+        let Some((from, to)) = ends else { return };
+        self.available.insert((from.clone(), to.clone()));
+        if stanza.has_child("x", ns::MUC) {
+            self.entering.insert((from.clone(), to.to_bare()));
+        }
     }
 
     /// Learns the next older stanza. Returns true if it must not be repeated.
@@ -35,9 +45,11 @@ impl Later {
         if self.renewed.contains(&stay) {
             return item.is_groupchat() || stanza.kind() == Kind::Presence;
         }
-        if is_presence(stanza, PresenceType::Available) {
-            self.available.insert((from, to));
-        } else if is_presence(stanza, PresenceType::Unavailable) && self.available.contains(&(from, to)) {
+        if item.is_error() {
+            return self.entering.contains(&(from, to.to_bare()));
+        }
+        self.note(stanza);
+        if is_presence(stanza, PresenceType::Unavailable) && self.available.contains(&(from, to)) {
             if ends_stay(stanza) {
                 self.renewed.insert(stay);
             }

@@ -251,3 +251,19 @@ fn late_answers_do_not_end_the_next_stay() {
     scene.closes(A);
     assert!(scene.sent_away().concat().contains("type='unavailable'"), "the client stays as a ghost");
 }
+
+/// The room would take the repeat for the end of the new stay.
+#[test]
+fn error_of_an_ended_stay_is_not_repeated() {
+    let (mut scene, link) = entered();
+    scene.closes(A);
+    scene.arrives(&format!("<message from='{SEAT}' to='{A}' type='groupchat'><body>late</body></message>"));
+    scene.connects(A);
+    scene.sends(A, &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    assert!(scene.sent_unacknowledged().concat().contains("<service-unavailable "));
+    scene.hears(THERE, PeerNews::Lost(link, Lost::Failed(Condition::RemoteServerTimeout.into())));
+    scene.passes(3);
+    scene.reaches(THERE);
+    let sent = scene.sent_away();
+    assert!(sent.len() == 1 && sent[0].contains("protocol/muc'/>"), "{sent:#?}");
+}
