@@ -26,7 +26,10 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
             for (index, stay) in stays.iter().take_while(|(_, stay)| stay.entered < message.sent) {
                 let has_later =
                     || place.zip(reached.get(index)).is_some_and(|(place, reached)| place <= reached);
-                if history.has_lasted(stay.ended) || has_later() {
+                // Nobody waits for a message without an acknowledgement, so it can come after the last stays.
+                let is_after = |ended| message.arrivals.iter().all(|arrival| arrival.at > ended);
+                let is_late = message.acknowledged.is_none() && stay.ended.is_some_and(is_after);
+                if (history.has_lasted(stay.ended) && !is_late) || has_later() {
                     let has_it = message
                         .arrivals
                         .iter()
