@@ -35,13 +35,14 @@ fn meet(bench: &Bench) -> Result {
     say(&mut juliet, theirs, "once")?;
     until(&mut juliet, &said(theirs, "juliet", "once"))?;
     drop((romeo, prosody));
-    // An occupant whose server has failed leaves the room with the next message.
+    // The message waits through the short outage. The new server does not know Romeo's client, so he leaves the room.
     say(&mut juliet, ours, "are you there?")?;
-    until(&mut juliet, "<presence type='unavailable' from='hall@rooms.our.test/romeo'/>")?;
     let _prosody = Peer::Prosody { is_managed: false }.start(bench, Proof::Certificate)?;
+    until(&mut juliet, "<presence type='unavailable' from='hall@rooms.our.test/romeo'/>")?;
     let mut romeo = bench.log_in(THEIRS, "romeo")?;
-    // Prosody has lost its room and the list of occupants. Juliet is in the room again without any action.
-    enter(&mut romeo, theirs, "romeo")?;
+    // Prosody has lost its room and the list of occupants. Juliet is in the room again without any action, before Romeo
+    // or after him.
+    ask_to_enter(&mut romeo, theirs, "romeo")?;
     until(&mut romeo, "<presence from='hall@rooms.their.test/juliet'/>")?;
     say(&mut romeo, theirs, "welcome back")?;
     hears_next(&mut juliet, theirs, "welcome back")?;
@@ -64,10 +65,13 @@ fn hears_next(client: &mut Client, room: &str, text: &str) -> Result {
     }
 }
 
+fn ask_to_enter(client: &mut Client, room: &str, nick: &str) -> Result {
+    client
+        .send(&format!("<presence to='{room}/{nick}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"))
+}
+
 fn enter(client: &mut Client, room: &str, nick: &str) -> Result {
-    client.send(&format!(
-        "<presence to='{room}/{nick}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
-    ))?;
+    ask_to_enter(client, room, nick)?;
     until(client, &format!("<presence from='{room}/{nick}'/>"))
 }
 
