@@ -92,7 +92,8 @@ impl Proxy {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Forwards the data that was held back, each part on its own connection. Later connections still wait.
+    /// Forwards the data that was held back on those connections where it contains the text of [`Proxy::keep_from`].
+    /// The other connections that were held back stay silent for good. Later connections still wait.
     pub fn let_go(&self) {
         self.link.send_modify(|link| link.kept_from = None);
     }
@@ -157,8 +158,11 @@ async fn pass(
             let read = from_client.read(&mut bytes).await?;
             let bytes = bytes.get(..read).unwrap_or_default();
             let kept_from = link.borrow().kept_from;
-            if kept_from.is_some_and(|first| is_kept(bytes, first, kept)) {
-                let _ = link.wait_for(|link| link.kept_from.is_none()).await;
+            if let Some(first) = kept_from.filter(|first| is_kept(bytes, first, kept)) {
+                let is_late = contains(bytes, first);
+                if link.wait_for(|link| is_late && link.kept_from.is_none()).await.is_err() {
+                    return Ok(());
+                }
             }
             if read == 0 {
                 return to_server.shutdown().await;
@@ -176,10 +180,13 @@ async fn pass(
 /// Stores `bytes` if data is already held back, or if they contain `first`. Returns whether they were stored.
 fn is_kept(bytes: &[u8], first: &[u8], kept: &Kept) -> bool {
     let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
-    let begins = || bytes.windows(first.len()).any(|window| window == first);
-    let is_kept = !kept.is_empty() || begins();
+    let is_kept = !kept.is_empty() || contains(bytes, first);
     if is_kept {
         kept.extend(bytes);
     }
     is_kept
+}
+
+fn contains(bytes: &[u8], text: &[u8]) -> bool {
+    bytes.windows(text.len()).any(|window| window == text)
 }

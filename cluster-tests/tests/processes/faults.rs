@@ -265,14 +265,10 @@ fn writes_of_one_come_late(cluster: &mut Cluster, place: usize) -> Result {
     cluster.database_of(at(place)).keep_from(ENTRY);
     cluster.until("messages are on their way", |cluster| Ok(messages_kept(cluster) > 0))?;
     settled_without(cluster, place)?;
-    // After this, none of the member's old connections can tell it that it was removed.
-    cluster.until("it has given up renewing its lease by the connection that it had", |cluster| {
-        let log = cluster.whole_log_of(at(place));
-        let request = "the store did not answer a request of the cluster thread";
-        Ok(log.lines().skip(told_before).any(|line| line.contains(request)))
-    })?;
     let messages = messages_kept(cluster);
     let told = outcomes(cluster, at(place))?;
+    // Only the messages go on. A renewal of the lease would tell the member that it was removed, and it would restart
+    // before its metrics are read.
     cluster.database_of(at(place)).let_go();
     let answered = |cluster: &Cluster| Ok(outcomes(cluster, at(place))? != told);
     cluster.until("the database has answered", answered)?;
