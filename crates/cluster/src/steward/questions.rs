@@ -12,7 +12,7 @@ struct Kind {
     due: u64,
 }
 
-/// The state of each kind of question.
+/// The state of each kind of question, in the order of [`Question`].
 #[derive(Debug, Default)]
 pub(super) struct Questions([Kind; 5]);
 
@@ -29,14 +29,7 @@ impl Questions {
     }
 
     fn state(&self, question: Question) -> Kind {
-        let [join, renew, leases, table, change] = self.0;
-        match question {
-            Question::Join => join,
-            Question::Renew => renew,
-            Question::Leases => leases,
-            Question::Table => table,
-            Question::Change => change,
-        }
+        self.0.get(question as usize).copied().unwrap_or_default()
     }
 
     /// True if this question may be asked.

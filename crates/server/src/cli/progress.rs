@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The bytes that a command has read or written.
 pub(super) struct Progress<'a> {
-    /// What is done with them, such as "written".
+    /// The verb for the message, such as "written".
     pub(super) verb: &'a str,
     pub(super) bytes: &'a (dyn Fn() -> u64 + Sync),
     pub(super) total: Option<u64>,

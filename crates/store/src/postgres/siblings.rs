@@ -1,6 +1,6 @@
-//! What the lanes of one server know of each other. A database that went back in time may have lost only the batches of
-//! a lane that is idle now. Another lane must not write on top of that gap. A database can only go back by ending its
-//! connections, so each new connection compares the rows of all lanes with the answers that they got.
+//! The last answered batch of each lane of a server. A database that went back in time may have lost only the batches
+//! of a lane that is idle now. Another lane must not write on top of that gap. A database can only go back by ending
+//! its connections, so each new connection compares the rows of all lanes with the answers that they got.
 
 use super::session::Live;
 use crate::limits::LANES_MAX;

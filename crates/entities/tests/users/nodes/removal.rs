@@ -88,7 +88,7 @@ fn rights_from_an_earlier_version_end() {
 #[test]
 fn removal_loads_only_the_services_with_rights() {
     const OTHER: &str = "francisco@b.example";
-    // Whether the account has a right at another host, is of an earlier version, and existed when it got the right.
+    // A case: the account has a right at another host, is of an earlier version, existed when it got the right.
     let cases =
         [(false, false, true, 1), (true, false, true, 2), (true, false, false, 2), (true, true, true, 103)];
     for (has_right, is_old, existed, loaded) in cases {
