@@ -13,6 +13,7 @@ mod framer;
 mod limits;
 mod outline;
 mod scanner;
+mod start_tag;
 mod unescape;
 mod writer;
 
@@ -21,6 +22,7 @@ pub use error::{Error, Limit};
 pub use framer::{Frame, Framer};
 pub use limits::Limits;
 pub use outline::{Child, ChildRanges, Outline, RawAttribute, RawElement};
+pub use start_tag::{written_attribute, written_attributes};
 pub use writer::{escape_attribute, escape_attribute_to, escape_text};
 
 /// The namespace of the prefix `xml` (Namespaces in XML 1.0, 3).
