@@ -12,6 +12,7 @@ mod write;
 use crate::{Jid, ns};
 use content::Content;
 pub use read::StanzaFault;
+use smallvec::SmallVec;
 use std::sync::Arc;
 use stentor_xml::{Child, Element};
 
@@ -243,13 +244,13 @@ impl Stanza {
     /// True if there is a first-level child of this name.
     #[must_use]
     pub fn has_child(&self, name: &str, namespace: &str) -> bool {
-        self.children().any(|child| child.is(name, namespace))
+        self.content.find(name, namespace).is_some()
     }
 
     /// The first first-level child with this name, as a tree.
     #[must_use]
     pub fn child(&self, name: &str, namespace: &str) -> Option<Element> {
-        self.children().find(|child| child.is(name, namespace)).map(|child| self.element(child))
+        self.content.find(name, namespace).map(|child| self.element(child))
     }
 
     /// A child from [`children`](Self::children), as a tree.
@@ -277,7 +278,7 @@ impl Stanza {
 
     /// Removes the first-level children for which `f` returns true.
     pub fn remove(&mut self, mut f: impl FnMut(Child<'_>) -> bool) {
-        let removed: Vec<bool> = self.children().map(&mut f).collect();
+        let removed: SmallVec<[bool; 16]> = self.children().map(&mut f).collect();
         if removed.contains(&true) {
             Arc::make_mut(&mut self.content).remove(&removed);
         }

@@ -187,11 +187,21 @@ impl Content {
     }
 
     pub(super) fn children(&self) -> impl ExactSizeIterator<Item = Child<'_>> {
-        self.children.iter().map(|child| Child {
+        self.children.iter().map(|child| self.resolved(child))
+    }
+
+    /// The first child with this name. Most children differ already in the length of theirs, which needs no text.
+    pub(super) fn find(&self, name: &str, namespace: &str) -> Option<Child<'_>> {
+        let similar = self.children.iter().filter(|child| child.name.range().len() == name.len());
+        similar.map(|child| self.resolved(child)).find(|child| child.is(name, namespace))
+    }
+
+    fn resolved(&self, child: &ChildSpans) -> Child<'_> {
+        Child {
             namespace: child.namespace.map_or(ns::CLIENT, |span| self.str(span)),
             name: self.str(child.name),
             bytes: self.str(child.bytes),
-        })
+        }
     }
 
     /// A child as a tree.
