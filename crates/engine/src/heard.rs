@@ -3,6 +3,7 @@
 
 use crate::Switches;
 use core::fmt;
+use stentor_xml::written_attribute;
 
 /// Stays of one client. It can be in half as many rooms, and a stay lasts until its room has confirmed the end.
 const STAYS_MAX: usize = 2_000;
@@ -111,21 +112,13 @@ impl fmt::Display for Heard {
 /// The room's address in a message of a room, and the id that the room gave it. The room adds its id behind all others,
 /// and the stanza was written by this server, so its form is known.
 fn read(stanza: &[u8]) -> Option<(&str, &str)> {
-    let stanza = std::str::from_utf8(stanza.strip_prefix(b"<message")?).ok()?;
-    let (head, content) = stanza.split_once('<')?;
-    if !head.contains(" type='groupchat'") {
+    if !stanza.starts_with(b"<message") || written_attribute(stanza, "type")? != "groupchat" {
         return None;
     }
-    let room = value(head, " from='")?.split('/').next()?;
-    let (_, id) = content.rsplit_once("<stanza-id")?;
-    let (id, rest) = id.split_once('>')?;
-    // An id inside another element was written by the message's author.
-    let is_by_room = value(id, " by='") == Some(room) && rest.matches("</").count() == 1;
-    Some((room, value(id, " id='").filter(|_| is_by_room)?))
-}
-
-/// The value of the attribute that begins like this.
-fn value<'a>(attributes: &'a str, start: &str) -> Option<&'a str> {
-    let (_, value) = attributes.split_once(start)?;
-    value.split_once('\'').map(|(value, _)| value)
+    let from = written_attribute(stanza, "from")?;
+    let room = from.split_once('/').map_or(from, |(room, _)| room);
+    // An id inside another element was written by the message's author. Behind the room's id, only the stanza ends.
+    let tags = memchr::memrchr_iter(b'<', stanza).skip(1).filter_map(|at| stanza.get(at..));
+    let id = tags.take_while(|tag| !tag.starts_with(b"</")).find(|tag| tag.starts_with(b"<stanza-id"))?;
+    Some((room, written_attribute(id, "id").filter(|_| written_attribute(id, "by") == Some(room))?))
 }

@@ -6,7 +6,7 @@
 //! writes. The entity of another server uses the numbers of the log.
 
 use stentor_engine::LogId;
-use stentor_xml::ElementBuilder;
+use stentor_xml::{ElementBuilder, written_attribute};
 use stentor_xmpp::ns::STENTOR_ROOMS as NS;
 use stentor_xmpp::{FullJid, Stanza};
 
@@ -38,11 +38,13 @@ pub(crate) enum Signal {
 impl Signal {
     /// The signal of a stanza.
     pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
-        let element = stanza.element(stanza.children().find(|child| child.namespace == NS)?);
-        let text = |name| element.attribute(name).map(str::to_owned);
-        let number = |name| element.attribute(name)?.parse().ok();
-        let has = |name| element.attribute(name).is_some();
-        Some(match element.name() {
+        // Each occupant reads one for each message. Only this server writes them, and no value needs an escape.
+        let element = stanza.children().find(|child| child.namespace == NS)?;
+        let value = |name| written_attribute(element.bytes.as_bytes(), name);
+        let text = |name| value(name).map(str::to_owned);
+        let number = |name| value(name)?.parse().ok();
+        let has = |name| value(name).is_some();
+        Some(match element.name {
             "stay" => Self::Stay(number("stay")?),
             "welcome" => Self::Welcome { stay: number("stay")?, position: text("id")? },
             "refusal" => Self::Refusal { stay: number("stay")?, kept: number("kept") },

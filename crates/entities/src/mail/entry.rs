@@ -14,6 +14,7 @@ use super::Mark;
 use bytes::Bytes;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
 use stentor_engine::{Append, LogId, Now, StreamId};
+use stentor_xml::{written_attribute, written_attributes};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// The namespace of stored entries.
@@ -73,13 +74,42 @@ pub(crate) fn contact(address: &Jid) -> Box<str> {
     bare.as_str().get(..end).unwrap_or_default().into()
 }
 
-/// The value of an attribute in the start tag of a stored entry.
-fn attribute<'a>(head: &'a str, name: &str) -> Option<&'a str> {
-    let is_it = |(at, _): &(usize, &str)| {
-        head.get(..*at).and_then(|it| it.strip_suffix(name)).is_some_and(|it| it.ends_with(' '))
-    };
-    let (at, start) = head.match_indices("='").find(is_it)?;
-    head.get(at + start.len()..)?.split_once('\'').map(|(value, _)| value)
+/// The attributes in the start tag of a stored entry.
+#[derive(Default)]
+struct Head<'a> {
+    v: Option<&'a str>,
+    at: Option<&'a str>,
+    way: Option<&'a str>,
+    archive: Option<&'a str>,
+    to: Option<&'a str>,
+    by: Option<&'a str>,
+    stream: Option<&'a str>,
+    count: Option<&'a str>,
+    answers: Option<&'a str>,
+    same: Option<&'a str>,
+}
+
+impl<'a> Head<'a> {
+    fn of(entry: &'a [u8]) -> Self {
+        let mut head = Self::default();
+        for (name, value) in written_attributes(entry) {
+            let field = match name {
+                b"v" => &mut head.v,
+                b"at" => &mut head.at,
+                b"way" => &mut head.way,
+                b"archive" => &mut head.archive,
+                b"to" => &mut head.to,
+                b"by" => &mut head.by,
+                b"stream" => &mut head.stream,
+                b"count" => &mut head.count,
+                b"answers" => &mut head.answers,
+                b"same" => &mut head.same,
+                _ => continue,
+            };
+            *field = str::from_utf8(value).ok();
+        }
+        head
+    }
 }
 
 impl Entry {
@@ -144,14 +174,12 @@ impl Entry {
 
     /// The version of a stored entry, whatever else it has.
     pub(crate) fn version(bytes: &[u8]) -> Option<u64> {
-        let (head, _) = str::from_utf8(bytes).ok()?.split_once('>')?;
-        attribute(head, "v")?.parse().ok()
+        written_attribute(bytes, "v")?.parse().ok()
     }
 
     /// When a stored entry was accepted, in milliseconds since 1970 UTC. Zero if it cannot be read.
     pub(crate) fn time(bytes: &[u8]) -> u64 {
-        let head = bytes.split(|byte| *byte == b'>').next().and_then(|head| str::from_utf8(head).ok());
-        head.and_then(|head| attribute(head, "at")?.parse().ok()).unwrap_or_default()
+        written_attribute(bytes, "at").and_then(|at| at.parse().ok()).unwrap_or_default()
     }
 
     /// Reads what `to_bytes` wrote.
@@ -160,30 +188,30 @@ impl Entry {
     /// The bytes are no entry, or have an unknown version.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Unreadable> {
         let text = str::from_utf8(bytes).map_err(|_| Unreadable)?;
-        let (head, rest) = text.split_once('>').ok_or(Unreadable)?;
+        let (_, rest) = text.split_once('>').ok_or(Unreadable)?;
         let inner = rest.strip_suffix("</log:entry>").ok_or(Unreadable)?;
-        let field = |name| attribute(head, name);
-        if field("v") != Some("1") {
+        let head = Head::of(bytes);
+        if head.v != Some("1") {
             return Err(Unreadable);
         }
-        let at = field("at").and_then(|at| at.parse().ok()).ok_or(Unreadable)?;
-        let stream = field("stream").and_then(StreamId::parse);
-        let counted = stream.zip(field("count").and_then(|count| count.parse().ok()));
-        let whom = match field("to") {
+        let at = head.at.and_then(|at| at.parse().ok()).ok_or(Unreadable)?;
+        let stream = head.stream.and_then(StreamId::parse);
+        let counted = stream.zip(head.count.and_then(|count| count.parse().ok()));
+        let whom = match head.to {
             Some("any") => Ok(For::Any),
             Some("named") => Ok(For::Named),
             Some("device") => Ok(For::Device),
             _ => Err(Unreadable),
         };
-        let way = match field("way") {
+        let way = match head.way {
             Some("out") => Way::Out(counted),
             Some("in") => Way::In(whom?),
             Some("own") => Way::Own(whom?, counted),
-            Some("said") => Way::Said(field("by").and_then(|by| BareJid::parse(by).ok()).ok_or(Unreadable)?),
+            Some("said") => Way::Said(head.by.and_then(|by| BareJid::parse(by).ok()).ok_or(Unreadable)?),
             _ => return Err(Unreadable),
         };
-        let (answers, is_archived) = (field("answers").and_then(Mark::parse), field("archive") == Some("1"));
-        let same = field("same").and_then(|id| id.parse().ok()).map(LogId);
+        let (answers, is_archived) = (head.answers.and_then(Mark::parse), head.archive == Some("1"));
+        let same = head.same.and_then(|id| id.parse().ok()).map(LogId);
         Ok(Self {
             at,
             way,

@@ -13,7 +13,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("upload", &[]),
     ("auth", &["xmpp"]),
     ("stream", &["auth", "xml", "xmpp"]),
-    ("engine", &["xmpp"]),
+    ("engine", &["xml", "xmpp"]),
     ("entities", &["auth", "engine", "upload", "xml", "xmpp"]),
     ("cluster", &["engine", "xmpp"]),
     // It reads files, whatever their content.
