@@ -45,7 +45,9 @@ def archived(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterat
 def lengths(sizes: Sizes) -> dict[str, float]:
     """The sizes for the rows of scripts/compare."""
     seconds = sizes.seconds / 5
-    return {"seconds": seconds, "paced_seconds": seconds, "idle_seconds": seconds, "silence": seconds,
+    # A slow row needs longer, or it would mostly measure each client's first message.
+    paced = seconds if sizes.is_small else sizes.seconds
+    return {"seconds": seconds, "paced_seconds": paced, "idle_seconds": seconds, "silence": seconds,
             "sessions": 110 if sizes.is_small else 2_002, "room": 60 if sizes.is_small else 500}
 
 
