@@ -185,6 +185,31 @@ fn late_session_learns_of_missed_departures() {
     scene.gets(B, &["<presence …from='alice@a.example/y'/>", GONE]);
 }
 
+#[test]
+fn late_session_learns_of_its_accounts_other_clients() {
+    let mut scene = friends();
+    scene.moves(ALICE);
+    scene.attaches(A2);
+    scene.gathered(ALICE);
+    scene.sends(A2, "<presence><show>away</show></presence>");
+    scene.clear();
+    scene.attaches(A);
+    assert!(scene.take(A).iter().any(|got| got.contains(&format!("from='{A2}'><show>away<"))));
+}
+
+/// The presence was on its way to the other client's session when the account's member died.
+#[test]
+fn own_clients_learn_of_each_other_after_takeover() {
+    let mut scene = friends();
+    scene.while_cut_off(A, |scene| scene.sends(A2, "<presence><show>away</show></presence>"));
+    scene.moves(ALICE);
+    scene.attaches(A);
+    scene.attaches(A2);
+    scene.gathered(ALICE);
+    scene.passes(5);
+    assert!(scene.take(A).iter().any(|got| got.contains(&format!("from='{A2}'><show>away<"))));
+}
+
 /// The same holds if a contact had no room for a notice.
 #[test]
 fn refused_notice_is_repeated_before_the_next_move() {
@@ -322,7 +347,7 @@ fn missed_presence_of_contacts_is_requested() {
     scene.attaches(A2);
     scene.gathered(ALICE);
     scene.passes(5);
-    scene.gets(A, &["<presence …from='bob@b.example/x'/>"]);
+    scene.gets(A, &["<presence …from='alice@a.example/y'/>", "<presence …from='bob@b.example/x'/>"]);
     scene.closes(B);
     scene.clear();
     scene.moves(ALICE);

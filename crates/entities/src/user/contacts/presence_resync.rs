@@ -176,6 +176,24 @@ impl User {
         if std::mem::take(&mut self.owed.is_exchange_due) {
             self.pep.watch_contacts();
             self.exchange_again(None, effects);
+            if self.given_at.is_none() {
+                self.exchange_own(effects);
+            }
+        }
+    }
+
+    /// Shows the user's resources to each other again. Of those that have ended, this adds the ones that only a previous
+    /// owner has reported.
+    fn exchange_own(&mut self, effects: &mut Effects) {
+        for index in 0..self.resources.len() {
+            if self.resources.get(index).is_some_and(|resource| resource.presence.is_some()) {
+                self.show_own(index, effects);
+            }
+        }
+        let heard = self.ended.iter().filter(|ended| self.online.is_heard(ended.resource()));
+        for mut gone in heard.map(is_gone).collect::<Vec<_>>() {
+            gone.set_to(Some(self.jid.to_jid()));
+            self.reply_to_available(&gone, effects);
         }
     }
 

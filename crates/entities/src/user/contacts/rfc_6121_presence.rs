@@ -151,7 +151,7 @@ impl User {
     }
 
     /// Shows the user's other resources to one that has become available (4.2.2).
-    fn show_own(&mut self, index: usize, effects: &mut Effects) {
+    pub(crate) fn show_own(&mut self, index: usize, effects: &mut Effects) {
         let others = self.resources.iter().enumerate().filter(|(other, _)| *other != index);
         let presences: Vec<Stanza> =
             others.filter_map(|(_, other)| other.presence.as_ref().map(|p| p.stanza.clone())).collect();

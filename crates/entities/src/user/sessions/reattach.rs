@@ -180,7 +180,8 @@ impl User {
         if let Some(stanza) = resource.presence.as_ref().map(|presence| presence.stanza.clone()) {
             // Contacts may have been notified that it is offline.
             self.broadcast(&stanza, effects);
-            // It does not know yet which resources have ended before it attached.
+            // It does not know yet which resources have come or ended before it attached.
+            self.show_own(index, effects);
             let own = self.jid.to_jid();
             for mut gone in self.ended().collect::<Vec<_>>() {
                 gone.set_to(Some(own.clone()));
