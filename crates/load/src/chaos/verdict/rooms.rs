@@ -27,8 +27,9 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
                 let has_later =
                     || place.zip(reached.get(index)).is_some_and(|(place, reached)| place <= reached);
                 // Nobody waits for a message without an acknowledgement, so it can come after the last stays.
-                let is_after = |ended| message.arrivals.iter().all(|arrival| arrival.at > ended);
-                let is_late = message.acknowledged.is_none() && stay.ended.is_some_and(is_after);
+                let first = message.arrivals.iter().map(|arrival| arrival.at).min();
+                let is_late = message.acknowledged.is_none()
+                    && first.zip(stay.ended).is_some_and(|(first, ended)| first > ended);
                 if (history.has_lasted(stay.ended) && !is_late) || has_later() {
                     let has_it = message
                         .arrivals

@@ -175,6 +175,24 @@ fn ended_stream_or_stay_may_lack_only_its_last_messages() {
     }
 }
 
+/// The stays end after the run has waited for the last messages. The room has one more, without an acknowledgement.
+#[test]
+fn ended_stay_may_lack_only_a_later_message() {
+    for (arrival, expected) in [(Some(960), &[][..]), (Some(940), &[Check::Lost]), (None, &[Check::Lost])] {
+        check(expected, |history| {
+            history.views.clear();
+            history.stays.iter_mut().for_each(|stay| stay.ended = Some(950));
+            miss(history, SAID + 2, BOB_LAPTOP);
+            let message = &mut history.messages[SAID + 2];
+            message.acknowledged = None;
+            match arrival {
+                Some(at) => message.arrivals[0].at = at,
+                None => message.arrivals.clear(),
+            }
+        });
+    }
+}
+
 #[test]
 fn page_of_the_archive_delivers_a_message() {
     check(&[], |history| {
