@@ -207,9 +207,10 @@ class Gajim:
             self.is_online = False
             emit("disconnected")
         elif received := re.search(r"Received Avatar: (\S+) ([0-9a-f]{40})", line):
-            found = until("the picture", lambda: list(self.avatars.glob(received[2])))
-            if hashlib.sha1(found[0].read_bytes()).hexdigest() == received[2]:
-                emit("picture", **{"from": received[1]}, sha1=received[2])
+            # It logs this before it writes the file, which is empty at first.
+            file = self.avatars / received[2]
+            until("the picture", lambda: file.exists() and hashlib.sha1(file.read_bytes()).hexdigest() == file.name)
+            emit("picture", **{"from": received[1]}, sha1=received[2])
 
 
 def read_lines(kind, stream, happened):
