@@ -5,6 +5,7 @@
 //! would arrive in the new one. An error for one of these messages would make the room remove the client.
 
 use super::link::Item;
+use crate::stanza::xep_0045_status::{NEW_NICKNAME, OWN, codes};
 use std::collections::HashSet;
 use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
 
@@ -63,10 +64,8 @@ fn is_presence(stanza: &Stanza, kind: PresenceType) -> bool {
     stanza.kind() == Kind::Presence && stanza.presence_type() == kind
 }
 
-/// True if a room's `unavailable` is about its recipient (110), and is no change of the nickname (303, XEP-0045 7.6).
+/// True if a room's `unavailable` is about its recipient, and is no change of the nickname.
 fn ends_stay(presence: &Stanza) -> bool {
-    let Some(x) = presence.child("x", ns::MUC_USER) else { return false };
-    let has =
-        |code| x.children().any(|it| it.is("status", ns::MUC_USER) && it.attribute("code") == Some(code));
-    has("110") && !has("303")
+    let codes = codes(presence);
+    codes.contains(&OWN) && !codes.contains(&NEW_NICKNAME)
 }

@@ -5,10 +5,10 @@
 //! answers for a while, and repeats the `unavailable` unless the last answer says that the client is out.
 
 use super::{BROKEN, ENTERING, Seats};
+use crate::stanza::xep_0045_status::codes;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use stentor_engine::{Effects, Now};
-use stentor_xml::Node;
 use stentor_xmpp::{FullJid, Kind, PresenceType, Stanza, ns};
 
 /// Milliseconds from the leaving to each check.
@@ -55,12 +55,9 @@ impl Seats {
 
 /// True if an `unavailable` of a room gives no reason, so it answers the client's own (XEP-0045 7.14).
 fn is_echo(presence: &Stanza) -> bool {
-    let is_reason = |it: Node<'_>| {
-        it.is("destroy", ns::MUC_USER)
-            || it.is("status", ns::MUC_USER) && it.attribute("code").is_some_and(|code| code.starts_with('3'))
-    };
     presence.presence_type() == PresenceType::Unavailable
-        && presence.child("x", ns::MUC_USER).is_none_or(|x| !x.children().any(is_reason))
+        && !codes(presence).iter().any(|code| (300..400).contains(code))
+        && presence.child("x", ns::MUC_USER).is_none_or(|x| x.child("destroy", ns::MUC_USER).is_none())
 }
 
 impl User {

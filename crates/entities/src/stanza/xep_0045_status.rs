@@ -1,0 +1,15 @@
+//! XEP-0045 Multi-User Chat, version 1.35.5: the status codes in a room's presence.
+
+use stentor_xmpp::{Stanza, ns};
+
+/// The presence is about its recipient.
+pub(crate) const OWN: u16 = 110;
+/// The occupant has changed the nickname (7.6).
+pub(crate) const NEW_NICKNAME: u16 = 303;
+
+/// The codes of a presence. Other stanzas have none.
+pub(crate) fn codes(presence: &Stanza) -> Vec<u16> {
+    let Some(x) = presence.child("x", ns::MUC_USER) else { return Vec::new() };
+    let statuses = x.children().filter(|child| child.is("status", ns::MUC_USER));
+    statuses.filter_map(|status| status.attribute("code")?.parse().ok()).collect()
+}
