@@ -8,7 +8,7 @@
 use stentor_engine::LogId;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns::STENTOR_ROOMS as NS;
-use stentor_xmpp::{FullJid, Stanza};
+use stentor_xmpp::{BareJid, FullJid, MessageType, Stanza};
 
 /// An element between a room and the account of an occupant. A stanza has at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -160,6 +160,56 @@ impl Progress {
     pub(crate) fn add_to(self, stanza: &mut Stanza) {
         let attributes = [("id", Some(self.handled.0.to_string())), ("behind", flag(self.is_behind))];
         stanza.push(&element("progress", attributes).build());
+    }
+}
+
+/// Between a room and the entity of another server, about the room's presence. That entity stores nothing. So it can
+/// confirm only a *round* whose beginning it has seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Receipt {
+    /// From the room, together with the first presence of this round.
+    Begin(u64),
+    /// From the room: asks whether the other server has acknowledged the presence so far, which ends with this change.
+    Ask { round: u64, change: u64 },
+    /// The answer, if it has.
+    Confirmed { round: u64, change: u64 },
+    /// The answer for an unknown round. Presence of it may be lost, or out of order.
+    Lost(u64),
+}
+
+impl Receipt {
+    /// The element of a stanza.
+    pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
+        let element = stanza.child("receipt", NS)?;
+        let number = |name| element.attribute(name)?.parse().ok();
+        let round = number("round")?;
+        Some(match element.attribute("step")? {
+            "begin" => Self::Begin(round),
+            "ask" => Self::Ask { round, change: number("change")? },
+            "confirmed" => Self::Confirmed { round, change: number("change")? },
+            "lost" => Self::Lost(round),
+            _ => return None,
+        })
+    }
+
+    /// A message with it. Nobody answers an error, so it has that type.
+    pub(crate) fn message(self, from: &BareJid, to: &BareJid) -> Stanza {
+        let (step, round, change) = match self {
+            Self::Begin(round) => ("begin", round, None),
+            Self::Ask { round, change } => ("ask", round, Some(change)),
+            Self::Confirmed { round, change } => ("confirmed", round, Some(change)),
+            Self::Lost(round) => ("lost", round, None),
+        };
+        let attributes = [
+            ("step", Some(step.to_owned())),
+            ("round", Some(round.to_string())),
+            ("change", change.map(|change| change.to_string())),
+        ];
+        let mut stanza = Stanza::message(MessageType::Error);
+        stanza.set_from(Some(from.to_jid()));
+        stanza.set_to(Some(to.to_jid()));
+        stanza.push(&element("receipt", attributes).build());
+        stanza
     }
 }
 

@@ -10,7 +10,7 @@ use super::watchers::Watchers;
 use crate::stanza::xep_0334_hints;
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, ForwardName, Now, PeerLink, SessionKey};
-use stentor_xmpp::{Kind, MessageType, PresenceType, Stanza, StanzaError};
+use stentor_xmpp::{BareJid, Kind, MessageType, PresenceType, Stanza, StanzaError};
 
 /// A stanza for the remote domain.
 #[derive(Debug)]
@@ -321,6 +321,17 @@ impl Link {
             _ => None,
         };
         under_way.into_iter().flatten().chain(&self.waiting)
+    }
+
+    /// True if presence of this room's occupants waits, or is under way.
+    pub(super) fn has_presence_of(&self, room: &BareJid) -> bool {
+        let occupants = format!("{room}/");
+        let is_of = |item: &Item| {
+            item.stanza.kind() == Kind::Presence
+                && item.stanza.from().is_some_and(|from| from.as_str().starts_with(&occupants))
+        };
+        let kept = self.presence.range((occupants.as_str().into(), "".into(), false)..).next();
+        kept.is_some_and(|(_, item)| is_of(item)) || self.unconfirmed().any(is_of)
     }
 
     /// True if a component has available presence of this bare address, or of one of its clients.

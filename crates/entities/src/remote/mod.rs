@@ -24,6 +24,7 @@ mod link;
 mod outage;
 mod outcome;
 mod readers;
+mod receipts;
 mod rival;
 mod sending;
 mod superseded;
@@ -38,6 +39,7 @@ use link::{Link, Open, State};
 use outage::Outage;
 use outcome::Taken;
 use readers::Readers;
+use receipts::Rounds;
 use rival::Rivals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -67,6 +69,7 @@ pub struct RemoteDomain {
     /// Users whose clients are in rooms of this domain.
     guests: BTreeSet<BareJid>,
     readers: Readers,
+    rounds: Rounds,
     /// Further connections of the component, while it is not known whether the earlier ones still work.
     rivals: Rivals,
     /// When the next timer runs out, on the monotonic clock.
@@ -88,6 +91,7 @@ impl Entity for RemoteDomain {
             taken: Taken::default(),
             guests: BTreeSet::new(),
             readers: Readers::default(),
+            rounds: Rounds::default(),
             rivals: Rivals::default(),
             looks: None,
         };
@@ -113,6 +117,7 @@ impl Entity for RemoteDomain {
                 self.note_arrived(&stanza, effects);
             }
             Event::Relay(stanza) if self.inherits(&stanza) || self.advances(now, &stanza, effects) => {}
+            Event::Relay(stanza) if self.gives_receipt(&stanza, effects) => {}
             Event::Relay(stanza) => self.relayed(now, stanza, effects),
             Event::Peer(news) => self.news(now, news, effects),
             Event::Timer(_) => self.looks = None,

@@ -35,8 +35,7 @@ impl Room {
 
     /// Called after each event. Notes who has changed. The nickname of somebody who has left is stored, since the room has
     /// no other record of it.
-    pub(super) fn note_changes(&mut self, now: Now, effects: &mut Effects) {
-        let changed = self.occupants.take_changed();
+    pub(super) fn note_changes(&mut self, now: Now, changed: Vec<Box<str>>, effects: &mut Effects) {
         if self.hosts.is_clustered {
             for nick in changed {
                 if self.occupants.get(&nick).is_none() {

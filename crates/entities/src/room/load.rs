@@ -2,13 +2,16 @@
 
 use super::affiliations::{Affiliated, Affiliations};
 use super::catch_up::Reads;
-use super::collection::{AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, READERS, ROOM, VOICES};
+use super::collection::{
+    AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, READERS, ROOM, UNCONFIRMED, VOICES,
+};
 use super::config::Config;
 use super::domains::Domains;
 use super::history::Recent;
 use super::log::{LOG_READ, Log};
 use super::privileges::Affiliation;
 use super::resting::Untold;
+use super::unconfirmed::Unconfirmed;
 use super::voice::Voices;
 use super::xep_0317_hats::{HATS, Hats};
 use super::xep_0421_occupant_ids::Secret;
@@ -129,6 +132,7 @@ pub(super) fn queries() -> Vec<Query> {
         all(LEFT),
         all(VOICES),
         all(READERS),
+        all(UNCONFIRMED),
         Query::Tail,
         all(LOG),
         Query::LogOpen { limit: ROWS_MAX },
@@ -139,7 +143,7 @@ pub(super) fn queries() -> Vec<Query> {
 impl Room {
     /// Restores the state from the store's answers, in the order of [`queries`].
     pub(super) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let Ok(rows) = <[Rows; 13]>::try_from(rows) else { return self.is_unreadable = true };
+        let Ok(rows) = <[Rows; 14]>::try_from(rows) else { return self.is_unreadable = true };
         let [
             Rows::Records(room),
             Rows::Records(affiliations),
@@ -150,6 +154,7 @@ impl Room {
             Rows::Records(left),
             Rows::Records(voices),
             Rows::Records(readers),
+            Rows::Records(unconfirmed),
             Rows::Tail(tail),
             Rows::Records(about_log),
             Rows::Log(open),
@@ -181,6 +186,7 @@ impl Room {
         });
         let restored: Vec<_> = restored.collect();
         self.recover_changes(now, &restored, &left);
+        self.recover_unconfirmed(&unconfirmed, effects);
         let restored = restored.into_iter().map(|(client, _)| client).collect();
         self.recover_count();
         // The room may have been lost while it showed or hid occupants.
@@ -316,6 +322,7 @@ impl Room {
         self.mail.begin_at(now.unix);
         self.errands.record_all(effects);
         self.untold = Untold::default();
+        self.unconfirmed = Unconfirmed::default();
         self.avatar = Avatar::default();
         self.hats = Hats::default();
         self.voices = Voices::default();

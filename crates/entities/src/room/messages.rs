@@ -26,7 +26,10 @@ impl Room {
             self.forget_person(now, &stanza, effects);
             return Outcome::Accepted;
         }
-        if self.answer_ask(&stanza, effects) || self.take_progress(&stanza, effects) {
+        if self.answer_ask(&stanza, effects)
+            || self.take_progress(&stanza, effects)
+            || self.take_receipt(&stanza, effects)
+        {
             return Outcome::Accepted;
         }
         let decided = match (stanza.message_type(), stanza.to().and_then(Jid::resource)) {

@@ -43,6 +43,7 @@ mod registration;
 mod requests;
 mod resting;
 mod restored;
+mod unconfirmed;
 mod voice;
 mod xep_0313_archive;
 mod xep_0317_hats;
@@ -80,6 +81,7 @@ use stentor_engine::{
     Retirement, Rows,
 };
 use stentor_xmpp::{BareJid, Kind, Stanza};
+use unconfirmed::Unconfirmed;
 use voice::Voices;
 use xep_0313_archive::{ASKED, EXPIRED, Questions};
 use xep_0317_hats::Hats;
@@ -103,6 +105,8 @@ pub mod collection {
     pub(crate) const ENTERING: Collection = Collection("entering");
     /// One record for each other server that has not acknowledged all messages.
     pub(crate) const READERS: Collection = Collection("readers");
+    /// One record for each nickname whose last presence another server has not acknowledged.
+    pub(crate) const UNCONFIRMED: Collection = Collection("unconfirmed");
     /// One record with the room's picture.
     pub(crate) const VCARD: Collection = Collection("vcard");
     /// One record for each mail that is sent on behalf of somebody.
@@ -135,6 +139,8 @@ mod timer {
     pub(super) const CHANGES: u64 = 11;
     /// Asks other servers that have not acknowledged all messages.
     pub(super) const DOMAINS: u64 = 12;
+    /// Asks other servers that have not acknowledged all presence.
+    pub(super) const RECEIPTS: u64 = 13;
 }
 
 /// See the module.
@@ -164,6 +170,7 @@ pub struct Room {
     revealed_after: LogId,
     reads: Reads,
     domains: Domains,
+    unconfirmed: Unconfirmed,
     /// The key of the names that clients use for log entries.
     ids: Ids,
     untold: Untold,
@@ -209,6 +216,7 @@ impl Entity for Room {
             revealed_after: LogId::default(),
             reads: Reads::default(),
             domains: Domains::default(),
+            unconfirmed: Unconfirmed::default(),
             ids: Ids::default(),
             untold: Untold::default(),
             questions: Questions::default(),
@@ -262,12 +270,16 @@ impl Entity for Room {
             Event::Timer(timer::UNLOCK) => self.unlock(now, effects),
             Event::Timer(timer::EXPIRE) => self.expiry.go_on(EXPIRED, effects),
             Event::Timer(timer::FOREIGN) => self.look_at_foreign(effects),
-            Event::Timer(timer::OWED) => self.show_owed(effects),
+            Event::Timer(timer::OWED) => {
+                self.begin_rounds(now, effects);
+                self.show_owed(effects);
+            }
             Event::Timer(timer::COUNT) => self.tell_count(now, effects),
             Event::Timer(timer::LISTS) => self.look_at_lists(now, effects),
             Event::Timer(timer::CROWD) => self.crowd_goes_on(effects),
             Event::Timer(timer::MISSED) => self.remind_missed(effects),
             Event::Timer(timer::DOMAINS) => self.ask_domains(effects),
+            Event::Timer(timer::RECEIPTS) => self.ask_for_receipts(effects),
             Event::Timer(timer::CHANGES) => self.forget_changes(now, effects),
             Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
             Event::Command(ask, command) => {
@@ -277,7 +289,9 @@ impl Entity for Room {
             _ => {}
         }
         self.settle_crowd(effects);
-        self.note_changes(now, effects);
+        let changed = self.occupants.take_changed();
+        self.note_unconfirmed(now, &changed, effects);
+        self.note_changes(now, changed, effects);
         self.count_people(now, effects);
         self.rest(effects);
         self.mail.record_lead(effects);
@@ -298,6 +312,8 @@ impl Entity for Room {
         // Clients that wait to enter do so here, so that they are stored for the next owner of the slot.
         self.let_in(now, effects);
         self.end_lists(now, effects);
+        let changed = self.occupants.take_changed();
+        self.note_unconfirmed(now, &changed, effects);
         self.end_owed(effects);
         self.remind_missed(effects);
     }

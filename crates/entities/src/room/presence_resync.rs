@@ -16,7 +16,7 @@ const AGAIN_AFTER: u64 = 2_000;
 /// The entries that are remembered one by one. It is also the number of further stanzas that are sent at a time.
 const OWED_MAX: usize = 4_096;
 /// The nicknames that are remembered beyond that: all occupants of a room, and as many that have left.
-const NICKS_MAX: usize = 2 * OCCUPANTS_MAX;
+pub(super) const NICKS_MAX: usize = 2 * OCCUPANTS_MAX;
 
 /// Presence that clients did not get.
 #[derive(Debug, Default)]
@@ -30,8 +30,26 @@ pub(super) struct Owed {
 }
 
 impl Owed {
-    fn is_empty(&self) -> bool {
+    /// True if nothing has to be repeated.
+    pub(super) fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.nicks.is_empty()
+    }
+
+    /// The client gets the presence of this nickname a moment later.
+    pub(super) fn add(&mut self, client: FullJid, nick: &str, effects: &mut Effects) {
+        if self.is_empty() {
+            effects.timer(AGAIN_AFTER, timer::OWED);
+        }
+        if self.entries.len() < OWED_MAX {
+            self.entries.insert((client, nick.into()));
+        } else if self.nicks.len() < NICKS_MAX || self.nicks.contains(nick) {
+            self.clients.insert(client);
+            self.nicks.insert(nick.into());
+        } else {
+            effects.limit_reached(format!(
+                "The limit of nicknames whose presence a room repeats is {NICKS_MAX}. A client has a wrong list."
+            ));
+        }
     }
 }
 
@@ -47,20 +65,7 @@ impl Room {
             }
             return;
         }
-        let owed = &mut self.owed;
-        if owed.is_empty() {
-            effects.timer(AGAIN_AFTER, timer::OWED);
-        }
-        if owed.entries.len() < OWED_MAX {
-            owed.entries.insert((client, nick.into()));
-        } else if owed.nicks.len() < NICKS_MAX || owed.nicks.contains(nick) {
-            owed.clients.insert(client);
-            owed.nicks.insert(nick.into());
-        } else {
-            effects.limit_reached(format!(
-                "The limit of nicknames whose presence a room repeats is {NICKS_MAX}. A client has a wrong list."
-            ));
-        }
+        self.owed.add(client, nick, effects);
     }
 
     /// Sends the current state to these clients, or the next portion of it.
