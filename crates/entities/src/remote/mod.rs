@@ -13,12 +13,13 @@
 //! A component is a remote domain too, but connects by itself ([`component`]).
 //!
 //! This entity stores nothing. If it is lost, the senders offer their messages again. In a planned move, presence and
-//! errors go to the next entity of the domain.
+//! errors go to the next entity of the domain ([`inherited`]).
 
 mod asked;
 mod component;
 mod connections;
 mod guests;
+mod inherited;
 mod limits;
 mod link;
 mod outage;
@@ -34,6 +35,7 @@ mod xep_0288_offers;
 pub(crate) use sending::is_of_own_ping;
 
 use crate::{Hosts, Watched};
+use inherited::Newer;
 use limits::LOOK_EVERY;
 use link::{Link, Open, State};
 use outage::Outage;
@@ -70,6 +72,8 @@ pub struct RemoteDomain {
     guests: BTreeSet<BareJid>,
     readers: Readers,
     rounds: Rounds,
+    /// Set while stanzas of the previous entity may arrive.
+    newer: Option<Newer>,
     /// Further connections of the component, while it is not known whether the earlier ones still work.
     rivals: Rivals,
     /// When the next timer runs out, on the monotonic clock.
@@ -92,6 +96,7 @@ impl Entity for RemoteDomain {
             guests: BTreeSet::new(),
             readers: Readers::default(),
             rounds: Rounds::default(),
+            newer: None,
             rivals: Rivals::default(),
             looks: None,
         };
@@ -101,10 +106,12 @@ impl Entity for RemoteDomain {
     fn loaded(&mut self, now: Now, _: Vec<Rows>, _: &mut Effects) {
         // Greater than all numbers of an earlier entity, since nobody makes 256 connections in a millisecond.
         self.last = PeerLink(now.monotonic.saturating_mul(256));
+        self.newer = self.hosts.is_clustered.then(|| Newer::new(now));
     }
 
     fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
         let is_time = matches!(event, Event::Timer(_));
+        self.newer.take_if(|newer| newer.is_over(now));
         match event {
             Event::Forward(forward) => self.forwarded(now, forward, effects),
             // A stanza from the domain itself answers one of our pings. All others arrive by the peer's own streams.
@@ -118,7 +125,14 @@ impl Entity for RemoteDomain {
             }
             Event::Relay(stanza) if self.inherits(&stanza) || self.advances(now, &stanza, effects) => {}
             Event::Relay(stanza) if self.gives_receipt(&stanza, effects) => {}
-            Event::Relay(stanza) => self.relayed(now, stanza, effects),
+            Event::Relay(mut stanza) => match (inherited::take_mark(&mut stanza), &mut self.newer) {
+                (true, Some(newer)) if newer.replaces(&stanza) => {}
+                (false, Some(newer)) => {
+                    newer.note(&stanza);
+                    self.relayed(now, stanza, effects);
+                }
+                _ => self.relayed(now, stanza, effects),
+            },
             Event::Peer(news) => self.news(now, news, effects),
             Event::Timer(_) => self.looks = None,
             Event::Command(ask, Command::Request(request)) => {
@@ -165,7 +179,7 @@ impl Entity for RemoteDomain {
         self.close_all(effects);
         let links = std::mem::take(&mut self.links);
         if why == Retirement::Move {
-            let unrepeated = links.into_values().flat_map(Link::into_unrepeated);
+            let unrepeated = links.into_values().flat_map(Link::into_unrepeated).map(inherited::marked);
             unrepeated.for_each(|stanza| effects.send(self.key.clone(), Event::Relay(stanza)));
         }
         self.offers.clear();

@@ -3,6 +3,8 @@
 //! The peer may have handled a stanza without acknowledging it. Most repeats do little harm. But if a client has left a
 //! room and entered again, a repeat of the first `unavailable` would end its new stay, and the messages of its old stay
 //! would arrive in the new one. An error for one of these messages would make the room remove the client.
+//!
+//! The departures of other occupants are repeated in any case. The client may have got their arrivals.
 
 use super::link::Item;
 use crate::stanza::xep_0045_status::{NEW_NICKNAME, OWN, codes};
@@ -43,7 +45,8 @@ impl Later {
         let ends = stanza.from().cloned().zip(stanza.to().cloned()).filter(|_| item.name.is_none());
         let Some((from, to)) = ends else { return false };
         let stay = (from.to_bare(), to.clone());
-        if self.renewed.contains(&stay) {
+        let is_departure = || is_presence(stanza, PresenceType::Unavailable) && !codes(stanza).contains(&OWN);
+        if self.renewed.contains(&stay) && !is_departure() {
             return item.is_groupchat() || stanza.kind() == Kind::Presence;
         }
         if item.is_error() {
