@@ -5,6 +5,9 @@
 //! a cluster it is also written to the journal of the client's stream, with a number. Behind the message, the session
 //! gets that number in a snapshot. The next owner of the account sends the later messages.
 //!
+//! The presence of other occupants counts as a message here. The list that a client gets on entering does not: if that is
+//! lost, the client enters again.
+//!
 //! A stream that is not managed (XEP-0198) has no journal, since its client has no promise.
 
 use crate::seldom::Empty;
@@ -106,8 +109,14 @@ impl User {
 
     /// Stores a stanza from another server that was just delivered, if it is a message of a room.
     pub(crate) fn add_to_journal(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        let is_of_room = stanza.kind() == Kind::Message && stanza.message_type() == MessageType::Groupchat;
-        if !(is_of_room && self.hosts.is_clustered && self.keeps() && xep_0334_hints::is_lasting(stanza)) {
+        let is_of_room = || match stanza.kind() {
+            Kind::Message => {
+                stanza.message_type() == MessageType::Groupchat && xep_0334_hints::is_lasting(stanza)
+            }
+            Kind::Presence => self.changes_occupants(stanza),
+            Kind::Iq => false,
+        };
+        if !(self.hosts.is_clustered && self.keeps() && is_of_room()) {
             return;
         }
         let resource = self.named_resource(stanza).and_then(|index| self.resources.get_mut(index));
@@ -168,9 +177,11 @@ impl User {
         self.replay_journal(now, effects);
         let is_writing = !effects.writes().is_empty();
         self.rooms.journals.0.retain(|stream, journal| {
-            let mut managements = self.resources.iter().filter_map(|resource| resource.management.as_deref());
-            match managements.find(|management| management.stream == *stream) {
-                Some(management) => {
+            let resource = self.resources.iter().find(|resource| stream_of(resource) == Some(*stream));
+            match resource.and_then(|it| Some((it.session, it.management.as_deref()?))) {
+                // Nothing is acknowledged. The queue says nothing, since that of a sleeping client is compacted.
+                Some((None, _)) => journal.is_claimed = true,
+                Some((_, management)) => {
                     journal.is_claimed = true;
                     // No more messages are unacknowledged than stanzas. One more stays, since the client can
                     // acknowledge a message whose number has not reached the session.

@@ -175,6 +175,19 @@ impl User {
         }
     }
 
+    /// True for the presence of another occupant, in a room that has let the recipient in.
+    pub(super) fn changes_occupants(&self, presence: &Stanza) -> bool {
+        let Some((from, to)) = presence.from().zip(presence.to()) else { return false };
+        let is_of = |seat: &&Seat| seat.client.as_str() == to.as_str() && seat.address.bare() == from.bare();
+        let mut seats = self.rooms.seats.seats.iter().filter(is_of).peekable();
+        let is_anothers = |seat: &Seat| {
+            seat.address.as_str() != from.as_str() && !self.resources.iter().any(|it| seat.is_entered_by(it))
+        };
+        matches!(presence.presence_type(), PresenceType::Available | PresenceType::Unavailable)
+            && seats.peek().is_some()
+            && seats.all(is_anothers)
+    }
+
     /// Handles the client's own presence in the room. Returns true if no later step may see it.
     fn room_shows(
         &mut self,
