@@ -1,7 +1,6 @@
 //! Clients in rooms of other servers miss nothing when the member of their account dies.
 
 use crate::scene::Scene;
-use stentor_entities::Federation;
 use stentor_entities::user::collection::STATE;
 
 const A: &str = "alice@a.example/x";
@@ -10,10 +9,7 @@ const ROOM: &str = "den@rooms.there.example";
 
 /// Alice has asked to enter the room, on a managed stream.
 fn entering() -> Scene {
-    let mut scene = Scene::new();
-    scene.hosts_mut().federation = Some(Federation { wait_milliseconds_max: 600_000, takes_strangers: true });
-    scene.hosts_mut().is_clustered = true;
-    scene.come_online(&[A]);
+    let mut scene = Scene::federated_as(true, &[A]);
     scene.enables(A, true);
     scene.sends(
         A,
@@ -53,6 +49,26 @@ fn next_owner_sends_what_the_session_lacks() {
     scene.while_cut_off(A, |scene| (2..=3).for_each(|body| says(scene, body)));
     let got = takeover(&mut scene);
     assert!(matches!(&*got, [two, three] if two.contains(">2<") && three.contains(">3<")), "{got:?}");
+    assert_eq!(takeover(&mut scene), [""; 0]);
+}
+
+#[test]
+fn next_owner_sends_the_presence_that_the_session_lacks() {
+    let shows = |scene: &mut Scene, nick: &str, kind: &str| {
+        scene.arrives(&format!("<presence from='{ROOM}/{nick}' to='{A}'{kind}/>"));
+    };
+    let mut scene = entering();
+    let records = scene.records(ALICE, STATE);
+    shows(&mut scene, "bob", "");
+    lets_in(&mut scene);
+    assert_eq!(scene.records(ALICE, STATE), records, "the first list is not stored");
+    scene.while_cut_off(A, |scene| {
+        shows(scene, "bob", " type='unavailable'");
+        shows(scene, "carol", "");
+    });
+    let got = takeover(&mut scene);
+    let is_right = matches!(&*got, [bob, carol] if bob.contains("unavailable") && carol.contains("/carol"));
+    assert!(is_right, "{got:?}");
     assert_eq!(takeover(&mut scene), [""; 0]);
 }
 

@@ -267,3 +267,26 @@ fn error_of_an_ended_stay_is_not_repeated() {
     let sent = scene.sent_away();
     assert!(sent.len() == 1 && sent[0].contains("protocol/muc'/>"), "{sent:#?}");
 }
+
+/// The client has left and entered again, while the entity of the room's server moved.
+#[test]
+fn inherited_leaving_does_not_end_the_next_stay() {
+    let join = format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>");
+    let mut scene = Scene::federated_as(true, &[A]);
+    scene.sends(A, &join);
+    scene.reaches(THERE);
+    scene.sent_away();
+    shows_in(&mut scene);
+    scene.arrives(&format!(
+        "<message from='{SEAT}' to='alice@a.example/gone' type='groupchat'><body>late</body></message>"
+    ));
+    scene.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+    scene.domain_moves(THERE, |scene| {
+        scene.sends(A, &join);
+        scene.connects("alice@a.example/gone");
+        scene.sends("alice@a.example/gone", &join);
+    });
+    scene.reaches(THERE);
+    let sent = scene.sent_away();
+    assert!(sent.len() == 2 && sent.iter().all(|sent| sent.contains("protocol/muc'/>")), "{sent:#?}");
+}

@@ -8,6 +8,7 @@ mod finding;
 mod foreign;
 mod large;
 mod limits;
+mod lists_abroad;
 mod occupants;
 mod owners;
 mod passing;

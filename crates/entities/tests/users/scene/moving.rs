@@ -48,6 +48,18 @@ impl Scene {
         self.orders.clear();
     }
 
+    /// The entity of another server moves by plan. The stanzas that it passes on arrive behind those of `meanwhile`.
+    pub(crate) fn domain_moves(&mut self, domain: &str, meanwhile: impl FnOnce(&mut Self)) {
+        let (key, mut outputs) = (Key::Domain(super::bare(domain)), Vec::new());
+        self.shells.get_mut(&key).expect("it is loaded").retire(self.now, Retirement::Move, &mut outputs);
+        self.carry_out(&key, outputs);
+        let passed_on = std::mem::take(&mut self.events);
+        self.domain_dies(domain);
+        meanwhile(self);
+        self.events = passed_on;
+        self.run();
+    }
+
     /// The owner of this account's slot dies, and another member takes over. The new owner has another clock.
     pub(crate) fn moves(&mut self, jid: &str) {
         self.becomes_anothers(jid, false);

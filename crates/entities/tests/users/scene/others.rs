@@ -10,7 +10,13 @@ use stentor_xmpp::{BareJid, Condition, Stanza};
 impl Scene {
     /// Like [`Scene::online`], with connections to other servers.
     pub(crate) fn federated(clients: &[&str]) -> Self {
+        Self::federated_as(false, clients)
+    }
+
+    /// The same, in a cluster or not.
+    pub(crate) fn federated_as(is_clustered: bool, clients: &[&str]) -> Self {
         let mut scene = Self::new();
+        scene.hosts_mut().is_clustered = is_clustered;
         let federation = Federation { wait_milliseconds_max: 600_000, takes_strangers: true };
         scene.hosts_mut().federation = Some(federation);
         scene.come_online(clients);
@@ -25,6 +31,13 @@ impl Scene {
     /// Completes the connection to this domain that an entity has asked for.
     pub(crate) fn reaches(&mut self, domain: &str) -> PeerLink {
         self.opens(domain, true)
+    }
+
+    /// The same, if an entity has asked for one.
+    pub(crate) fn reaches_if_asked(&mut self, domain: &str) {
+        if let [PeerOrder::Connect(..)] = *self.orders {
+            self.reaches(domain);
+        }
     }
 
     /// The same for a server that does not count stanzas (XEP-0198).
