@@ -16,8 +16,6 @@ use tempfile::TempDir;
 type Result<T = ()> = std::result::Result<T, String>;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chaos");
-/// All traffic but `federation`, with which a run can still fail (`docs/chaos.md`).
-const TRAFFIC: &str = "chats,rooms,private,reentry,nodes,sleep,logins,component,web";
 /// It only stops tests that would hang.
 const DEADLINE: Duration = Duration::from_secs(120);
 
@@ -47,9 +45,7 @@ fn left_in(folder: &Path) -> Vec<String> {
 fn short_run_keeps_the_promise() -> Result {
     let _turn = crate::turn::wait(module_path!());
     let report = tempfile::tempdir().map_err(|e| e.to_string())?;
-    let (mut command, folder) = chaos(&format!(
-        "--seed 1 --minutes 0.75 --clients 16 --rate 60 --traffic {TRAFFIC} --json --report"
-    ))?;
+    let (mut command, folder) = chaos("--seed 1 --minutes 0.75 --clients 16 --rate 60 --json --report")?;
     let output = command.arg(report.path()).output().map_err(|e| e.to_string())?;
     let said = String::from_utf8_lossy(&output.stderr);
     let verdict: Value = serde_json::from_slice(&output.stdout).map_err(|e| format!("{e}: {said}"))?;
