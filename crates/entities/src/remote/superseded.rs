@@ -3,8 +3,11 @@
 //! The peer may have handled a stanza without acknowledging it. Most repeats do little harm. But if a client has left a
 //! room and entered again, a repeat of the first `unavailable` would end its new stay, and the messages of its old stay
 //! would arrive in the new one. An error for one of these messages would make the room remove the client.
+//!
+//! The departures of other occupants are repeated in any case. The client may have got their arrivals.
 
 use super::link::Item;
+use crate::stanza::xep_0045_status::{NEW_NICKNAME, OWN, codes};
 use std::collections::HashSet;
 use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
 
@@ -42,7 +45,8 @@ impl Later {
         let ends = stanza.from().cloned().zip(stanza.to().cloned()).filter(|_| item.name.is_none());
         let Some((from, to)) = ends else { return false };
         let stay = (from.to_bare(), to.clone());
-        if self.renewed.contains(&stay) {
+        let is_departure = || is_presence(stanza, PresenceType::Unavailable) && !codes(stanza).contains(&OWN);
+        if self.renewed.contains(&stay) && !is_departure() {
             return item.is_groupchat() || stanza.kind() == Kind::Presence;
         }
         if item.is_error() {
@@ -63,10 +67,8 @@ fn is_presence(stanza: &Stanza, kind: PresenceType) -> bool {
     stanza.kind() == Kind::Presence && stanza.presence_type() == kind
 }
 
-/// True if a room's `unavailable` is about its recipient (110), and is no change of the nickname (303, XEP-0045 7.6).
+/// True if a room's `unavailable` is about its recipient, and is no change of the nickname.
 fn ends_stay(presence: &Stanza) -> bool {
-    let Some(x) = presence.child("x", ns::MUC_USER) else { return false };
-    let has =
-        |code| x.children().any(|it| it.is("status", ns::MUC_USER) && it.attribute("code") == Some(code));
-    has("110") && !has("303")
+    let codes = codes(presence);
+    codes.contains(&OWN) && !codes.contains(&NEW_NICKNAME)
 }
