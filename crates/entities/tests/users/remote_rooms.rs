@@ -235,6 +235,53 @@ fn lost_leaving_is_repeated_until_confirmed() {
     assert!(!scene.sent_away().concat().contains(&leaves), "the client has entered again");
 }
 
+/// The leaving is lost with the entity of the domain, and the account gets another owner before it is repeated.
+#[test]
+fn next_owner_repeats_a_lost_leaving() {
+    const ALICE: &str = "alice@a.example";
+    let cases: [fn(&mut Scene); 3] = [
+        |scene| {
+            scene.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+            scene.is_given(ALICE);
+            scene.attaches(A);
+        },
+        |scene| {
+            scene.sends(A, &format!("<presence to='{SEAT}' type='unavailable'/>"));
+            scene.moves(ALICE);
+            scene.attaches(A);
+        },
+        // The client is lost with the member.
+        |scene| {
+            scene.vanishes(A);
+            scene.moves(ALICE);
+        },
+    ];
+    for (number, leave) in cases.into_iter().enumerate() {
+        let mut scene = Scene::federated_as(true, &[A]);
+        scene.sends(
+            A,
+            &format!("<presence to='{SEAT}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+        );
+        scene.reaches(THERE);
+        scene.sent_away();
+        shows_in(&mut scene);
+        leave(&mut scene);
+        scene.gathered(ALICE);
+        scene.domain_dies(THERE);
+        scene.sent_unacknowledged();
+        scene.passes(10);
+        scene.reaches(THERE);
+        let sent = scene.sent_away().concat();
+        assert!(sent.contains(&format!("to='{SEAT}' from='{A}' type='unavailable'")), "{number}: {sent}");
+
+        scene.arrives(&format!("<presence from='{SEAT}' to='{A}' type='unavailable'/>"));
+        scene.passes(20);
+        scene.sent_away();
+        scene.passes(120);
+        assert_eq!(scene.sent_away(), [""; 0], "{number}");
+    }
+}
+
 /// The room's answers are late: one more presence of the old stay, its end, and the new stay.
 #[test]
 fn late_answers_do_not_end_the_next_stay() {

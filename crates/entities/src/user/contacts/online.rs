@@ -154,8 +154,12 @@ impl User {
 
     /// All expected sessions have attached. The other resources were lost with a member, so contacts are notified.
     pub(crate) fn take_back_lost(&mut self, now: Now, effects: &mut Effects) {
+        if self.gathering.is_some() {
+            return;
+        }
+        self.resume_leaving(now, effects);
         let is_found = |record: &Ownerless| matches!(record, Ownerless::Found(_));
-        if self.gathering.is_some() || !self.online.records.values().any(is_found) {
+        if !self.online.records.values().any(is_found) {
             return;
         }
         let is_given = self.given_at.is_some();
@@ -173,9 +177,10 @@ impl User {
                     self.online.records.insert(name, Ownerless::Heard(now.monotonic));
                 }
                 Ok(jid) if self.account.is_some() => {
-                    let stanza = bare_presence(PresenceType::Unavailable, jid.into());
                     let directed: BTreeSet<Jid> =
                         shown.directed.iter().filter_map(|jid| Jid::parse(jid).ok()).collect();
+                    self.watch_lost(now, &jid, directed.iter(), effects);
+                    let stanza = bare_presence(PresenceType::Unavailable, jid.into());
                     self.take_back(now, &stanza, shown.is_available, Some(Arc::new(directed)), effects);
                     self.online.records.insert(name, Ownerless::Told(now.monotonic));
                 }

@@ -24,6 +24,8 @@ use stentor_xmpp::{Condition, FullJid, IqType, Jid, Kind, PresenceType, Stanza, 
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
+    records: &[(leaving::RECORD, |user, record| user.rooms.seats.recover_leaving(record))],
+    is_idle: |user| user.rooms.seats.left.iter().all(|left| left.due().is_none()),
     on_timer: |user, now, timer, effects| {
         if timer == Timer::SelfPing {
             user.ask_rooms(now, effects);
@@ -110,15 +112,16 @@ impl User {
         let is_left = |seat: &Seat| {
             seat.client == resource.jid && address.is_none_or(|left| left.as_str() == seat.address.as_str())
         };
-        for seat in self.rooms.seats.seats.extract_if(.., |seat| is_left(seat)).collect::<Vec<_>>() {
+        let left: Vec<Seat> = self.rooms.seats.seats.extract_if(.., |seat| is_left(seat)).collect();
+        if left.is_empty() {
+            return;
+        }
+        for seat in left {
             resource.switches.set(&format!("{SWITCH}{}", seat.address), None);
             resource.switches.set(&format!("{ENTERING}{}", seat.address), None);
-            let left = &mut self.rooms.seats.left;
-            left.retain(|it| !it.is_of(seat.client.as_str(), seat.address.as_str()));
-            if left.len() < SEATS_MAX {
-                left.push(Left::new(now, seat.client, seat.address));
-            }
+            self.rooms.seats.watch_leaving(Some(now), seat.client, seat.address);
         }
+        self.record_leaving(effects);
         self.schedule_rooms(now, effects);
     }
 
@@ -128,6 +131,7 @@ impl User {
         if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
             self.leaves_seat(now, index, Some(&address), effects);
             self.rooms.seats.end_checks(client.as_str(), address.as_str());
+            self.record_leaving(effects);
             if let Some(resource) = self.resources.get_mut(index) {
                 resource.forget_directed(&address);
                 resource.show(effects);

@@ -44,13 +44,15 @@ pub(crate) struct Seats {
     pub(super) due: Option<u64>,
     /// The seats that clients have left lately, or while messages of the account were under way.
     pub(super) left: Vec<Left>,
+    /// True if the store has a record of some of them.
+    pub(super) has_record: bool,
     /// True if the account was told that it has reached [`NICKS_MAX`].
     has_all_nicks: bool,
 }
 
 impl Empty for Seats {
     const EMPTY: &'static Self =
-        &Self { seats: Vec::new(), due: None, left: Vec::new(), has_all_nicks: false };
+        &Self { seats: Vec::new(), due: None, left: Vec::new(), has_record: false, has_all_nicks: false };
 }
 
 impl Seats {
