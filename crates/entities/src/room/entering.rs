@@ -74,6 +74,7 @@ impl Room {
                     self.updates(from, &address, stanza, join.is_some(), effects);
                 }
                 if join.is_some() {
+                    self.note_end_of_stay(now, from);
                     self.asked.remove(from);
                     // 17.3: the client has lost its state, so it gets everything that it would get on entering.
                     let list = List::new(from, &address, Then::Welcome(stanza.clone()));

@@ -37,6 +37,7 @@ impl Room {
 
     fn take_out(&mut self, now: Now, client: &FullJid, notice: &Notice<'_>, effects: &mut Effects) {
         let Some((gone, others_stay)) = self.occupants.remove(client, effects) else { return };
+        self.note_end_of_stay(now, client);
         self.asked.remove(client);
         self.end_requests_to(client, effects);
         // 10.1.3: if the creator leaves a room that he has not configured, the room ends, and he is notified.
@@ -66,7 +67,12 @@ impl Room {
         // removed, and gets the history when it enters again.
         let has_no_room = error.condition == Condition::ResourceConstraint;
         let is_behind = has_no_room && self.is_foreign(&client) && stanza.kind() == Kind::Message;
-        if GONE.contains(&error.condition) || is_behind {
+        // This server itself reports that the client's server cannot be reached, so that error is never late.
+        let is_unreachable =
+            matches!(error.condition, Condition::RemoteServerNotFound | Condition::RemoteServerTimeout);
+        let is_gone =
+            GONE.contains(&error.condition) && (is_unreachable || !self.has_recent_stay(now, &client));
+        if is_gone || is_behind {
             self.forget_list(&client, effects);
             self.drop_client(now, &client, &[333], effects);
         } else if has_no_room && stanza.kind() == Kind::Presence {

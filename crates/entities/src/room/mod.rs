@@ -40,6 +40,7 @@ mod presence;
 mod presence_resync;
 mod privileges;
 mod registration;
+mod renewals;
 mod requests;
 mod resting;
 mod restored;
@@ -73,6 +74,7 @@ use missed::Missed;
 use moderation::Retractions;
 use occupants::Occupants;
 use presence_resync::Owed;
+use renewals::Renewals;
 use resting::Untold;
 use restored::Asked;
 use std::sync::Arc;
@@ -171,6 +173,7 @@ pub struct Room {
     reads: Reads,
     domains: Domains,
     unconfirmed: Unconfirmed,
+    renewals: Renewals,
     /// The key of the names that clients use for log entries.
     ids: Ids,
     untold: Untold,
@@ -217,6 +220,7 @@ impl Entity for Room {
             reads: Reads::default(),
             domains: Domains::default(),
             unconfirmed: Unconfirmed::default(),
+            renewals: Renewals::default(),
             ids: Ids::default(),
             untold: Untold::default(),
             questions: Questions::default(),

@@ -167,6 +167,28 @@ fn silent_remote_occupant_is_checked() {
     }
 }
 
+/// A message reaches the other server between two logins of its client. The error arrives behind the new request.
+#[test]
+fn late_error_does_not_end_the_next_stay() {
+    let error =
+        "<error type='cancel'><service-unavailable xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
+    let error = format!("<message from='{ROMEO}' to='{R}' type='error'>{error}</message>");
+    for has_left in [true, false] {
+        let (mut scene, _) = room();
+        if has_left {
+            scene.arrives(&format!("<presence from='{ROMEO}' to='{R}/romeo' type='unavailable'/>"));
+        }
+        scene.arrives(&from_romeo(&join("romeo")));
+        scene.arrives(&error);
+        assert!(!is_out(&mut scene), "has left: {has_left}");
+        scene.sent_away();
+        scene.passes(30);
+        assert!(!is_out(&mut scene), "has left: {has_left}");
+        scene.arrives(&error);
+        assert!(is_out(&mut scene), "has left: {has_left}");
+    }
+}
+
 /// R16: with other servers, all occupants have to enter again after a restart. Here nobody has to.
 #[test]
 fn a_restart_takes_nobody_out() {
