@@ -88,7 +88,8 @@ fn rights_from_an_earlier_version_end() {
 #[test]
 fn removal_loads_only_the_services_with_rights() {
     const OTHER: &str = "francisco@b.example";
-    // A case: the account has a right at another host, is of an earlier version, existed when it got the right.
+    // Each case describes the account by three flags. The first gives it a right at another host. The second makes it an
+    // account of an earlier version. The third says that it existed when it got the right.
     let cases =
         [(false, false, true, 1), (true, false, true, 2), (true, false, false, 2), (true, true, true, 103)];
     for (has_right, is_old, existed, loaded) in cases {
