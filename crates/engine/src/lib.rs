@@ -14,6 +14,7 @@ mod event;
 mod gate;
 mod handover;
 mod heard;
+mod histogram;
 mod keeper;
 mod key;
 mod lane;
@@ -35,6 +36,7 @@ pub use event::{
 pub use gate::{Gate, Refused};
 pub use handover::{Attach, Expected, Managed, OutboundCopy, Snapshot, Switches, TakenOver, Unconfirmed};
 pub use heard::{Heard, Stay};
+pub use histogram::Histogram;
 pub use keeper::{Keeper, Mail, Next, Trouble};
 pub use key::{Epoch, Key, MemberId, SessionKey, Slot};
 pub use lane::{Batch, Lanes, Settled};

@@ -6,12 +6,17 @@ use std::fmt::{self, Write as _};
 pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The kind of a metric.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
     /// It starts at 0 and only grows.
     Counter,
     /// It can grow and shrink.
     Gauge,
+    /// It counts values by their size. Its samples are the buckets.
+    Histogram {
+        /// The sum of all values.
+        sum: f64,
+    },
 }
 
 /// A metric with one value, or one value for each value of a label.
@@ -33,21 +38,39 @@ impl Metric {
     pub fn gauge(name: &'static str, help: &'static str, value: f64) -> Self {
         Self { name, help, kind: Kind::Gauge, samples: vec![(None, value)] }
     }
+
+    /// A histogram. Each bucket is a bound, and the number of all values up to it. The last bound must be infinite.
+    pub fn histogram(
+        name: &'static str,
+        help: &'static str,
+        buckets: impl Iterator<Item = (f64, u64)>,
+        sum: f64,
+    ) -> Self {
+        let label = |bound: f64| if bound.is_finite() { bound.to_string() } else { "+Inf".to_owned() };
+        let samples = buckets.map(|(bound, count)| (Some(("le", label(bound))), count as f64)).collect();
+        Self { name, help, kind: Kind::Histogram { sum }, samples }
+    }
 }
 
 impl fmt::Display for Metric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, help, kind, samples } = self;
-        let kind = match kind {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
+        let (word, suffix) = match kind {
+            Kind::Counter => ("counter", ""),
+            Kind::Gauge => ("gauge", ""),
+            Kind::Histogram { .. } => ("histogram", "_bucket"),
         };
-        writeln!(f, "# HELP {name} {help}\n# TYPE {name} {kind}")?;
+        writeln!(f, "# HELP {name} {help}\n# TYPE {name} {word}")?;
         for (label, value) in samples {
             match label {
-                None => writeln!(f, "{name} {value}")?,
-                Some((label, text)) => writeln!(f, "{name}{{{label}=\"{}\"}} {value}", escaped(text))?,
+                None => writeln!(f, "{name}{suffix} {value}")?,
+                Some((label, text)) => {
+                    writeln!(f, "{name}{suffix}{{{label}=\"{}\"}} {value}", escaped(text))?
+                }
             }
+        }
+        if let (Kind::Histogram { sum }, Some((_, count))) = (kind, samples.last()) {
+            writeln!(f, "{name}_sum {sum}\n{name}_count {count}")?;
         }
         Ok(())
     }
@@ -90,5 +113,14 @@ mod tests {
                         a_total{why=\"key\"} 3\na_total{why=\"a\\\"b\\\\c\\nd\"} 0\n\
                         # HELP b_total Of nothing\n# TYPE b_total counter\n";
         assert_eq!(text(&metrics), expected);
+    }
+
+    #[test]
+    fn histogram_has_buckets_sum_and_count() {
+        let buckets = [(0.0005, 1), (1.0, 1), (f64::INFINITY, 3)].into_iter();
+        let expected = "# HELP a_seconds Waits\n# TYPE a_seconds histogram\n\
+                        a_seconds_bucket{le=\"0.0005\"} 1\na_seconds_bucket{le=\"1\"} 1\n\
+                        a_seconds_bucket{le=\"+Inf\"} 3\na_seconds_sum 4.5\na_seconds_count 3\n";
+        assert_eq!(text(&[Metric::histogram("a_seconds", "Waits", buckets, 4.5)]), expected);
     }
 }

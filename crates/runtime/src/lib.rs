@@ -37,11 +37,11 @@ pub use backlog::is_behind;
 pub use credentials::StoreCredentials;
 pub use federation::{Dialler, Home};
 pub use local::{
-    SessionMessage, after, belongs_to, forget_session, is_here, new_session, now, place_at, reattached, send,
-    session_ends, tally,
+    SessionMessage, after, belongs_to, forget_session, is_here, new_session, now, observe, place_at,
+    reattached, send, session_ends, tally,
 };
 pub use members::Peers;
-pub use metrics::Figure;
+pub use metrics::{Figure, Latency};
 pub use planted::planted_bug;
 pub use questions::Answer;
 pub use rarely::Rarely;

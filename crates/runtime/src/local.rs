@@ -5,7 +5,7 @@ use crate::backlog;
 use crate::entities::Entities;
 use crate::entity_actor::EntityActor;
 use crate::limits::VACANT_MAX;
-use crate::metrics::Figure;
+use crate::metrics::{Figure, Latency};
 use crate::rarely::Rarely;
 use crate::removals::Removals;
 use crate::router::{Parcel, Parcels};
@@ -130,6 +130,11 @@ pub fn send(key: Key, event: Event) {
 /// Counts something that happened on this arbiter.
 pub fn tally(figure: Figure, count: u64) {
     with(|local| local.tally(figure, count));
+}
+
+/// Counts a time that a client of this arbiter has waited.
+pub fn observe(latency: Latency, duration: Duration) {
+    with(|local| local.shared.observe(local.state.number(), latency, duration));
 }
 
 /// True if this arbiter is the one for an entity.

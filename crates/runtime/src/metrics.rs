@@ -1,7 +1,7 @@
-//! Counters since the start of the process. Each arbiter has its own.
+//! Counters and histograms since the start of the process. Each arbiter has its own.
 
 use core::sync::atomic::{AtomicU64, Ordering};
-use stentor_engine::{AbuseReason, CommitError};
+use stentor_engine::{AbuseReason, CommitError, Histogram};
 use stentor_xmpp::Kind;
 
 macro_rules! figures {
@@ -86,23 +86,44 @@ impl Figure {
     }
 }
 
-/// The counters of one arbiter. They share no cache line with those of others.
+/// A time that clients wait, which has a histogram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Latency {
+    /// From reading an `<r/>` to its `<a/>`.
+    Acknowledgement,
+    /// From a connection to its bound resource or resumed stream.
+    Login,
+}
+
+/// The counters and histograms of one arbiter. They share no cache line with those of others.
 #[derive(Debug)]
 #[repr(align(128))]
-pub(crate) struct Figures([AtomicU64; COUNT]);
+pub(crate) struct Figures {
+    counters: [AtomicU64; COUNT],
+    acknowledgements: Histogram,
+    logins: Histogram,
+}
 
 impl Figures {
     pub(crate) fn new() -> Self {
-        Self([const { AtomicU64::new(0) }; COUNT])
+        let counters = [const { AtomicU64::new(0) }; COUNT];
+        Self { counters, acknowledgements: Histogram::default(), logins: Histogram::default() }
+    }
+
+    pub(crate) fn histogram(&self, latency: Latency) -> &Histogram {
+        match latency {
+            Latency::Acknowledgement => &self.acknowledgements,
+            Latency::Login => &self.logins,
+        }
     }
 
     pub(crate) fn add(&self, figure: Figure, count: u64) {
-        if let Some(place) = self.0.get(figure as usize) {
+        if let Some(place) = self.counters.get(figure as usize) {
             place.fetch_add(count, Ordering::Relaxed);
         }
     }
 
     pub(crate) fn get(&self, figure: Figure) -> u64 {
-        self.0.get(figure as usize).map_or(0, |place| place.load(Ordering::Relaxed))
+        self.counters.get(figure as usize).map_or(0, |place| place.load(Ordering::Relaxed))
     }
 }

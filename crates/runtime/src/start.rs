@@ -4,7 +4,7 @@ use crate::asks::{Asker, Asks};
 use crate::federation::Dialler;
 use crate::limits::{ASK_TIME, hashing_max};
 use crate::members::Peers;
-use crate::metrics::{Figure, Figures};
+use crate::metrics::{Figure, Figures, Latency};
 use crate::preload::{self, Waking};
 use crate::questions::Answering;
 use crate::relayed::Relayed;
@@ -14,8 +14,9 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use stentor_cluster::arbiter::{Report, ToArbiter, ToMember, arbiter_of};
-use stentor_engine::{Command, Event, Key, MemberId, Query, Reply, Rows, Slot, Table};
+use stentor_engine::{Command, Event, Histogram, Key, MemberId, Query, Reply, Rows, Slot, Table};
 use stentor_entities::Hosts;
 use stentor_store::{Failure, Question, Store};
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -138,6 +139,13 @@ impl Shared {
         }
     }
 
+    /// Counts a time that a client of this arbiter has waited.
+    pub(crate) fn observe(&self, arbiter: u16, latency: Latency, duration: Duration) {
+        if let Some(figures) = self.figures.get(usize::from(arbiter)) {
+            figures.histogram(latency).observe(duration);
+        }
+    }
+
     /// Reports a change of slots that move.
     pub(crate) fn report(&self, report: Report) {
         if let Some(peers) = &self.peers {
@@ -210,6 +218,13 @@ impl Administration {
     /// The value of a counter since the start of the process.
     pub fn figure(&self, figure: Figure) -> u64 {
         self.shared.figures.iter().map(|figures| figures.get(figure)).sum()
+    }
+
+    /// The histogram of all arbiters since the start of the process.
+    pub fn histogram(&self, latency: Latency) -> Histogram {
+        let all = Histogram::default();
+        self.shared.figures.iter().for_each(|figures| all.add(figures.histogram(latency)));
+        all
     }
 
     /// Tells every session that the process ends. The sessions then close their streams.

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
-use stentor_engine::{CommitError, Epoch, Key, Query, Refused, Rows, Write, WriteSet};
+use stentor_engine::{CommitError, Epoch, Histogram, Key, Query, Refused, Rows, Write, WriteSet};
 
 /// The storage engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -191,6 +191,8 @@ pub(crate) struct Arbiters {
     failure: OnceLock<Failure>,
     /// The number of finished batches.
     pub(crate) batches: AtomicU64,
+    /// The time that the engine took for each batch.
+    pub(crate) commit_times: Histogram,
 }
 
 impl Arbiters {
@@ -315,6 +317,11 @@ impl Store {
     /// The number of waiting write sets and questions.
     pub fn waiting(&self) -> (usize, usize) {
         (self.inner.sets.len(), self.inner.questions.len())
+    }
+
+    /// The time that the engine took for each batch of writes.
+    pub fn commit_times(&self) -> &Histogram {
+        &self.inner.arbiters.commit_times
     }
 
     /// The number of statements that were sent to the database, for reads and commits. Zero without a database.

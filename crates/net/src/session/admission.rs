@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{self, Poll};
 use std::time::Duration;
 use stentor_auth::Found;
+use stentor_runtime::Latency;
 use stentor_stream::Deadline;
 use stentor_xmpp::{BareJid, StreamCondition};
 
@@ -99,6 +100,7 @@ impl Session {
     pub(super) fn follow_login(&mut self) {
         let Some(login) = &mut self.login else { return };
         if self.stream.as_ref().is_some_and(|stream| stream.jid().is_some()) {
+            stentor_runtime::observe(Latency::Login, uptime().saturating_sub(login.clock.begun));
             self.login = None;
         } else {
             login.clock.set_waiting(login.is_answer_awaited, uptime());

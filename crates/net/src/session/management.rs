@@ -5,15 +5,17 @@ use super::{Session, token};
 use crate::limits::{REQUEST_AFTER, TIMER_AGAIN_MIN, UNREQUESTED_MAX};
 use std::time::Duration;
 use stentor_engine::FromSession;
-use stentor_runtime::Figure;
+use stentor_runtime::{Figure, Latency};
 use stentor_stream::rfc_6455::write_ping;
 use stentor_xmpp::{Counter, IqType, Stanza, ns};
 
 /// The state of acknowledgements in both directions.
 #[derive(Debug, Default)]
 pub(super) struct Acks {
-    /// True if the client has sent `<r/>` since the last question to the user.
-    is_asked: bool,
+    /// When the client's first `<r/>` since the last question to the user was read, if it has sent one.
+    asked: Option<Duration>,
+    /// The same time for the question that is under way.
+    awaited: Option<Duration>,
     /// The number of questions to the user without an answer.
     owed: u32,
     /// True if the client has an `<r/>` without an answer.
@@ -42,6 +44,12 @@ enum Due {
 }
 
 impl Acks {
+    /// A question goes to the user.
+    fn ask(&mut self) {
+        self.awaited = self.awaited.or(self.asked.take());
+        self.owed += 1;
+    }
+
     /// Decides when to send an `<r/>`. `unacknowledged` includes the stanzas of the next write.
     fn consider(&mut self, unacknowledged: usize, now: Duration) -> Due {
         if unacknowledged == 0 {
@@ -75,25 +83,23 @@ impl Acks {
 impl Session {
     /// Handles an `<r/>`. Several in one read become one question, behind all stanzas of that read.
     pub(super) fn acknowledgement_requested(&mut self) {
-        self.acks.is_asked = true;
+        self.acks.asked.get_or_insert_with(uptime);
     }
 
     /// Asks the user which stanzas are handled, if the client has sent `<r/>` and no such question is under way.
     pub(super) fn ask_what_is_handled(&mut self) {
         if let Some(attachment) = self.attachment.as_ref().map(|a| a.number())
-            && self.acks.is_asked
+            && self.acks.asked.is_some()
             && self.acks.owed == 0
         {
-            self.acks.is_asked = false;
-            self.acks.owed += 1;
+            self.acks.ask();
             self.tell_user(FromSession::Request { attachment });
         }
     }
 
     /// Asks the last question, because the client has closed its stream (XEP-0198 1.6.3, 4).
     pub(super) fn ask_at_last(&mut self, attachment: u64) {
-        self.acks.is_asked = false;
-        self.acks.owed += 1;
+        self.acks.ask();
         self.tell_user(FromSession::Request { attachment });
     }
 
@@ -108,6 +114,9 @@ impl Session {
     /// Handles the user's answer.
     pub(super) fn answer(&mut self, inbound: u64) {
         self.acks.owed = self.acks.owed.saturating_sub(1);
+        if let Some(since) = self.acks.awaited.take() {
+            stentor_runtime::observe(Latency::Acknowledgement, uptime().saturating_sub(since));
+        }
         let Some(attachment) = &mut self.attachment else { return };
         attachment.confirmed(inbound);
         if let Some(stream) = &mut self.stream

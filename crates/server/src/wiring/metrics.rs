@@ -1,7 +1,8 @@
-//! Counters since the start of the process, as metrics.
+//! Counters and histograms since the start of the process, as metrics.
 
+use stentor_engine::Histogram;
 use stentor_http::{Kind, Metric};
-use stentor_runtime::{Administration, Figure};
+use stentor_runtime::{Administration, Figure, Latency};
 
 /// A metric's name, its description, the label of its samples, and the samples: the label's value, and the counter.
 type Row = (&'static str, &'static str, Option<&'static str>, &'static [(&'static str, Figure)]);
@@ -109,5 +110,27 @@ pub(crate) fn metrics(administration: &Administration, is_member: bool) -> Vec<M
             })
             .collect(),
     })
+    .chain(histograms(administration))
     .collect()
+}
+
+fn histograms(administration: &Administration) -> [Metric; 3] {
+    let metric = |name, help, of: &Histogram| Metric::histogram(name, help, of.buckets(), of.sum_seconds());
+    [
+        metric(
+            "stentor_acknowledgement_seconds",
+            "From a client's request for an acknowledgement to the answer",
+            &administration.histogram(Latency::Acknowledgement),
+        ),
+        metric(
+            "stentor_login_seconds",
+            "From a client's connection to its bound resource or resumed stream",
+            &administration.histogram(Latency::Login),
+        ),
+        metric(
+            "stentor_store_commit_seconds",
+            "The time that the store takes for a batch of writes",
+            administration.store().commit_times(),
+        ),
+    ]
 }

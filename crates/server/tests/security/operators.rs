@@ -48,6 +48,32 @@ fn stanzas_are_counted_by_kind() {
 }
 
 #[test]
+fn histograms_count_logins_acknowledgements_and_commits() {
+    let server = Server::start(&[]);
+    server.account("timed@example.org");
+    let count = |name: &str| figures(server.http.unwrap())[&format!("stentor_{name}_seconds_count")] as u64;
+    let _unbound = Client::authenticated(&server, address("timed"), "timed@example.org");
+    let mut client = Client::online(&server, address("timed"), "timed@example.org/a");
+    let id = client.enable();
+    assert_eq!((count("login"), count("acknowledgement")), (1, 0));
+    let commits = count("store_commit");
+    for _ in 0..3 {
+        client.send("<message to='timed@example.org/a' type='chat'><body>1</body></message>");
+        client.send("<r xmlns='urn:xmpp:sm:3'/>");
+        client.until("<a ");
+    }
+    assert_eq!(count("acknowledgement"), 3);
+    assert!(count("store_commit") >= commits + 3);
+
+    client.cut();
+    let mut client = Client::authenticated(&server, address("timed"), "timed@example.org");
+    client.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{id}' h='0'/><r xmlns='urn:xmpp:sm:3'/>"));
+    client.until("<a ");
+    assert_eq!((count("login"), count("acknowledgement")), (2, 4));
+    assert!(figures(server.http.unwrap())["stentor_login_seconds_sum"] > 0.0);
+}
+
+#[test]
 fn operator_port_is_off_by_default() {
     let server = Server::start(&[("STENTOR__HTTP__LISTEN", "[]")]);
     assert_eq!(server.http, None);

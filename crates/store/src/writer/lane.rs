@@ -29,6 +29,7 @@ impl Lane<'_> {
         if let Some(failure) = self.arbiters.failure() {
             return refuse_all(batch, failure);
         }
+        let began = Instant::now();
         let Some(refused) = shielded(|| self.backend.commit(batch)) else {
             let failure = Failure::Broken(PANICKED.to_owned());
             self.arbiters.failed(failure.clone());
@@ -37,6 +38,7 @@ impl Lane<'_> {
         if let Some(reason) = (!refused.is_empty()).then(|| self.backend.failure()).flatten() {
             self.arbiters.failed(reason);
         }
+        self.arbiters.commit_times.observe(began.elapsed());
         self.arbiters.batches.fetch_add(1, Ordering::Relaxed);
         if batch.sets.iter().any(|set| set.writes.contains(&Write::Erase)) {
             // If the queue is full, the sweeper is woken already.
