@@ -317,9 +317,15 @@ pub enum ClusterCommand {
         /// The member's name
         #[arg(value_parser = member)]
         name: String,
-        /// The folder that `stentor cluster init` created
+        /// The folder with authority.crt and authority.key, such as `stentor cluster init` creates
         #[arg(long, value_name = "FOLDER")]
         authority: PathBuf,
+        /// Write to this folder, and not to that of the authority. It is created if it does not exist
+        #[arg(long, value_name = "FOLDER")]
+        folder: Option<PathBuf>,
+        /// Replace the member's certificate and key, if they exist
+        #[arg(long)]
+        replace: bool,
     },
     /// Print a new gossip key
     ///

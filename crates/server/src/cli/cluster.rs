@@ -8,18 +8,21 @@ use std::time::SystemTime;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
-    IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, NameConstraints, SigningKey,
 };
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{MEMBER_DOMAIN, is_of_authority};
+use x509_parser::asn1_rs::Tag;
+use x509_parser::extensions::ParsedExtension;
+use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;
 
 use super::files::{self, CLOCK_TOLERANCE, VALIDITY, write};
 use super::output::{Failure, Output};
 use crate::control::ControlErrorKind;
 
-/// The subject of every cluster's authority. Any other name would have to be read from the authority's certificate.
+/// The subject of a new authority.
 const AUTHORITY: &str = "stentor-cluster authority";
 
 /// Creates an authority, a gossip key, and a certificate for each member.
@@ -62,35 +65,82 @@ pub(super) fn init(folder: &Path, members: &[String], output: &Output) -> Result
     )
 }
 
-/// Creates one more certificate with an existing authority.
-pub(super) fn certificate(name: &str, folder: &Path, output: &Output) -> Result<(), Failure> {
+/// Creates a member's certificate in `folder`, with the existing authority in the folder `authority`.
+pub(super) fn certificate(
+    name: &str,
+    authority: &Path,
+    folder: &Path,
+    may_replace: bool,
+    output: &Output,
+) -> Result<(), Failure> {
     let written = member_files(folder, name);
-    files::refuse_existing(written.iter(), "name another member")?;
+    if !may_replace {
+        files::refuse_existing(written.iter(), "name another member, or add --replace")?;
+    }
+    let (signed, own_key) = signed_by_authority_in(authority, name)?;
+    files::create_private_folder(folder)?;
+    for file in written.iter().filter(|file| may_replace && file.symlink_metadata().is_ok()) {
+        std::fs::remove_file(file).map_err(|error| files::failure(file, &error))?;
+    }
+    write_member(folder, name, &signed, &own_key)?;
+    told(&written, output, &[])
+}
+
+/// A member's certificate and its key. While a cluster changes its authority, `authority.crt` has several, and the key
+/// decides which one signs.
+fn signed_by_authority_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<String>), Failure> {
     let (certificate_file, key_file) = (authority_file(folder, "crt"), authority_file(folder, "key"));
     let missing = |path: &Path, error: &std::io::Error| {
         let hint = "`stentor cluster init` creates an authority";
         Failure::new(ControlErrorKind::of(error), format!("{}: {error}; {hint}", path.display()))
     };
     let text = |path: &Path| stentor_files::read(path, PEM_BYTES_MAX).map_err(|error| missing(path, &error));
-    let authority = text(&certificate_file)?.bytes;
-    let unusable = |error: &dyn Display| {
-        Failure::new(ControlErrorKind::Refused, format!("{} {error}", key_file.display()))
+    let unusable = |path: &Path, error: &dyn Display| {
+        Failure::new(ControlErrorKind::Refused, format!("{} {error}", path.display()))
     };
-    let key = stentor_files::private_key(&text(&key_file)?.bytes).map_err(|error| unusable(&error))?;
+    let pem = text(&certificate_file)?.bytes;
+    let authorities =
+        stentor_files::certificates(&pem).map_err(|error| unusable(&certificate_file, &error))?;
     let key =
-        KeyPair::try_from(&key).map_err(|error| unusable(&format!("has no key to sign with: {error}")))?;
-    let issuer = Issuer::new(authority_params()?, key);
-    let (signed, own_key) = signed(name, &issuer)?;
-    if !is_of_authority(signed.as_bytes(), &authority, &member_name(name), SystemTime::now()) {
-        let message = format!(
-            "{} and {} do not belong to the same authority of `stentor cluster init`",
-            certificate_file.display(),
-            key_file.display()
-        );
-        return Err(Failure::new(ControlErrorKind::Refused, message));
+        stentor_files::private_key(&text(&key_file)?.bytes).map_err(|error| unusable(&key_file, &error))?;
+    let key = KeyPair::try_from(&key)
+        .map_err(|error| unusable(&key_file, &format!("has no PKCS #8 key to sign with: {error}")))?;
+    for params in authorities.iter().filter_map(|authority| issuer_params(authority)) {
+        let (certificate, own_key) = signed(name, &Issuer::new(params, &key))?;
+        if is_of_authority(certificate.as_bytes(), &pem, &member_name(name), SystemTime::now()) {
+            return Ok((certificate, own_key));
+        }
     }
-    write_member(folder, name, &signed, &own_key)?;
-    told(&written, output, &[])
+    let why = format!(
+        "and {} do not belong to the same authority, or it cannot issue certificates for members",
+        key_file.display()
+    );
+    Err(unusable(&certificate_file, &why))
+}
+
+/// The subject and key identifier of an authority, which its certificates must repeat byte by byte. `None` if the
+/// subject has an unusual kind of text.
+fn issuer_params(authority: &[u8]) -> Option<CertificateParams> {
+    let (_, authority) = X509Certificate::from_der(authority).ok()?;
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    for attribute in authority.subject().iter_attributes() {
+        let text = attribute.as_str().ok()?;
+        let value = match attribute.attr_value().tag() {
+            Tag::Utf8String => DnValue::Utf8String(text.to_owned()),
+            Tag::PrintableString => DnValue::PrintableString(text.try_into().ok()?),
+            Tag::Ia5String => DnValue::Ia5String(text.try_into().ok()?),
+            _ => return None,
+        };
+        let oid: Vec<u64> = attribute.attr_type().iter()?.collect();
+        params.distinguished_name.push(DnType::from_oid(&oid), value);
+    }
+    for extension in authority.extensions() {
+        if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
+            params.key_identifier_method = KeyIdMethod::PreSpecified(id.0.to_vec());
+        }
+    }
+    Some(params)
 }
 
 /// Creates a gossip key.
@@ -171,7 +221,7 @@ fn write_member(folder: &Path, name: &str, certificate: &str, key: &str) -> Resu
 }
 
 /// A member's certificate and its key, both as PEM. The certificate is valid for both ends of a link.
-fn signed(name: &str, issuer: &Issuer<'_, KeyPair>) -> Result<(String, Zeroizing<String>), Failure> {
+fn signed(name: &str, issuer: &Issuer<'_, impl SigningKey>) -> Result<(String, Zeroizing<String>), Failure> {
     let name = member_name(name);
     let mut params = params(vec![name.clone()], &name)?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -209,7 +259,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let folder = folder.path().join("cluster");
         init(&folder, &names(&["a", "b"]), &QUIET).expect("made");
-        certificate("c", &folder, &QUIET).expect("made");
+        certificate("c", &folder, &folder, false, &QUIET).expect("made");
         let read = |name: &str| fs::read(folder.join(name)).expect("it is there");
         let authority = read("authority.crt");
         for name in ["a", "b", "c"] {
@@ -230,7 +280,7 @@ mod tests {
         let failure = init(&folder, &names(&["d"]), &QUIET).expect_err("exists");
         assert!(failure.message.contains("authority.crt: exists"), "{}", failure.message);
         assert!(!folder.join("d.crt").exists());
-        let failure = certificate("a", &folder, &QUIET).expect_err("exists");
+        let failure = certificate("a", &folder, &folder, false, &QUIET).expect_err("exists");
         assert!(failure.message.contains("a.key: exists"), "{}", failure.message);
     }
 
@@ -239,7 +289,7 @@ mod tests {
         let folders = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
         let [one, other] = folders.each_ref().map(|folder| folder.path().join("cluster"));
         init(&one, &[], &QUIET).expect("made");
-        let failure = certificate("a", &other, &QUIET).expect_err("no authority");
+        let failure = certificate("a", &other, &other, false, &QUIET).expect_err("no authority");
         assert!(
             failure.message.contains("`stentor cluster init` creates an authority"),
             "{}",
@@ -247,9 +297,46 @@ mod tests {
         );
         init(&other, &[], &QUIET).expect("made");
         fs::copy(other.join("authority.key"), one.join("authority.key")).expect("copied");
-        let failure = certificate("a", &one, &QUIET).expect_err("another's key");
+        let failure = certificate("a", &one, &one, false, &QUIET).expect_err("another's key");
         assert!(failure.message.contains("do not belong to the same authority"));
         assert!(!one.join("a.crt").exists());
+    }
+
+    /// Helm's authority has an Ed25519 key, and a subject of printable text.
+    #[test]
+    fn authority_of_another_program_can_sign() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (authority, member) = (folder.path().join("authority"), folder.path().join("member"));
+        init(&authority, &[], &QUIET).expect("made");
+        let old = fs::read_to_string(authority.join("authority.crt")).expect("it is there");
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let subject = DnValue::PrintableString(AUTHORITY.try_into().expect("printable"));
+        params.distinguished_name.push(DnType::CommonName, subject);
+        params.distinguished_name.push(DnType::OrganizationName, "Küche");
+        let key = KeyPair::generate_for(&rcgen::PKCS_ED25519).expect("a key");
+        let new = params.self_signed(&key).expect("signed").pem();
+        fs::write(authority.join("authority.crt"), old + &new).expect("written");
+        fs::write(authority.join("authority.key"), key.serialize_pem()).expect("written");
+
+        certificate("a", &authority, &member, false, &QUIET).expect("made");
+        let made = fs::read(member.join("a.crt")).expect("it is there");
+        assert!(is_of_authority(&made, new.as_bytes(), "a.stentor-cluster", SystemTime::now()));
+        assert!(!authority.join("a.crt").exists());
+    }
+
+    #[test]
+    fn certificate_is_replaced_only_by_a_good_one() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let folder = folder.path();
+        init(folder, &[], &QUIET).expect("made");
+        let files = || member_files(folder, "a").map(|file| fs::read(file).expect("it is there"));
+        certificate("a", folder, folder, true, &QUIET).expect("nothing to replace");
+        let first = files();
+        certificate("a", &folder.join("missing"), folder, true, &QUIET).expect_err("no authority");
+        assert_eq!(files(), first);
+        certificate("a", folder, folder, true, &QUIET).expect("replaced");
+        assert!(files().iter().zip(&first).all(|(new, old)| new != old));
     }
 
     #[test]

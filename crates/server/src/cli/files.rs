@@ -1,4 +1,4 @@
-//! Files that commands write. They never overwrite existing files, and only the owner can read secrets.
+//! Files that commands write. They overwrite no file unless a flag says so, and only the owner can read secrets.
 
 use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write;

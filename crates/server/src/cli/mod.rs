@@ -193,7 +193,9 @@ fn run_session(command: SessionCommand, source: &ConfigSource, output: &Output) 
 fn run_cluster(command: ClusterCommand, source: &ConfigSource, output: &Output) -> Result<(), Failure> {
     match command {
         ClusterCommand::Init { folder, members } => cluster::init(&folder, &members, output),
-        ClusterCommand::Certificate { name, authority } => cluster::certificate(&name, &authority, output),
+        ClusterCommand::Certificate { name, authority, folder, replace } => {
+            cluster::certificate(&name, &authority, folder.as_ref().unwrap_or(&authority), replace, output)
+        }
         ClusterCommand::Key { file } => cluster::key(file.as_deref(), output),
         ClusterCommand::Status => members::status(&mut connect(source, output)?, output),
         ClusterCommand::Members => members::members(&mut connect(source, output)?, output),
