@@ -4,6 +4,7 @@ mod attacks;
 mod directions;
 mod links;
 mod manifests;
+mod packaging;
 mod policy;
 mod programs;
 mod repository;

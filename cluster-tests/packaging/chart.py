@@ -1,0 +1,289 @@
+"""Installs the Helm chart at a real API server, and runs real members from the pods that its controllers make."""
+
+import base64
+import json
+import re
+import socket
+import ssl
+import subprocess
+import urllib.error
+import urllib.parse
+
+from control_plane import PODS, ControlPlane
+from kubelet import Kubelet
+from trial import DEADLINE, PROGRAM, ROOT, Trial, free_ports, run, wait_for
+
+CHART, NAME, DOMAIN, PASSWORD = ROOT / "packaging/helm", "stentor-chat", "example.org", "wherefore art thou"
+LOAD_BALANCER = "127.0.0.2"
+PORTS = ["clients", "clients-tls", "servers", "servers-tls", "web", "components", "link", "gossip", "metrics"]
+
+
+class Release:
+    def __init__(self, trial):
+        self.folder = trial.folder
+        start = [ROOT / "scripts/lib/postgres.sh", "start", trial.folder / "database"]
+        postgres = subprocess.Popen(start, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        trial.enter_context(postgres)
+        database = urllib.parse.urlsplit(postgres.stdout.readline().strip())
+        self.kubernetes = ControlPlane(trial)
+        self.kubelet = Kubelet(trial, self.kubernetes)
+        self.secret("generic", "database", f"--from-literal=password={database.password}")
+        self.values = {
+            "image": {"repository": "stentor"},
+            "hosts": [{"domain": DOMAIN, "settings": {"archive_days": 365, "contact": {"admin": ["tel:+1"]}}}],
+            "database": {
+                "url": f"postgresql://stentor@127.0.0.1:{database.port}/postgres",
+                "password": {"name": "database", "key": "password"},
+            },
+            "ports": dict(zip(PORTS, free_ports(len(PORTS)), strict=True)),
+            "service": {"proxyProtocolFrom": [LOAD_BALANCER]},
+            "settings": {"store": {"tls": "off"}, "auth": {"mechanisms": ["PLAIN"]}, "runtime": {"threads": 1}},
+            "stopDelaySeconds": 1,
+            "minReadySeconds": 1,
+        }
+
+    def secret(self, *arguments):
+        self.kubernetes.run("kubectl", "create", "secret", *arguments)
+
+    def helm(self, verb, *arguments, **options):
+        release = [] if verb == "lint" else ["chat"]
+        command = ["helm", verb, *release, CHART, "--values=-", *arguments]
+        return self.kubernetes.run(*command, given=json.dumps(self.values), **options)
+
+    def accepted(self, manifests):
+        """The objects as the API server would store them, by kind and name."""
+        create = ["kubectl", "apply", "--dry-run=server", "--validate=strict", "--output=json", "--filename=-"]
+        items = json.loads(self.kubernetes.run(*create, given=manifests))["items"]
+        return {(item["kind"], item["metadata"]["name"]): item for item in items}
+
+    def is_cluster_of(self, count):
+        pods = self.kubelet.ready()
+        if not len(pods) == len(self.kubelet.pods()) == count:
+            return False
+        members = json.loads(pods[0].exec("--json", "cluster", "members"))
+        working = [it for it in members if it["is_linked"] and it["liveness"] == "alive" and it["slots"]]
+        seen = {it["name"]: it["link"] for it in working}
+        return seen == {pod.name: f"{pod.address}:{pod.ports['link']}" for pod in pods}
+
+    def settle(self, count):
+        self.kubelet.until(f"a cluster of {count}", lambda: self.is_cluster_of(count))
+        return self.kubelet.pods()
+
+    def keys(self):
+        return self.kubernetes.get("secrets", f"{NAME}-cluster")["data"]
+
+
+class Client:
+    """Logs in at a pod, which must show the certificate of its volume."""
+
+    def __init__(self, pod, user, proxy_header=b""):
+        source = (LOAD_BALANCER if proxy_header else "127.0.0.1", 0)
+        plain = socket.create_connection((pod.address, pod.ports["clients-tls"]), DEADLINE, source)
+        plain.sendall(proxy_header)
+        tls = ssl.create_default_context(cafile=pod.folder / f"settings/certificates/{DOMAIN}.crt")
+        self.socket, self.unread = tls.wrap_socket(plain, server_hostname=DOMAIN), ""
+        streams = "xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'"
+        header = f"<stream:stream {streams} to='{DOMAIN}' version='1.0'>"
+        response = base64.b64encode(f"\0{user}\0{PASSWORD}".encode()).decode()
+        self.ask(header, "</stream:features>")
+        self.ask(f"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{response}</auth>", "<success")
+        self.ask(header, "</stream:features>")
+        self.ask("<iq type='set' id='b'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>", "</jid>")
+        self.ask("<enable xmlns='urn:xmpp:sm:3'/><presence/>", "<enabled")
+
+    def ask(self, text, awaited):
+        self.socket.sendall(text.encode())
+        while awaited not in self.unread:
+            read = self.socket.recv(4096)
+            assert read, f"the stream ended without {awaited}: {self.unread}"
+            self.unread += read.decode()
+        self.unread = self.unread.partition(awaited)[2]
+
+    def write(self, user, body):
+        message = f"<message to='{user}@{DOMAIN}' type='chat'><body>{body}</body></message>"
+        self.ask(f"{message}<r xmlns='urn:xmpp:sm:3'/>", "<a ")
+
+    def close(self):
+        self.ask("</stream:stream>", "</stream:stream>")
+        self.socket.close()
+
+
+def chat(sender, recipient):
+    juliet, romeo = Client(sender, "juliet"), Client(recipient, "romeo")
+    juliet.write("romeo", f"to {recipient.address}")
+    romeo.ask("", f"<body>to {recipient.address}</body>")
+    juliet.close()
+    romeo.close()
+
+
+def wrong_values_are_refused(release):
+    release.helm("lint", "--strict")
+    for value, named in [
+        ("replica=3", "replica"),
+        ("image.repository=", "/image/repository"),
+        ("database.url=postgresql://stentor:secret@db/stentor", "/database/url"),
+        ("database.url=postgresql://db/stentor?password=secret", "/database/url"),
+        ("database.authority.name=no-key", "/database/authority"),
+        ("ports.link=0", "/ports/link"),
+        ("hosts[0].settings.upload.file_bytes_max=9", "a place that all members share"),
+    ]:
+        assert named in release.helm("template", "--set", value, refused=True), value
+
+
+def values_of_the_manual_are_accepted(release):
+    files = []
+    for number, text in enumerate(re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.S)):
+        files.append(f"--values={release.folder}/{number}.yaml")
+        (release.folder / f"{number}.yaml").write_text(text)
+    # These stand in for the definitions of the Prometheus Operator, and accept any fields.
+    for kind in ["PodMonitor", "PrometheusRule"]:
+        plural, schema = f"{kind.lower()}s", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+        release.kubernetes.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+            "metadata": {"name": f"{plural}.monitoring.coreos.com"},
+            "spec": {
+                "group": "monitoring.coreos.com", "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
+                "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}],
+            },
+        })
+    release.kubernetes.run("kubectl", "wait", "--for=condition=established", "crd", "--all")
+    objects = release.accepted(release.helm("template", *files))
+    alerts = (ROOT / "packaging/monitoring/alerts.yml").read_text()
+    rules = [rule for group in objects["PrometheusRule", NAME]["spec"]["groups"] for rule in group["rules"]]
+    assert [rule["alert"] for rule in rules] == re.findall(r"- alert: (\w+)", alerts)
+    dashboard = objects["ConfigMap", f"{NAME}-dashboard"]["data"]["stentor.json"]
+    assert dashboard == (ROOT / "packaging/monitoring/dashboard.json").read_text()
+
+
+def options_are_accepted(release):
+    objects = release.accepted(release.helm(
+        "template", "--set=ipFamilies={IPv6,IPv4},service.type=ClusterIP,service.ports.web=443,ports.servers=0",
+        "--set=stopDelaySeconds=0,settings.control.drain_seconds=100,image.pullSecrets={registry},nodeSelector.a=b",
+        "--set=tolerations[0].operator=Exists,podLabels.c=d,podAnnotations.e=f,priorityClassName=high",
+        "--set=env[0].name=G,env[0].value=h,database.authority.name=ca,database.authority.key=ca.crt",
+    ))
+    ports = {port["name"]: port["port"] for port in objects["Service", NAME]["spec"]["ports"]}
+    assert ports["web"] == 443 and set(ports) == {"clients", "clients-tls", "servers-tls", "web"}, ports
+    pod = objects["StatefulSet", NAME]["spec"]["template"]["spec"]
+    assert pod["terminationGracePeriodSeconds"] == 175 and pod["nodeSelector"] == {"a": "b"}, pod
+    link = {"name": "STENTOR__CLUSTER__LINK", "value": f"[$(POD_IP)]:{release.values['ports']['link']}"}
+    assert link in pod["containers"][0]["env"], pod
+
+
+def three_members_form_a_cluster_and_pass_a_message(release):
+    release.helm("install")
+    pods = release.settle(3)
+    for user in ["juliet", "romeo", "nurse"]:
+        pods[1].exec("user", "add", "--password-stdin", f"{user}@{DOMAIN}", given=PASSWORD)
+    chat(pods[0], pods[2])
+    assert json.loads(pods[0].exec("--json", "check"))["mistakes"] == []
+
+
+def secrets_stay_out_of_config_maps_and_members(release):
+    pod = release.kubelet.pods()[0]
+    public = release.kubernetes.run("kubectl", "get", "configmaps,statefulsets,services", "--output=json")
+    for file in ["database.password", "cluster/gossip.keys"]:
+        assert (pod.folder / "settings" / file).read_text().strip() not in public, file
+    assert "PRIVATE KEY" not in public
+    key = base64.b64decode(release.keys()["authority.key"])
+    mounted = [file for mount in pod.container["volumeMounts"] for file in (pod.folder / mount["name"]).rglob("*")]
+    assert all(file.read_bytes() != key for file in mounted if file.is_file())
+
+
+def load_balancer_names_the_client(release):
+    pod = release.kubelet.pods()[0]
+    juliet = Client(pod, "juliet", b"PROXY TCP4 192.0.2.7 192.0.2.1 4000 5223\r\n")
+    assert "192.0.2.7" in pod.exec("session", "list")
+    juliet.close()
+
+
+def budget_allows_one_eviction_at_a_time(release):
+    def is_evicted(name):
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        try:
+            return bool(release.kubernetes.call("POST", f"{PODS}/{name}/eviction", eviction))
+        except urllib.error.HTTPError as error:
+            assert error.code == 429, error
+            return False
+
+    first, second, _ = release.kubelet.pods()
+    wait_for("an eviction", lambda: is_evicted(first.name))
+    assert not is_evicted(second.name)
+    release.kubelet.until("the end of the evicted member", lambda: first not in release.kubelet.pods())
+    chat(*release.settle(3)[:2])
+
+
+def scaling_up_adds_a_member_and_replaces_none(release):
+    before = release.kubelet.pods()
+    release.helm("upgrade", "--set=replicas=4")
+    pods = release.settle(4)
+    assert pods[:3] == before
+    chat(pods[3], pods[0])
+    release.helm("upgrade")
+    assert release.settle(3) == before
+
+
+def upgrade_replaces_one_by_one_and_keeps_the_authority(release):
+    def are_all_replaced():
+        assert len(release.kubelet.ready()) >= 2
+        return not set(before) & set(release.kubelet.pods())
+
+    before, keys = release.kubelet.pods(), release.keys()
+    juliet = Client(before[0], "juliet")
+    juliet.write("nurse", "from before")
+    juliet.close()
+    release.values["settings"]["limits"] = {"resources_max": 5}
+    release.helm("upgrade")
+    release.kubelet.until("new members", are_all_replaced)
+    pods = release.settle(3)
+    assert release.keys() == keys
+    certificate = f"settings/certificates/{DOMAIN}.crt"
+    assert (pods[0].folder / certificate).read_text() == (before[0].folder / certificate).read_text()
+    assert "resources_max = 5\n" in (pods[0].folder / "settings/stentor.toml").read_text()
+    nurse = Client(pods[1], "nurse")
+    nurse.ask("", "<body>from before</body>")
+    nurse.close()
+
+
+def rendering_without_the_cluster_cannot_change_the_authority(release):
+    manifests = release.helm("template", "--show-only=templates/secrets.yaml")
+    apply = ["kubectl", "apply", "--dry-run=server", "--filename=-"]
+    assert "immutable" in release.kubernetes.run(*apply, given=manifests, refused=True)
+
+
+def members_run_with_the_secrets_of_the_user(release):
+    release.kubernetes.run("helm", "uninstall", "chat")
+    release.kubelet.until("the end of all members", lambda: not release.kubelet.pods())
+    own = release.folder / "own"
+    run(PROGRAM, "cluster", "init", own / "cluster")
+    run(PROGRAM, "init", "--folder", own, DOMAIN)
+    release.secret("generic", "own", f"--from-file={own}/cluster")
+    release.secret("tls", "host", f"--cert={own}/certificates/{DOMAIN}.crt", f"--key={own}/certificates/{DOMAIN}.key")
+    release.secret("generic", "bridge", "--from-literal=secret=a long secret of a bridge")
+    release.values["settings"]["components"] = {"secrets": {f"irc.{DOMAIN}": "secrets/irc"}}
+    release.helm(
+        "install", "--set=replicas=2,cluster.existingSecret=own,hosts[0].tlsSecret=host,uploads.existingClaim=files",
+        "--set=secretFiles.irc.name=bridge,secretFiles.irc.key=secret",
+    )
+    pods = release.settle(2)
+    chat(*pods)
+    for file in ["cluster/authority.crt", f"certificates/{DOMAIN}.crt"]:
+        assert (pods[0].folder / "settings" / file).read_text() == (own / file).read_text(), file
+    assert json.loads(pods[0].exec("--json", "status"))["uploads"]
+
+
+with Trial() as trial:
+    release = Release(trial)
+    for check in [
+        wrong_values_are_refused,
+        values_of_the_manual_are_accepted,
+        options_are_accepted,
+        three_members_form_a_cluster_and_pass_a_message,
+        secrets_stay_out_of_config_maps_and_members,
+        load_balancer_names_the_client,
+        budget_allows_one_eviction_at_a_time,
+        scaling_up_adds_a_member_and_replaces_none,
+        upgrade_replaces_one_by_one_and_keeps_the_authority,
+        rendering_without_the_cluster_cannot_change_the_authority,
+        members_run_with_the_secrets_of_the_user,
+    ]:
+        trial.step(check, release)

@@ -1,0 +1,62 @@
+//! The alert rules, the dashboard and the Helm chart agree with the server. `scripts/test.d/` has their real trials.
+
+use crate::assert_none;
+use crate::repository::{members, rust, texts};
+use std::collections::BTreeSet;
+
+const RULES: &str = "packaging/monitoring/alerts.yml";
+const MANUAL: &str = "docs/metrics.md";
+
+fn content(path: &str) -> &'static str {
+    &texts().iter().find(|text| text.path == path).expect("the file exists").content
+}
+
+/// The words of a text that begin with `prefix`, and have more after it.
+fn words<'t>(text: &'t str, prefix: &str) -> BTreeSet<&'t str> {
+    let words = text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
+    words.filter(|word| word.starts_with(prefix) && *word != prefix).collect()
+}
+
+/// The names of the series that the manual lists, and for which the server's source has a metric.
+fn series() -> BTreeSet<String> {
+    let code = rust().filter(|text| text.owner() == Some("server")).flat_map(|text| text.code().ships);
+    let literals: BTreeSet<&str> = code.flat_map(|(_, line)| line.split('"').skip(1).step_by(2)).collect();
+    let mut series = BTreeSet::new();
+    for row in content(MANUAL).lines().filter_map(|line| line.strip_prefix("| `")) {
+        let Some(name) = row.split(['`', '{']).next().filter(|name| literals.contains(name)) else {
+            continue;
+        };
+        let suffixes: &[&str] =
+            if row.contains("| histogram |") { &["_bucket", "_sum", "_count"] } else { &[""] };
+        series.extend(suffixes.iter().map(|suffix| format!("{name}{suffix}")));
+    }
+    series
+}
+
+#[test]
+fn rules_and_dashboard_name_existing_metrics() {
+    let series = series();
+    for path in [RULES, "packaging/monitoring/dashboard.json"] {
+        let named = words(content(path), "stentor_");
+        assert!(named.contains("stentor_ready"), "{path} has no queries");
+        let unknown = named.into_iter().filter(|name| !series.contains(*name));
+        let broken: Vec<_> = unknown.map(|name| format!("{path}: {name}")).collect();
+        assert_none("the server has no such metric, or the manual lacks it", &broken);
+    }
+}
+
+#[test]
+fn each_alert_is_tested_and_documented() {
+    let alerts = words(content(RULES), "Stentor");
+    assert!(alerts.contains("StentorDown"));
+    for path in ["packaging/monitoring/alerts.test.yml", MANUAL] {
+        assert_eq!(words(content(path), "Stentor"), alerts, "{path}");
+    }
+}
+
+#[test]
+fn chart_has_the_version_of_the_server() {
+    let server = members().into_iter().find(|package| package.name.as_str() == "stentor-server");
+    let line = format!("appVersion: \"{}\"\n", server.expect("it is a member").version);
+    assert!(content("packaging/helm/Chart.yaml").contains(&line), "Chart.yaml lacks {line}");
+}

@@ -1,0 +1,75 @@
+{{/* stentor.toml, the same for all members. A member's name, addresses and certificate are in its environment. */}}
+{{- define "stentor.settings" -}}
+{{- $at := dict -}}
+{{- range $name, $port := .Values.ports -}}
+  {{- $addresses := list -}}
+  {{- range $.Values.ipFamilies -}}
+    {{- if $port -}}
+      {{- $addresses = append $addresses (printf "%s:%d" (ternary "[::]" "0.0.0.0" (eq . "IPv6")) (int $port)) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- $_ := set $at $name $addresses -}}
+{{- end -}}
+
+{{- $listen := dict "c2s" $at.clients "c2s_tls" (get $at "clients-tls") -}}
+{{- with .Values.service.proxyProtocolFrom -}}
+  {{- $_ := merge $listen (dict "load_balancers" . "load_balanced" (list "clients" "servers" "web")) -}}
+{{- end -}}
+
+{{- $federation := dict "listen" $at.servers "listen_tls" (get $at "servers-tls") -}}
+{{- $_ := set $federation "enabled" (not (empty (or $federation.listen $federation.listen_tls))) -}}
+
+{{- $web := dict "listen" $at.web -}}
+{{- if .Values.uploads.existingClaim }}{{ $_ := set $web "uploads" "/srv/uploads" }}{{ end -}}
+
+{{- $store := dict "engine" "postgres" "url" .Values.database.url -}}
+{{- if .Values.database.password }}{{ $_ := set $store "password_file" "database.password" }}{{ end -}}
+{{- if .Values.database.authority }}{{ $_ := set $store "authority" "database.crt" }}{{ end -}}
+
+{{- $id := .Values.cluster.id | default (print .Release.Namespace "-" (include "stentor.name" .) | trunc 63 | trimAll "-") -}}
+{{- $cluster := dict "id" $id "authority" "cluster/authority.crt" "gossip_keys" "cluster/gossip.keys" -}}
+
+{{- $sections := dict "listen" $listen "federation" $federation "web" $web "store" $store "cluster" $cluster
+  "components" (dict "listen" $at.components) "http" (dict "listen" $at.metrics) -}}
+{{- $_ := mergeOverwrite $sections (deepCopy (.Values.settings | default dict)) -}}
+
+data = "/var/lib/stentor/data"
+{{- range .Values.hosts }}
+  {{- $files := print "certificates/" .domain }}
+  {{- $host := dict "domain" .domain "certificate" (print $files ".crt") "key" (print $files ".key") }}
+  {{- $_ := mergeOverwrite $host (deepCopy (.settings | default dict)) }}
+  {{- if not (or $.Values.uploads.existingClaim (dig "s3" "bucket" "" $sections)) }}
+    {{- if dig "upload" "file_bytes_max" 0 $host }}
+      {{- fail (print "uploads of " .domain " need a place that all members share: set uploads.existingClaim or settings.s3") }}
+    {{- end }}
+    {{- $_ := set $host "upload" (dict "file_bytes_max" 0) }}
+  {{- end }}
+
+[[host]]
+  {{- include "stentor.tomlLines" $host }}
+{{- end }}
+{{- range $name, $section := $sections }}
+
+[{{ $name }}]
+  {{- include "stentor.tomlLines" $section }}
+{{- end }}
+{{- end -}}
+
+{{- define "stentor.tomlLines" -}}
+{{- range $key, $value := . }}
+{{ include "stentor.tomlPair" (list $key $value) }}
+{{- end }}
+{{- end -}}
+
+{{/* A key and its value. Helm's toToml would write 600 as 600.0, which no setting accepts. */}}
+{{- define "stentor.tomlPair" -}}
+{{- $key := first . -}}
+{{- $value := last . -}}
+{{- ternary $key (toJson $key) (regexMatch "^[a-z0-9_]+$" $key) }} = {{ if kindIs "map" $value -}}
+  {{- $pairs := list -}}
+  {{- range $inner, $of := $value }}{{ $pairs = append $pairs (include "stentor.tomlPair" (list $inner $of)) }}{{ end -}}
+  { {{ join ", " $pairs }} }
+{{- else -}}
+  {{- toJson $value -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,105 @@
+# Alert rules for Prometheus. Each cluster, or single server, must be a job of its own with "stentor" in its name.
+# docs/metrics.md says what to do about each alert. alerts.test.yml has their tests.
+groups:
+  - name: stentor-availability
+    rules:
+      - alert: StentorUnavailable
+        expr: count by (job) (up{job=~".*stentor.*"}) unless on (job) stentor_ready == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "No server of {{ $labels.job }} is ready, so nobody can log in." }
+      - alert: StentorNotMonitored
+        expr: absent(up{job=~".*stentor.*"})
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "Prometheus has no target in a job with stentor in its name." }
+      - alert: StentorDown
+        expr: up{job=~".*stentor.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} does not answer Prometheus." }
+      - alert: StentorNotReady
+        expr: stentor_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} runs, but is not ready." }
+      - alert: StentorRestarting
+        expr: resets(stentor_uptime_seconds[30m]) >= 3
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has started {{ $value }} times in 30 minutes." }
+      - alert: StentorCertificateExpiring
+        expr: min by (job) (stentor_certificate_expiry_seconds) < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "A certificate of {{ $labels.job }} expires in less than two weeks, or has expired." }
+
+  - name: stentor-cluster
+    rules:
+      - alert: StentorLeaseExpired
+        expr: stentor_cluster_lease_seconds == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has no lease, so it sends nothing." }
+      - alert: StentorMemberMissing
+        expr: max by (job) (stentor_cluster_members) < count by (job) (up{job=~".*stentor.*"})
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.job }} has fewer members than Prometheus has targets: {{ $value }}." }
+      - alert: StentorMembersUnlinked
+        expr: stentor_cluster_members_unlinked > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has no link to {{ $value }} of the members, so messages wait." }
+      - alert: StentorLinksCongested
+        # Half of what a member keeps for another one.
+        expr: stentor_cluster_links_waiting_bytes > 16 * 1024 * 1024
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "Other members do not keep up with {{ $labels.instance }}." }
+
+  - name: stentor-latency
+    rules:
+      - alert: StentorSlowAcknowledgements
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(stentor_acknowledgement_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "One acknowledgement in 100 of {{ $labels.job }} takes more than a second." }
+      - alert: StentorSlowCommits
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(stentor_store_commit_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "One commit in 100 of {{ $labels.job }} takes more than half a second." }
+      - alert: StentorSlowLogins
+        # The median of at least 30 logins, because a login includes the client's network.
+        expr: |
+          histogram_quantile(0.5, sum by (job, le) (rate(stentor_login_seconds_bucket[5m]))) > 2.5
+          and sum by (job) (increase(stentor_login_seconds_count[5m])) >= 30
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "Half of the logins at {{ $labels.job }} take more than 2.5 seconds." }
+
+  - name: stentor-errors
+    rules:
+      - alert: StentorWritesRefused
+        expr: increase(stentor_store_write_sets_total{outcome!="committed"}[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "The store has refused writes of {{ $labels.instance }}: {{ $labels.outcome }}." }
+      - alert: StentorDataUnreadable
+        # Entities are loaded at the start, before Prometheus has seen the counter at 0.
+        expr: |
+          increase(stentor_store_unreadable_total[1h]) > 0
+          or (stentor_store_unreadable_total > 0 and on (job, instance) stentor_uptime_seconds < 3600)
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} could not read stored data: {{ $labels.reason }}." }
+      - alert: StentorOverloaded
+        expr: increase(stentor_events_refused_total[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has refused messages, because too many were waiting." }
+      - alert: StentorLimitReached
+        expr: increase(stentor_limits_reached_total[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has left something out because of a limit." }
+      - alert: StentorUploadsRefused
+        expr: increase(stentor_uploads_refused_total[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has refused files, because there is no room." }
