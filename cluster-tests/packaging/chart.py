@@ -6,6 +6,7 @@ import re
 import socket
 import ssl
 import subprocess
+import tomllib
 import urllib.error
 import urllib.parse
 
@@ -160,7 +161,11 @@ def options_are_accepted(release):
         "--set=stopDelaySeconds=0,settings.control.drain_seconds=100,image.pullSecrets={registry},nodeSelector.a=b",
         "--set=tolerations[0].operator=Exists,podLabels.c=d,podAnnotations.e=f,priorityClassName=high",
         "--set=env[0].name=G,env[0].value=h,database.authority.name=ca,database.authority.key=ca.crt",
+        "--set=database.url=mongodb://stentor@db:27017/stentor,settings.profile[0].name=a,settings.profile[1].name=b",
     ))
+    settings = tomllib.loads(objects["ConfigMap", NAME]["data"]["stentor.toml"])
+    assert settings["store"]["engine"] == "mongodb" and settings["profile"] == [{"name": "a"}, {"name": "b"}], settings
+    assert settings["web"]["uploads_bytes_max"] == 1 and len(settings["listen"]["c2s"]) == 2, settings
     ports = {port["name"]: port["port"] for port in objects["Service", NAME]["spec"]["ports"]}
     assert ports["web"] == 443 and set(ports) == {"clients", "clients-tls", "servers-tls", "web"}, ports
     pod = objects["StatefulSet", NAME]["spec"]["template"]["spec"]

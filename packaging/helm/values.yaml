@@ -25,7 +25,7 @@ hosts: []
 
 # The database that the members share. The chart does not install one.
 database:
-  # Required: postgresql://USER@HOST:PORT/DATABASE, without a password.
+  # Required: postgresql://USER@HOST:PORT/DATABASE or mongodb://..., without a password.
   url: ""
   # The user's password: { name: SECRET, key: KEY }.
   password: {}
@@ -45,6 +45,7 @@ uploads:
   existingClaim: ""
 
 # Further settings of stentor.toml, such as { limits: { resources_max: 50 } }. They override those of the chart.
+# A section that repeats is a list.
 settings: {}
 
 # Files with secrets, for settings that name one. With { turn: { name: SECRET, key: KEY } }, the file is "secrets/turn".

@@ -22,7 +22,7 @@
 {{- $web := dict "listen" $at.web -}}
 {{- if .Values.uploads.existingClaim }}{{ $_ := set $web "uploads" "/srv/uploads" }}{{ end -}}
 
-{{- $store := dict "engine" "postgres" "url" .Values.database.url -}}
+{{- $store := dict "engine" (ternary "mongodb" "postgres" (hasPrefix "mongodb" .Values.database.url)) "url" .Values.database.url -}}
 {{- if .Values.database.password }}{{ $_ := set $store "password_file" "database.password" }}{{ end -}}
 {{- if .Values.database.authority }}{{ $_ := set $store "authority" "database.crt" }}{{ end -}}
 
@@ -33,12 +33,16 @@
   "components" (dict "listen" $at.components) "http" (dict "listen" $at.metrics) -}}
 {{- $_ := mergeOverwrite $sections (deepCopy (.Values.settings | default dict)) -}}
 
+{{- /* No domain may store a file in a member's own folder, which ends with its pod. 0 would mean no limit. */ -}}
+{{- $sharesUploads := or .Values.uploads.existingClaim (dig "s3" "bucket" "" $sections) -}}
+{{- if not $sharesUploads }}{{ $_ := set $sections.web "uploads_bytes_max" 1 }}{{ end -}}
+
 data = "/var/lib/stentor/data"
 {{- range .Values.hosts }}
   {{- $files := print "certificates/" .domain }}
   {{- $host := dict "domain" .domain "certificate" (print $files ".crt") "key" (print $files ".key") }}
   {{- $_ := mergeOverwrite $host (deepCopy (.settings | default dict)) }}
-  {{- if not (or $.Values.uploads.existingClaim (dig "s3" "bucket" "" $sections)) }}
+  {{- if not $sharesUploads }}
     {{- if dig "upload" "file_bytes_max" 0 $host }}
       {{- fail (print "uploads of " .domain " need a place that all members share: set uploads.existingClaim or settings.s3") }}
     {{- end }}
@@ -49,9 +53,17 @@ data = "/var/lib/stentor/data"
   {{- include "stentor.tomlLines" $host }}
 {{- end }}
 {{- range $name, $section := $sections }}
+  {{- if kindIs "slice" $section }}
+    {{- range $section }}
+
+[[{{ $name }}]]
+      {{- include "stentor.tomlLines" . }}
+    {{- end }}
+  {{- else }}
 
 [{{ $name }}]
-  {{- include "stentor.tomlLines" $section }}
+    {{- include "stentor.tomlLines" $section }}
+  {{- end }}
 {{- end }}
 {{- end -}}
 
