@@ -1,10 +1,12 @@
 //! The threads that ask the register. Only these threads wait for the store.
 
 use super::Input;
+use crate::Rarely;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::{Builder, JoinHandle};
+use std::time::Instant;
 use stentor_cluster::Question;
 use stentor_engine::{RegisterReply, RegisterRequest};
 use stentor_store::Register;
@@ -37,30 +39,35 @@ pub(super) fn start(
     register: Box<dyn Register>,
     inputs: UnboundedSender<Input>,
 ) -> io::Result<(Asking, Vec<JoinHandle<()>>)> {
-    let renewing = register.beside();
-    let (all, thread) = answer("stentor-register", register, inputs.clone())?;
+    let (renewing, warnings) = (register.beside(), Arc::default());
+    let (all, thread) = answer("stentor-register", register, inputs.clone(), Arc::clone(&warnings))?;
     let (mut asking, mut threads) = (Asking::new(all), vec![thread]);
     if let Some(renewing) = renewing {
-        let (renew, thread) = answer("stentor-lease", renewing, inputs)?;
+        let (renew, thread) = answer("stentor-lease", renewing, inputs, warnings)?;
         asking.renew = renew;
         threads.push(thread);
     }
     Ok((asking, threads))
 }
 
-/// Starts a thread that sends the questions to the register one after another.
+/// Starts a thread that sends the questions to the register one after another. The threads share `warnings`, because
+/// they fail together.
 fn answer(
     name: &str,
     mut register: Box<dyn Register>,
     inputs: UnboundedSender<Input>,
+    warnings: Arc<Mutex<Rarely>>,
 ) -> io::Result<(mpsc::Sender<RegisterRequest>, JoinHandle<()>)> {
     let (ask, asked) = mpsc::channel::<RegisterRequest>();
     let run = move || {
         for request in asked {
             let answer = catch_unwind(AssertUnwindSafe(|| register.ask(&request)));
             let reply = answer.unwrap_or_else(|_| RegisterReply::Failed("the register panicked".to_owned()));
-            if let RegisterReply::Failed(why) = &reply {
-                tracing::warn!(why, "the store did not answer a request of the cluster thread");
+            if let RegisterReply::Failed(why) = &reply
+                && let Some(unsaid) =
+                    warnings.lock().unwrap_or_else(PoisonError::into_inner).happened(Instant::now())
+            {
+                tracing::warn!(why, unsaid, "the store did not answer a request of the cluster thread");
             }
             if inputs.send(Input::Answered(Question::from(&request), reply)).is_err() {
                 return;

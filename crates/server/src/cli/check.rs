@@ -5,8 +5,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use stentor_config::{Listener, settings_digest};
-use stentor_store::postgres::Connections;
+use stentor_config::{Config, Listener, StoreEngine, settings_digest};
+use stentor_store::postgres::{Connections, Durability};
 
 use super::output::{Failure, Output};
 use super::source::ConfigSource;
@@ -22,6 +22,9 @@ pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure>
     let member = loaded.config.cluster.as_ref();
     let digest = member.map(|_| format!("{:016x}", settings_digest(&loaded.config)));
     let listeners = loaded.config.listeners();
+    if loaded.config.store.engine == StoreEngine::Postgres {
+        warn_of_risks(&loaded.config, output);
+    }
     let data = serde_json::json!({
         "file": file.display().to_string(),
         "hosts": domains,
@@ -41,7 +44,23 @@ pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure>
     })
 }
 
-/// `stentor check database`. It is a command of its own, because `stentor check` uses no network.
+/// Warns of each way in which the database could lose acknowledged writes. That is no failure, and neither is a database
+/// that does not answer: a server starts in both cases.
+fn warn_of_risks(config: &Config, output: &Output) -> Option<Durability> {
+    let database = wiring::database(config).map_err(|error| error.to_string());
+    let durability =
+        database.and_then(|database| Durability::of(&database).map_err(|error| error.to_string()));
+    let warnings = match &durability {
+        Ok(durability) => durability.risks(),
+        Err(error) => vec![format!("could not check its settings: {error}")],
+    };
+    for warning in warnings {
+        output.warning(&format!("database: {warning}"), None);
+    }
+    durability.ok()
+}
+
+/// `stentor check database`. Unlike `stentor check`, it fails if the database does not answer.
 pub(super) fn database(source: &ConfigSource, output: &Output) -> Result<(), Failure> {
     let config = source.read()?.config;
     if config.store.embedded().is_some() {
@@ -54,12 +73,16 @@ pub(super) fn database(source: &ConfigSource, output: &Output) -> Result<(), Fai
     let database = wiring::database(&config).map_err(|error| unavailable(error.to_string()))?;
     let member = config.cluster.as_ref().map(|member| member.name.as_str());
     let connections = Connections::of(&database, member).map_err(|error| unavailable(error.to_string()))?;
+    let durability = warn_of_risks(&config, output);
     if !connections.are_enough() {
         return Err(Failure::new(ControlErrorKind::Refused, connections.to_string()));
     }
     let Connections { each, servers, allowed, .. } = connections;
     let data = serde_json::json!({ "servers": servers, "each": each, "needed": connections.needed(), "allowed": allowed });
-    output.print(&data, |_| vec![connections.to_string()])
+    let standbys = durability.as_ref().and_then(Durability::synchronous_standbys).map(|names| {
+        format!("commits wait for a standby ({names}); only a standby that they wait for may take over")
+    });
+    output.print(&data, |_| [connections.to_string()].into_iter().chain(standbys).collect())
 }
 
 /// Says what is open, and to whom.

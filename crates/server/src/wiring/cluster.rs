@@ -13,7 +13,7 @@ use stentor_runtime::Membership;
 use stentor_runtime::cluster::{
     Cluster, ClusterConfig, ClusterHandle, EndingError, Endpoint, JoinError, Joined, TlsMaterial,
 };
-use stentor_store::postgres::{Connections, Postgres, PostgresConfig};
+use stentor_store::postgres::{Connections, Durability, Postgres, PostgresConfig};
 use stentor_store::{LaneId, Secret, Shared, Store};
 use tokio::sync::oneshot;
 
@@ -62,6 +62,7 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
         claimed_by.map_or(Ok(()), |cluster| postgres.claim(&cluster))?;
         let secret = Secret(postgres.secret(offered)?);
         warn_of_connections(&database, name.as_deref());
+        warn_of_risks(&database);
         Ok::<_, ServeError>((postgres, secret))
     });
     let (postgres, secret) = opened.await??;
@@ -88,6 +89,18 @@ fn warn_of_connections(database: &PostgresConfig, member: Option<&str>) {
         Ok(connections) if connections.are_enough() => {}
         Ok(connections) => tracing::warn!(reason = %connections, "the database allows too few connections"),
         Err(error) => tracing::debug!(%error, "could not read the database's limit of connections"),
+    }
+}
+
+/// Warns if the database could lose acknowledged writes. The server starts nevertheless: the operator may want that.
+fn warn_of_risks(database: &PostgresConfig) {
+    match Durability::of(database) {
+        Ok(durability) => {
+            for reason in durability.risks() {
+                tracing::warn!(reason, "the database could lose acknowledged messages");
+            }
+        }
+        Err(error) => tracing::debug!(%error, "could not read the database's settings"),
     }
 }
 

@@ -18,6 +18,19 @@ fn on(postgres: &Postgres, folder: &Path, arguments: &[&str], more: &[(&str, &st
     command
 }
 
+/// Changes a setting of the database, and waits until new connections have it.
+fn set(postgres: &Postgres, name: &str, value: &str) {
+    let sql = |statement: &str| {
+        let output =
+            Command::new("psql").args([&postgres.url, "-XAtc", statement]).output().expect("it runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
+    };
+    sql(&format!("ALTER SYSTEM SET {name} = {value}"));
+    sql("SELECT pg_reload_conf()");
+    while sql(&format!("SHOW {name}")).trim_ascii() != value.as_bytes() {}
+}
+
 fn with_certificates() -> tempfile::TempDir {
     let folder = initialised();
     assert!(run(folder.path(), &["cluster", "init", "cluster", "--member", "a"]).status.success());
@@ -264,4 +277,60 @@ fn too_few_connections_are_reported() {
     );
     assert!(run(folder.path(), &["stop"]).status.success());
     assert_eq!(server.end(), Some(0));
+}
+
+/// As in a failover, no host accepts writes for longer than a lease. Each connection tries again many times.
+#[test]
+fn outage_logs_three_lines() {
+    let Some(postgres) = Postgres::start() else { return };
+    let folder = with_certificates();
+    let mut server = Server::of(&mut on(&postgres, folder.path(), &["serve"], MEMBER));
+    server.wait_for("ready");
+    let add =
+        |name: &str| run(folder.path(), &["user", "add", name, "--password", "secret"]).status.success();
+    assert!(add("before@example.org"));
+    server.wait_for("the operator ran a command");
+
+    let expected = [
+        "the database failed to answer; trying again",
+        "the store did not answer a request of the cluster thread",
+        "the database answers again",
+    ];
+    set(&postgres, "default_transaction_read_only", "on");
+    let mut log = server.until(expected[1]);
+    set(&postgres, "default_transaction_read_only", "off");
+    log.extend(server.until(expected[2]));
+    assert!(add("after@example.org"));
+    log.extend(server.until("the operator ran a command"));
+    log.pop();
+    assert_eq!(log.iter().map(|event| &event["message"]).collect::<Vec<_>>(), expected);
+}
+
+/// The warnings change no exit code, and the server starts.
+#[test]
+fn database_that_could_lose_writes_is_reported() {
+    let Some(postgres) = Postgres::start() else { return };
+    let folder = initialised();
+    let warnings = |arguments: &[&str], more: &[(&str, &str)]| {
+        let checked = on(&postgres, folder.path(), arguments, more).output().expect("it runs");
+        let warnings = String::from_utf8_lossy(&checked.stderr).into_owned();
+        assert_eq!(checked.status.code(), Some(0), "{warnings}");
+        warnings
+    };
+    assert_eq!(warnings(&["check"], &[]), "");
+    let unasked = warnings(&["check"], &[("STENTOR__STORE__TLS", "verify")]);
+    assert!(unasked.starts_with("stentor: database: could not check its settings: "), "{unasked}");
+
+    set(&postgres, "fsync", "off");
+    for arguments in [&["check"][..], &["check", "database"]] {
+        let warned = warnings(arguments, &[]);
+        assert!(
+            warned.starts_with("stentor: database: fsync is off") && warned.lines().count() == 1,
+            "{warned}"
+        );
+    }
+    assert!(warnings(&["check", "--json"], &[]).starts_with(r#"{"warning":"database: fsync is off"#));
+    let mut server = Server::of(&mut on(&postgres, folder.path(), &["serve"], &[]));
+    let log = format!("{:?}", server.until("ready"));
+    assert!(log.contains("could lose acknowledged messages") && log.contains("fsync is off"), "{log}");
 }

@@ -1,6 +1,8 @@
 //! The settings for the connection to the database.
 
 use super::dial::Place;
+use super::outage::Outage;
+use super::primary::Primary;
 use crate::limits::LANES_MAX;
 use crate::readers::Reading;
 use rustls::{ClientConfig, RootCertStore};
@@ -146,6 +148,8 @@ pub(super) struct Target {
     pub(super) places: Vec<Place>,
     /// True if a connection has succeeded before. Then a refusal may be temporary.
     pub(super) was_reached: AtomicBool,
+    pub(super) primary: Primary,
+    pub(super) outage: Outage,
     pub(super) tls: MakeRustlsConnect,
     pub(super) schema: String,
     pub(super) lanes: u16,
@@ -201,6 +205,8 @@ impl Target {
             password_file: config.password_file.clone(),
             places,
             was_reached: AtomicBool::new(false),
+            primary: Primary::default(),
+            outage: Outage::default(),
             tls: MakeRustlsConnect::new(client_config(authorities)?),
             schema: config.schema.clone(),
             lanes: config.lanes.clamp(1, LANES_MAX),

@@ -33,10 +33,15 @@ pub(super) struct Place {
     pub(super) port: u16,
 }
 
-/// Connects to the first host that accepts writes.
-pub(super) async fn connect(target: &Target) -> Result<Opened, Trouble> {
-    let with =
-        async |config| first(target.places.iter().map(|place| connect_host(target, config, place))).await;
+/// Connects to the first host that accepts writes, and returns its position in the URL. It begins with the host that
+/// was the primary last time.
+pub(super) async fn connect(target: &Target) -> Result<(usize, Opened), Trouble> {
+    let hosts = target.places.iter().enumerate().cycle().skip(target.primary.first_host());
+    let hosts = hosts.take(target.places.len());
+    let with = async |config| {
+        let to_host = async |(host, place)| Ok((host, connect_host(target, config, place).await?));
+        first(hosts.clone().map(to_host)).await
+    };
     let (config, verbatim) = target.configs();
     match (with(&config).await, &verbatim) {
         // The blanks or quotes in the password's file may belong to the password. Another host may have failed for

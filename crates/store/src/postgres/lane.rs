@@ -109,7 +109,7 @@ impl PostgresLane {
                     let reason = "this is not the lane's next batch: somebody else writes there".to_owned();
                     return Err(self.failed(Failure::Broken(reason)));
                 }
-                Err(trouble) if !trouble.is_final() && pause.wait(&trouble) => {}
+                Err(trouble) if !trouble.is_final() && pause.wait() => {}
                 Err(trouble) => {
                     let reason = format!("the database at {}: {trouble}", self.target.place);
                     return Err(self.failed(Failure::Broken(reason)));

@@ -26,7 +26,7 @@ pub(super) fn ask(
             }
             Err(trouble) => trouble,
         };
-        if !trouble.is_final() && !pause.wait(&trouble) {
+        if !trouble.is_final() && !pause.wait() {
             groups.push_front((first, group));
             return groups.into_iter().for_each(|(first, group)| fail(first, group, &trouble, answer));
         }

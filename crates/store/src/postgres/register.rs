@@ -64,7 +64,7 @@ pub(super) fn ask(session: &mut Session, request: &RegisterRequest) -> RegisterR
         match answer {
             Ok(reply) => return reply,
             Err(Trouble::Unknown(reason)) if !is_repeatable => return RegisterReply::Failed(reason),
-            Err(trouble) if !trouble.is_final() && pause.wait(&trouble) => {}
+            Err(trouble) if !trouble.is_final() && pause.wait() => {}
             Err(trouble) => return RegisterReply::Failed(trouble.to_string()),
         }
     }

@@ -5,6 +5,7 @@
 use super::config::Target;
 use super::dial::{self, Opened};
 use super::migrate;
+use super::primary::Timeline;
 pub(super) use super::trouble::Trouble;
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -25,6 +26,8 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(2);
 const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 /// How long to wait until the server has learned that a connection is given up.
 const GOODBYE_TIME_MAX: Duration = Duration::from_millis(200);
+/// Failures in a row that make an outage. Single ones are normal under load.
+const OUTAGE_FAILURES: u32 = 2;
 
 /// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +44,8 @@ pub(super) struct Session {
     target: Arc<Target>,
     purpose: Purpose,
     live: Option<Live>,
+    /// The calls that have failed since the last answer.
+    failures: u32,
     /// `None` once this is dropped.
     runtime: Option<Runtime>,
 }
@@ -50,6 +55,7 @@ pub(super) struct Live {
     pub(super) client: Client,
     statements: HashMap<&'static str, Statement>,
     driver: JoinHandle<()>,
+    timeline: Option<Timeline>,
     /// True if the database has sent a warning since the last check.
     is_warned: Arc<AtomicBool>,
     /// Counts the prepared statements that are run. `None` for the register, which neither reads nor commits rows.
@@ -80,7 +86,7 @@ impl Live {
                 }
             }
         });
-        Self { client, statements: HashMap::new(), driver, is_warned, count }
+        Self { client, statements: HashMap::new(), driver, timeline: None, is_warned, count }
     }
 
     /// True if this connection has prepared the statement.
@@ -118,11 +124,34 @@ impl Session {
     /// Creates the session without connecting.
     pub(super) fn new(target: Arc<Target>, purpose: Purpose) -> std::io::Result<Self> {
         let runtime = Some(Builder::new_current_thread().enable_all().build()?);
-        Ok(Self { target, purpose, live: None, runtime })
+        Ok(Self { target, purpose, live: None, failures: 0, runtime })
     }
 
     /// Runs `call` on a connection, for `time` at most.
     pub(super) fn run<R>(
+        &mut self,
+        time: Duration,
+        call: impl AsyncFnOnce(&mut Live) -> Result<R, Error>,
+    ) -> Result<R, Trouble> {
+        let answer = self.attempt(time, call);
+        match &answer {
+            Ok(_) => {
+                if std::mem::take(&mut self.failures) >= OUTAGE_FAILURES {
+                    self.target.outage.ended();
+                }
+            }
+            Err(trouble) if trouble.is_final() => {}
+            Err(trouble) => {
+                self.failures = self.failures.saturating_add(1);
+                if self.failures >= OUTAGE_FAILURES {
+                    self.target.outage.failed(trouble);
+                }
+            }
+        }
+        answer
+    }
+
+    fn attempt<R>(
         &mut self,
         time: Duration,
         call: impl AsyncFnOnce(&mut Live) -> Result<R, Error>,
@@ -137,6 +166,9 @@ impl Session {
             }
             if live.as_ref().is_some_and(|live| live.client.is_closed()) {
                 *live = None;
+            }
+            if let Some(old) = live.take_if(|live| target.primary.has_replaced(live.timeline)) {
+                old.end().await;
             }
             let open = match live {
                 Some(open) => open,
@@ -180,7 +212,7 @@ impl Session {
         let mut pause = Pause::until(time);
         loop {
             match self.run(each, &mut call) {
-                Err(trouble) if !trouble.is_final() && pause.wait(&trouble) => {}
+                Err(trouble) if !trouble.is_final() && pause.wait() => {}
                 answer => return answer,
             }
         }
@@ -203,13 +235,9 @@ impl Pause {
         clippy::disallowed_methods,
         reason = "the thread is there to wait for the database; no arbiter's is"
     )]
-    pub(super) fn wait(&mut self, trouble: &Trouble) -> bool {
+    pub(super) fn wait(&mut self) -> bool {
         if Instant::now() + self.next > self.end {
             return false;
-        }
-        // Short failures are normal under load, and are not logged.
-        if self.next > PAUSE.0 {
-            tracing::warn!(reason = %trouble, "the database failed to answer; trying again");
         }
         std::thread::sleep(self.next);
         self.next = (self.next * 2).min(PAUSE.1);
@@ -220,8 +248,14 @@ impl Pause {
 async fn connect(target: &Target, purpose: Purpose) -> Result<Live, Trouble> {
     let connecting = async {
         let count = (purpose != Purpose::Register).then(|| Arc::clone(&target.statements));
-        let live = Live::new(dial::connect(target).await?, count);
+        let (host, opened) = dial::connect(target).await?;
+        let mut live = Live::new(opened, count);
         settle(&live.client, target, purpose).await.map_err(|error| Trouble::from(&error))?;
+        live.timeline = Timeline::of(&live.client).await.map_err(|error| Trouble::from(&error))?;
+        if !target.primary.admit(host, live.timeline, Instant::now()) {
+            live.end().await;
+            return Err(Trouble::NotDone("the host was the primary before the last failover".to_owned()));
+        }
         Ok(live)
     };
     let silent = |_| Err(Trouble::NotDone("the database cannot be reached: it does not answer".to_owned()));

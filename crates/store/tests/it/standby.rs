@@ -3,9 +3,11 @@
 
 use crate::members::{Lane, entry, info, romeo};
 use crate::postgres::{Server, Sql, until};
-use stentor_engine::{CommitError, MemberId, RegisterReply, RegisterRequest, Slot, TableChange};
-use stentor_store::postgres::{Postgres, PostgresConfig};
-use stentor_store::{Failure, LaneId, Register, Shared};
+use stentor_engine::{
+    CommitError, LogId, MemberId, Query, RegisterReply, RegisterRequest, Rows, Slot, TableChange,
+};
+use stentor_store::postgres::{Durability, Postgres, PostgresConfig};
+use stentor_store::{Failure, LaneId, Reader, Register, Shared};
 
 const WAITING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
 
@@ -199,4 +201,71 @@ fn loss_in_one_lane_stops_the_others() {
         );
         assert_eq!(first.tail(&romeo()), 1);
     }
+}
+
+/// A primary that hung through the failover wakes up, and still answers.
+#[test]
+fn replaced_primary_is_not_read() {
+    let Some(pair) = Pair::start() else { return };
+    let postgres = Postgres::open(&pair.config()).unwrap();
+    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
+    let idle = lane.backend.reader();
+    let tail = |reader: &dyn Reader| reader.query(&romeo(), &[Query::Tail]);
+    assert_eq!(tail(&*idle), [Rows::Tail(LogId(1))]);
+
+    pair.part();
+    pair.second.promote();
+    let set_read_only = |value: &str| {
+        pair.sql[0].set("default_transaction_read_only", value);
+        let is_set = format!("SELECT count(*) WHERE current_setting('transaction_read_only') = '{value}'");
+        until("the setting is in force", || Sql::new(&pair.first.url).number(&is_set) == 1);
+    };
+    set_read_only("on");
+    assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), []);
+    set_read_only("off");
+    for reader in [idle, lane.backend.reader()] {
+        assert_eq!(tail(&*reader), [Rows::Tail(LogId(2))]);
+    }
+
+    // The old primary is now the only host that accepts a connection.
+    pair.sql[1].run("ALTER ROLE stentor NOLOGIN");
+    let refusal = postgres.clone().ask(&RegisterRequest::Leases);
+    let RegisterReply::Failed(reason) = refusal else { panic!("{refusal:?}") };
+    assert!(reason.contains("the primary before the last failover"), "{reason}");
+}
+
+/// An ordinary user sees less of the standbys than the database's administrator.
+#[test]
+fn unsafe_settings_are_found() {
+    let Some(mut pair) = Pair::start() else { return };
+    let admin = &pair.sql[0];
+    admin.run("CREATE USER ordinary PASSWORD 'secret'");
+    let url = |hosts: &str| PostgresConfig::new(format!("postgresql://ordinary:secret@{hosts}/postgres"));
+    let one = url(pair.first.address());
+    let both = url(&format!("{},{}", pair.first.address(), pair.second.address()));
+    let becomes = |config: &PostgresConfig, expected: &[&str]| {
+        until(&format!("the risks are {expected:?}"), || {
+            let risks = Durability::of(config).unwrap().risks();
+            risks.iter().map(|risk| risk.split(',').next().unwrap()).eq(expected.iter().copied())
+        });
+    };
+    becomes(&one, &["no standby is synchronous"]);
+    for (name, value, expected) in [
+        ("synchronous_standby_names", "*", &[][..]),
+        ("synchronous_commit", "remote_write", &["synchronous_commit is remote_write"]),
+        // The store's connections raise it.
+        ("synchronous_commit", "off", &[]),
+        ("fsync", "off", &["fsync is off"]),
+        ("full_page_writes", "off", &["fsync is off", "full_page_writes is off"]),
+        ("fsync", "on", &["full_page_writes is off"]),
+        ("full_page_writes", "on", &[]),
+        ("synchronous_standby_names", "", &["no standby is synchronous"]),
+    ] {
+        admin.set(name, value);
+        becomes(&one, expected);
+    }
+    pair.second.end();
+    becomes(&one, &[]);
+    becomes(&both, &["no standby is synchronous"]);
 }

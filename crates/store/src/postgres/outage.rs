@@ -1,0 +1,94 @@
+//! Logs an outage of the database once for all connections: its start, a reminder each minute, and its end.
+
+use super::trouble::Trouble;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The time between two warnings about one outage.
+const REMINDER: Duration = Duration::from_secs(60);
+/// The shortest time between any two warnings. The database may answer one connection while it fails another.
+const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(10);
+
+/// The outage that the connections of one store share.
+#[derive(Default)]
+pub(super) struct Outage(Mutex<State>);
+
+impl Outage {
+    /// A connection has failed several times in a row.
+    pub(super) fn failed(&self, trouble: &Trouble) {
+        let lasted = self.0.lock().unwrap_or_else(PoisonError::into_inner).fail(Instant::now());
+        if let Some(seconds) = lasted.map(|time| time.as_secs()) {
+            tracing::warn!(reason = %trouble, seconds, "the database failed to answer; trying again");
+        }
+    }
+
+    /// Such a connection has got an answer.
+    pub(super) fn ended(&self) {
+        let lasted = self.0.lock().unwrap_or_else(PoisonError::into_inner).end(Instant::now());
+        if let Some(seconds) = lasted.map(|time| time.as_secs()) {
+            tracing::info!(seconds, "the database answers again");
+        }
+    }
+}
+
+#[derive(Default)]
+struct State {
+    /// The start of the current outage.
+    began: Option<Instant>,
+    /// The last warning, which may be of an earlier outage.
+    warned: Option<Instant>,
+    /// True if the current outage was logged.
+    is_logged: bool,
+}
+
+impl State {
+    /// Returns the duration of the outage so far, if a warning is due.
+    fn fail(&mut self, now: Instant) -> Option<Duration> {
+        let began = *self.began.get_or_insert(now);
+        let interval = if self.is_logged { REMINDER } else { WARNING_INTERVAL_MIN };
+        if self.warned.is_some_and(|warned| now.duration_since(warned) < interval) {
+            return None;
+        }
+        (self.warned, self.is_logged) = (Some(now), true);
+        Some(now.duration_since(began))
+    }
+
+    /// Returns the duration of the outage, if it was logged.
+    fn end(&mut self, now: Instant) -> Option<Duration> {
+        let began = self.began.take()?;
+        std::mem::take(&mut self.is_logged).then(|| now.duration_since(began))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `fails` says for each of 150 seconds whether the database fails. The lines have their second, and the duration.
+    fn check(fails: fn(u64) -> bool, expected: &[(u64, &str, u64)]) {
+        let (start, mut state) = (Instant::now(), State::default());
+        let lines = (0..150).filter_map(|second| {
+            let now = start + Duration::from_secs(second);
+            let (line, lasted) =
+                if fails(second) { ("fails", state.fail(now)?) } else { ("answers", state.end(now)?) };
+            Some((second, line, lasted.as_secs()))
+        });
+        assert_eq!(lines.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn long_outage_is_logged_once_a_minute() {
+        check(
+            |at| at < 130,
+            &[(0, "fails", 0), (60, "fails", 60), (120, "fails", 120), (130, "answers", 130)],
+        );
+    }
+
+    #[test]
+    fn changing_answers_do_not_flood_the_log() {
+        check(
+            |at| at < 20 && at % 2 == 0,
+            &[(0, "fails", 0), (1, "answers", 1), (10, "fails", 0), (11, "answers", 1)],
+        );
+    }
+}

@@ -1,0 +1,98 @@
+//! Keeps all connections of a store on the newest primary.
+//!
+//! A primary that hung through a failover wakes up as a primary. Its commits wait for a standby that has left it, but it
+//! answers reads with old data. Each promotion starts a higher *timeline* (PostgreSQL, "Continuous Archiving"). So a
+//! store that has seen one timeline uses no connection to a lower one.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio_postgres::{Client, Error, SimpleQueryMessage};
+
+/// How long a lower timeline is refused if no other host answers. After that it counts as a restored backup, which the
+/// lanes notice by their numbers. This is longer than Patroni needs to stop an old primary, and shorter than
+/// [`PostgresConfig::patience`](super::PostgresConfig::patience).
+const REFUSAL_TIME: Duration = Duration::from_secs(60);
+
+/// The name of a WAL file begins with the timeline. Ordinary users may call both functions.
+const TIMELINE: &str = "SELECT left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)";
+
+/// The timeline of a primary.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Timeline(u32);
+
+impl Timeline {
+    /// Asks the database. `None` if it has no timelines, or does not show them.
+    pub(super) async fn of(client: &Client) -> Result<Option<Self>, Error> {
+        let answer = match client.simple_query(TIMELINE).await {
+            Err(error) if error.as_db_error().is_some() => return Ok(None),
+            answer => answer?,
+        };
+        Ok(answer.iter().find_map(|message| {
+            let SimpleQueryMessage::Row(row) = message else { return None };
+            u32::from_str_radix(row.try_get(0).ok()??, 16).ok().map(Self)
+        }))
+    }
+}
+
+/// The newest primary that any connection of the store has reached.
+#[derive(Default)]
+pub(super) struct Primary(Mutex<Known>);
+
+#[derive(Default)]
+struct Known {
+    timeline: Timeline,
+    first_host: usize,
+    /// The first refusal since the last accepted connection.
+    refused: Option<Instant>,
+}
+
+impl Primary {
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The position in the URL of the host to try first. It may be one behind the last host.
+    pub(super) fn first_host(&self) -> usize {
+        self.known().first_host
+    }
+
+    /// Notes a new connection to the host at this position. Returns false if it must not be used.
+    pub(super) fn admit(&self, host: usize, timeline: Option<Timeline>, now: Instant) -> bool {
+        let mut known = self.known();
+        let timeline = timeline.unwrap_or(known.timeline);
+        if timeline < known.timeline && now.duration_since(*known.refused.get_or_insert(now)) < REFUSAL_TIME {
+            known.first_host = host + 1;
+            return false;
+        }
+        *known = Known { timeline, first_host: host, refused: None };
+        true
+    }
+
+    /// True if another primary has replaced that of an open connection.
+    pub(super) fn has_replaced(&self, timeline: Option<Timeline>) -> bool {
+        timeline.is_some_and(|timeline| timeline < self.known().timeline)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lower_timeline_is_refused_until_only_it_remains() {
+        let (start, primary) = (Instant::now(), Primary::default());
+        for (second, host, timeline, is_admitted, first_host) in [
+            (0, 0, Some(1), true, 0),
+            (1, 2, Some(2), true, 2),
+            (2, 0, Some(1), false, 1),
+            (3, 2, None, true, 2),
+            (100, 0, Some(1), false, 1),
+            (159, 0, Some(1), false, 1),
+            (160, 0, Some(1), true, 0),
+        ] {
+            let found = primary.admit(host, timeline.map(Timeline), start + Duration::from_secs(second));
+            assert_eq!((found, primary.first_host()), (is_admitted, first_host), "{second}");
+        }
+        assert!(!primary.has_replaced(Some(Timeline(1))));
+    }
+}
