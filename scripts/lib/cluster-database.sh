@@ -2,7 +2,7 @@
 
 # The database ends once nobody holds its standard input: that is who sleeps here, until `down`.
 start_database() {
-    local place url rest
+    local place
     # Where also the user postgres can reach it.
     place=$(mktemp -d "${TMPDIR:-/tmp}/stentor-cluster.XXXXXX")
     echo "$place" >"$FOLDER/database"
@@ -17,10 +17,14 @@ start_database() {
     echo $! >"$FOLDER/database.pid"
     disown
     wait_for "the database" test -s "$FOLDER/database.url" || { cat "$FOLDER/database.log" >&2; exit 1; }
-    url=$(cat "$FOLDER/database.url")
-    rest=${url#postgresql://stentor:}
-    (umask 077 && echo "${rest%%@*}" >"$FOLDER/database.password")
-    echo "postgresql://stentor@${rest#*@}" >"$FOLDER/database.url"
+    keep_url "$(cat "$FOLDER/database.url")"
+}
+
+# keep_url URL: writes the password and the rest of the URL into their files.
+keep_url() {
+    local login=${1%%@*}
+    (umask 077 && echo "${login##*:}" >"$FOLDER/database.password")
+    echo "${login%:*}@${1#*@}" >"$FOLDER/database.url"
 }
 
 # Whether the database is gone, or whoever was to end it.
