@@ -112,6 +112,8 @@ impl Run<'_> {
         let kinds = self.options.traffic();
         Ok(Design {
             program: self.options.program()?,
+            store: self.options.store,
+            script: self.options.script()?,
             members: self.options.members.into(),
             accounts: self.accounts,
             has_other_server: kinds.contains(&Kind::Federation),

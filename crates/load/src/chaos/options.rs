@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum, value_parser};
 
 use super::faults::{self, Schedule};
 use super::history::Millis;
+use super::testbed::Store;
 use super::traffic::{self, Component, Server, Servers};
 use crate::common::{Seconds, certificates, resolve};
 
@@ -21,7 +22,10 @@ pub(crate) struct Options {
     /// Members of the cluster
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=15), conflicts_with = "domain")]
     pub(super) members: u8,
-    /// Duration of the traffic [default: 2, or until 5 seconds after the last fault of --schedule]
+    /// The database. With several nodes, the default faults are those of its nodes
+    #[arg(long, default_value = "postgres", conflicts_with = "domain")]
+    pub(super) store: Store,
+    /// Duration of the traffic [default: 2, 4 with several nodes of the database, or until 5 seconds after the last fault of --schedule]
     #[arg(long, value_parser = positive)]
     minutes: Option<f64>,
     /// Decides the faults, and what the clients do [default: a new one]
@@ -60,6 +64,9 @@ pub(crate) struct Options {
     /// The command by which the user started the run.
     #[arg(long, hide = true, default_value = "stentor-load chaos")]
     called: String,
+    /// The folder with the scripts of the databases. scripts/chaos sets it.
+    #[arg(long, hide = true, env = "STENTOR_SCRIPTS")]
+    scripts: Option<PathBuf>,
     #[command(flatten)]
     own: OwnCluster,
 }
@@ -151,14 +158,15 @@ impl Options {
                 .map_err(|error| format!("{}: {error}", file.display()))
         };
         let given = self.schedule.as_ref().map(read).transpose()?;
-        let by_default = given.as_ref().map_or(120_000, |schedule| schedule.end() + 5_000);
+        let usual = if self.store.has_nodes() { 240_000 } else { 120_000 };
+        let by_default = given.as_ref().map_or(usual, |schedule| schedule.end() + 5_000);
         let length = self.minutes.map_or(by_default, |minutes| (minutes * 60_000.0) as Millis);
         if self.rate().max(10.0) * length as f64 / 1000.0 > MESSAGES_MAX {
             return Err(format!("a run can have at most {MESSAGES_MAX} messages; lower --minutes or --rate"));
         }
         let schedule = match given {
             Some(schedule) => schedule,
-            None => Schedule::generate(seed, &self.fault_kinds()?, members, length),
+            None => Schedule::generate(seed, &self.fault_kinds()?, members, self.store, length),
         };
         if let Some(late) = schedule.entries().iter().find(|entry| entry.at >= length) {
             return Err(format!("{} would begin after the traffic has ended; raise --minutes", late.name()));
@@ -173,6 +181,7 @@ impl Options {
         let names: Vec<&str> = self.fault.iter().map(String::as_str).collect();
         match names.as_slice() {
             _ if self.own.domain.is_some() => Ok(Vec::new()),
+            [] if self.store.has_nodes() => Ok(faults::Kind::of_database(self.store).to_vec()),
             [] => Ok(possible.filter(|kind| !kind.needs_faketime() && !kind.needs_standby()).collect()),
             ["all"] => Ok(possible.collect()),
             ["none"] => Ok(Vec::new()),
@@ -186,11 +195,15 @@ impl Options {
     }
 
     fn check_possible(&self, kind: faults::Kind) -> Result<(), String> {
+        let stores = kind.stores();
         if self.own.domain.is_some() && !kind.is_of_clients() {
             Err(format!(
                 "with --domain, you cause the fault {} yourself; the tool only cuts its clients",
                 kind.name()
             ))
+        } else if !stores.is_empty() && !stores.contains(&self.store) {
+            let stores: Vec<String> = stores.into_iter().map(Store::name).collect();
+            Err(format!("the fault {} needs --store {}", kind.name(), stores.join(" or ")))
         } else if kind.needs_peers() && self.members < 2 {
             Err(format!("the fault {} needs at least two members", kind.name()))
         } else if kind.needs_other_server() && !self.traffic().contains(&traffic::Kind::Federation) {
@@ -206,6 +219,14 @@ impl Options {
         program
             .canonicalize()
             .map_err(|error| format!("{}: {error}; name the server with --program", program.display()))
+    }
+
+    /// The script that runs the database, if that has several nodes.
+    pub(super) fn script(&self) -> Result<Option<PathBuf>, String> {
+        let name = self.store.name();
+        let script = self.scripts.as_ref().map(|folder| folder.join(format!("{name}.sh")));
+        let missing = || format!("--store {name} needs the sources of Stentor; run ./scripts/chaos there");
+        self.store.has_nodes().then(|| script.ok_or_else(missing)).transpose()
     }
 
     /// The user's own cluster, if the options name one.
@@ -268,6 +289,7 @@ impl Options {
         let flags = [
             ("seed", Some(seed.to_string())),
             ("members", Some(self.members.to_string())),
+            ("store", self.store.has_nodes().then(|| self.store.name())),
             ("clients", Some(self.clients.to_string())),
             ("minutes", self.minutes.map(|minutes| minutes.to_string())),
             ("rate", self.rate.map(|rate| rate.to_string())),

@@ -2,7 +2,7 @@
 
 use super::{Entry, Kind};
 use crate::chaos::history::{Millis, pause};
-use crate::chaos::testbed::{Effect, End, Rule, Server, Stop, Testbed};
+use crate::chaos::testbed::{Database, Effect, End, Harm, Role, Rule, Server, Stop, Testbed};
 use crate::chaos::traffic::{Cut, Traffic};
 
 /// The time for which a flapping partition is there, and then gone.
@@ -26,7 +26,7 @@ pub(super) async fn inject(entry: Entry, testbed: Option<&Testbed>, traffic: &Tr
 async fn inject_into(testbed: &Testbed, entry: Entry) -> Result<(), String> {
     let Entry { kind, duration, member: number, .. } = entry;
     let (member, all) = (testbed.member(number)?, testbed.members());
-    let (network, database) = (&testbed.network, &testbed.database);
+    let network = &testbed.network;
     let with_all =
         |end, effect| (1..=all.len() + 1).flat_map(move |one| Rule::both(End::Member(one), end, effect));
     let between_members =
@@ -46,10 +46,16 @@ async fn inject_into(testbed: &Testbed, entry: Entry) -> Result<(), String> {
         Kind::Freeze => return member.freeze(duration).await,
         Kind::ClockAhead => return member.shift_clock(HOUR, duration).await,
         Kind::ClockBack => return member.shift_clock(-HOUR, duration).await,
-        Kind::DatabaseKill => return database.crash(duration).await,
-        Kind::DatabaseFreeze => return database.freeze(duration).await,
-        Kind::DatabaseFailover => return database.fail_over(duration).await,
-        Kind::DiskFull => return database.fill_disk(duration).await,
+        Kind::DatabaseKill
+        | Kind::DatabaseFreeze
+        | Kind::DatabaseFailover
+        | Kind::DatabaseCut
+        | Kind::DatabaseSplit
+        | Kind::DatabaseSwitch
+        | Kind::StandbyKill
+        | Kind::StandbyFreeze
+        | Kind::StandbyCut
+        | Kind::DiskFull => return inject_into_database(testbed, entry).await,
         Kind::PartitionFlapping => {
             for _ in 0..duration.div_ceil(2 * FLAP) {
                 network.impose(two_sides(number, all.len()), FLAP).await;
@@ -61,10 +67,15 @@ async fn inject_into(testbed: &Testbed, entry: Entry) -> Result<(), String> {
         Kind::PartitionOneWay => {
             between_members(Effect::Cut).filter(|rule| rule.from == End::Member(number)).collect()
         }
-        Kind::PartitionDatabase => Rule::both(End::Member(number), End::Database, Effect::Cut).into(),
+        Kind::PartitionDatabase => testbed
+            .database_hosts()
+            .flat_map(|host| Rule::both(End::Member(number), host, Effect::Cut))
+            .collect(),
         Kind::GossipLoss => between_members(Effect::LoseGossip).collect(),
         Kind::SlowLinks => between_members(SLOW_NETWORK).collect(),
-        Kind::DatabaseSlow => with_all(End::Database, SLOW_DATABASE).collect(),
+        Kind::DatabaseSlow => {
+            testbed.database_hosts().flat_map(|host| with_all(host, SLOW_DATABASE)).collect()
+        }
         Kind::OtherServerCut => Rule::both(End::Cluster, End::OtherServer, Effect::Cut).into(),
         Kind::OtherServerSlow => Rule::both(End::Cluster, End::OtherServer, SLOW_NETWORK).into(),
         Kind::ClientBreak | Kind::ClientHalfOpen | Kind::ClientCrash | Kind::Several => {
@@ -73,6 +84,31 @@ async fn inject_into(testbed: &Testbed, entry: Entry) -> Result<(), String> {
     };
     network.impose(rules, duration).await;
     Ok(())
+}
+
+async fn inject_into_database(testbed: &Testbed, Entry { kind, duration, .. }: Entry) -> Result<(), String> {
+    let impossible = || Err("this database cannot have it".to_owned());
+    let nodes = match (&testbed.database, kind) {
+        (Database::Single(postgres), Kind::DatabaseKill) => return postgres.crash(duration).await,
+        (Database::Single(postgres), Kind::DatabaseFreeze) => return postgres.freeze(duration).await,
+        (Database::Single(postgres), Kind::DatabaseFailover) => return postgres.fail_over(duration).await,
+        (Database::Single(postgres), Kind::DiskFull) => return postgres.fill_disk(duration).await,
+        (Database::Single(_), _) => return impossible(),
+        (Database::Several(nodes), _) => nodes,
+    };
+    let harm = match kind {
+        Kind::DatabaseSwitch => return nodes.change("switch", duration).await,
+        Kind::DatabaseKill => (Harm::Restart, Role::Primary),
+        Kind::DatabaseFailover => (Harm::Kill, Role::Primary),
+        Kind::DatabaseFreeze => (Harm::Freeze, Role::Primary),
+        Kind::DatabaseCut => (Harm::Cut, Role::Primary),
+        Kind::DatabaseSplit => (Harm::Split, Role::Primary),
+        Kind::StandbyKill => (Harm::Kill, Role::Standby),
+        Kind::StandbyFreeze => (Harm::Freeze, Role::Standby),
+        Kind::StandbyCut => (Harm::Cut, Role::Standby),
+        _ => return impossible(),
+    };
+    nodes.harm(harm, duration, (&testbed.network, testbed.members().len() + 1)).await
 }
 
 /// Stops the servers, and starts them again after the time.

@@ -2,6 +2,8 @@
 
 use clap::ValueEnum;
 
+use crate::chaos::testbed::Store;
+
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Kind {
@@ -37,6 +39,18 @@ pub(crate) enum Kind {
     DatabaseSlow,
     /// The database crashes, and its synchronous standby takes over. Needs pg_basebackup and psql
     DatabaseFailover,
+    /// The database's primary is cut off from the other nodes and the members. Needs --store
+    DatabaseCut,
+    /// It is cut off from the other nodes, but the members reach it. Needs --store
+    DatabaseSplit,
+    /// The synchronous standby becomes the primary in a planned way. Needs --store
+    DatabaseSwitch,
+    /// The synchronous standby gets kill -9. Needs --store
+    StandbyKill,
+    /// It hangs (SIGSTOP). Needs --store
+    StandbyFreeze,
+    /// It is cut off from the other nodes. Needs --store
+    StandbyCut,
     /// The database cannot write to its files
     DiskFull,
     /// A member's clock is an hour ahead. Needs libfaketime
@@ -86,6 +100,35 @@ impl Kind {
 
     pub(crate) fn needs_standby(self) -> bool {
         self == Self::DatabaseFailover
+    }
+
+    /// The faults that happen to the database itself, if it is of this kind.
+    pub(crate) fn of_database(store: Store) -> &'static [Self] {
+        match store {
+            Store::Postgres => {
+                &[Self::DatabaseKill, Self::DatabaseFreeze, Self::DatabaseFailover, Self::DiskFull]
+            }
+            Store::Patroni => &[
+                Self::DatabaseKill,
+                Self::DatabaseFreeze,
+                Self::DatabaseFailover,
+                Self::DatabaseCut,
+                Self::DatabaseSplit,
+                Self::DatabaseSwitch,
+                Self::StandbyKill,
+                Self::StandbyFreeze,
+                Self::StandbyCut,
+            ],
+        }
+    }
+
+    /// The kinds of database that can have the fault. There are none if it happens to something else.
+    pub(crate) fn stores(self) -> Vec<Store> {
+        Store::value_variants()
+            .iter()
+            .copied()
+            .filter(|store| Self::of_database(*store).contains(&self))
+            .collect()
     }
 
     pub(crate) fn needs_other_server(self) -> bool {

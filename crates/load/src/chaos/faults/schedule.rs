@@ -8,10 +8,13 @@ use clap::ValueEnum;
 use super::Kind;
 use crate::chaos::history::{Millis, seconds};
 use crate::chaos::random::Random;
+use crate::chaos::testbed::Store;
 
 /// The calm time before each fault, and the fault's duration, in tenths of a second. Most faults outlast a lease.
 const CALM: Range<u64> = 20..40;
 const DURATION: Range<u64> = 30..80;
+/// The further time that is left free after a fault of a database's node, for its replacement and its return.
+const NODE_RECOVERY: Millis = 15_000;
 /// The latest time and the longest duration in a file, in seconds.
 const SECONDS_MAX: f64 = 86_400.0;
 
@@ -73,7 +76,7 @@ pub(crate) struct Schedule(Vec<Entry>);
 
 impl Schedule {
     /// Fills the time with faults. Each kind comes once before any comes again, and `kill` comes first.
-    pub(crate) fn generate(seed: u64, kinds: &[Kind], members: usize, length: Millis) -> Self {
+    pub(crate) fn generate(seed: u64, kinds: &[Kind], members: usize, store: Store, length: Millis) -> Self {
         let mut random = Random::new(seed, 0);
         let mut singles: Vec<Kind> = kinds.iter().copied().filter(|kind| *kind != Kind::Several).collect();
         if singles.is_empty() {
@@ -113,7 +116,8 @@ impl Schedule {
                     duration,
                     member: if kind.has_member() { member } else { 1 },
                 });
-                now = now.max(at + duration);
+                let is_of_node = store.has_nodes() && Kind::of_database(store).contains(&kind);
+                now = now.max(at + duration + if is_of_node { NODE_RECOVERY } else { 0 });
                 at += 100 * random.within(1..15);
             }
         }
@@ -166,7 +170,7 @@ mod tests {
 
     #[test]
     fn seed_decides_a_schedule_that_can_be_read_again() {
-        let generate = |seed| Schedule::generate(seed, Kind::value_variants(), 3, 600_000);
+        let generate = |seed| Schedule::generate(seed, Kind::value_variants(), 3, Store::Patroni, 600_000);
         for seed in 0..20 {
             let schedule = generate(seed);
             assert_eq!(schedule, generate(seed));

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use super::database::PASSWORD_FILE;
+use super::database::{HOSTS_MAX, PASSWORD_FILE};
 use super::sockets::Ports;
 
 pub(super) const DOMAIN: &str = "chaos.test";
@@ -24,8 +24,8 @@ pub(super) struct Addresses {
     pub(super) gossip: SocketAddr,
     /// The proxy for its links and its gossip.
     pub(super) advertised: SocketAddr,
-    /// The proxy through which it reaches the database.
-    pub(super) database: SocketAddr,
+    /// The proxies through which it reaches the hosts of the database.
+    pub(super) database: [SocketAddr; HOSTS_MAX],
 }
 
 impl Addresses {
@@ -39,7 +39,7 @@ impl Addresses {
             link: ports.next()?,
             gossip: ports.next()?,
             advertised: ports.next()?,
-            database: ports.next()?,
+            database: [ports.next()?, ports.next()?, ports.next()?],
         })
     }
 }
@@ -84,16 +84,16 @@ format = "json"
 }
 
 /// The further settings of a member.
-pub(super) fn member(name: &str, at: &Addresses) -> String {
-    let Addresses { components, link, gossip, advertised, database, .. } = at;
+pub(super) fn member(name: &str, at: &Addresses, engine: &str, url: &str) -> String {
+    let Addresses { components, link, gossip, advertised, .. } = at;
     format!(
         r#"[components]
 listen = ["{components}"]
 secrets = {{ "{COMPONENT}" = "{COMPONENT_SECRET_FILE}" }}
 
 [store]
-engine = "postgres"
-url = "postgresql://stentor@{database}/postgres"
+engine = "{engine}"
+url = "{url}"
 password_file = "{PASSWORD_FILE}"
 tls = "off"
 

@@ -4,7 +4,9 @@
 mod config;
 mod database;
 mod network;
+mod nodes;
 mod partitions;
+mod postgres;
 mod process;
 mod server;
 mod sockets;
@@ -20,10 +22,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::config::{Addresses, COMPONENT, DOMAIN, OTHER_DOMAIN};
-use self::database::{Database, Installation};
+pub(crate) use self::database::{Database, Store};
 pub(crate) use self::network::{Effect, End, Rule};
 use self::network::{Network, Opener, Route, fixed};
+use self::nodes::Nodes;
+pub(crate) use self::nodes::{Harm, Role};
 pub(crate) use self::partitions::Partitions;
+use self::postgres::{Installation, Postgres};
 use self::process::Guard;
 use self::server::Program;
 pub(crate) use self::server::{Server, Stop};
@@ -38,6 +43,9 @@ const DEADLINE: Duration = Duration::from_secs(180);
 /// What a run needs.
 pub(crate) struct Design {
     pub(crate) program: PathBuf,
+    pub(crate) store: Store,
+    /// The script of a database of several nodes.
+    pub(crate) script: Option<PathBuf>,
     pub(crate) members: usize,
     pub(crate) accounts: usize,
     pub(crate) has_other_server: bool,
@@ -69,24 +77,32 @@ struct Layout {
 }
 
 impl Testbed {
-    /// Starts everything, and creates the accounts. It first checks that nothing is missing on this machine.
+    /// Starts everything, and creates the accounts. It checks that nothing is missing on this machine before it starts
+    /// a server.
     pub(crate) async fn start(design: &Design, clock: Clock) -> Result<(Self, Servers), String> {
-        let installation = Installation::find()?;
-        if let Some(program) = installation.missing_for_standby().filter(|_| design.has_standby) {
-            return Err(format!("the fault database-failover needs {program} of PostgreSQL"));
-        }
         let no_faketime =
             "the faults of clocks need libfaketime; install it, for example with apt-get install libfaketime";
         let faketime =
             design.shifts_clocks.then(|| server::find_faketime().ok_or(no_faketime)).transpose()?;
-        let guard = Guard::new(std::env::temp_dir().join(format!("stentor-chaos-{:08x}", fresh()? as u32)))?;
+        let folder = std::env::temp_dir().join(format!("stentor-chaos-{:08x}", fresh()? as u32));
+        let guard = Guard::new(folder, design.script.as_deref())?;
         let program = Rc::new(Program { path: design.program.clone(), guard: guard.clone(), faketime });
         let layout =
             Layout::new(design.members, fresh()?).map_err(|error| format!("no free ports: {error}"))?;
         let servers = layout.servers(design)?;
-        let mut members = configure(&program, &layout, &servers).await?;
+        let database = match &design.script {
+            Some(script) => Database::Several(Nodes::start(script.clone(), guard).await?),
+            None => {
+                let installation = Installation::find()?;
+                if let Some(program) = installation.missing_for_standby().filter(|_| design.has_standby) {
+                    return Err(format!("the fault database-failover needs {program} of PostgreSQL"));
+                }
+                let postgres = Postgres::start(installation, guard, layout.database, design.has_standby);
+                Database::Single(Box::new(postgres.await?))
+            }
+        };
+        let mut members = configure(&program, &layout, &servers, (design.store, &database)).await?;
         let (other, spare) = members.pop().zip(members.pop()).ok_or("there are no members")?;
-        let database = Database::start(installation, guard, layout.database, design.has_standby).await?;
         let pid_files = members.iter().chain([&spare]).map(|member| member.file("pid")).collect();
         let network = layout
             .connect(clock, &database, pid_files)
@@ -115,6 +131,11 @@ impl Testbed {
     /// The member with this number, from 1 on.
     pub(crate) fn member(&self, number: usize) -> Result<&Server, String> {
         self.members.get(number.wrapping_sub(1)).ok_or_else(|| format!("there is no member {number}"))
+    }
+
+    /// The hosts of the database, as ends of connections.
+    pub(crate) fn database_hosts(&self) -> impl Iterator<Item = End> {
+        (0..self.database.hosts().len()).map(End::Database)
     }
 
     pub(crate) fn other(&self) -> Result<&Server, String> {
@@ -165,7 +186,7 @@ impl Testbed {
 
     /// Copies the logs of all processes into the folder.
     pub(crate) fn save_logs(&self, folder: &Path) -> Result<(), String> {
-        for log in self.servers().map(|server| server.file("log")).chain([self.database.log()]) {
+        for log in self.servers().map(|server| server.file("log")).chain(self.database.logs()) {
             if let Some(name) = log.file_name().filter(|_| log.exists()) {
                 std::fs::copy(&log, folder.join(name))
                     .map_err(|error| format!("{}: {error}", folder.display()))?;
@@ -226,7 +247,9 @@ impl Layout {
                 Route { from: members.clone(), to: member, addresses: fixed(vec![at.link]) },
             )?;
             network.relay_gossip(at.advertised, number, self.of_members(|at| at.gossip))?;
-            network.relay(at.database, route(member, End::Database, database.primary.subscribe()))?;
+            for (host, (proxy, addresses)) in at.database.into_iter().zip(database.hosts()).enumerate() {
+                network.relay(proxy, route(member, End::Database(host), addresses))?;
+            }
         }
         network.relay(
             self.to_other,
@@ -241,7 +264,12 @@ impl Layout {
 }
 
 /// Writes the certificates and settings of all servers. The second server is the last.
-async fn configure(program: &Rc<Program>, layout: &Layout, servers: &Servers) -> Result<Vec<Server>, String> {
+async fn configure(
+    program: &Rc<Program>,
+    layout: &Layout,
+    servers: &Servers,
+    (store, database): (Store, &Database),
+) -> Result<Vec<Server>, String> {
     let folder = &program.guard.folder;
     let names: Vec<String> = (1..=layout.members.len()).map(|number| format!("member{number}")).collect();
     program.run(&["init", "--folder", ".", DOMAIN, OTHER_DOMAIN]).await?;
@@ -263,8 +291,8 @@ async fn configure(program: &Rc<Program>, layout: &Layout, servers: &Servers) ->
     let threads = if probe.is_err_and(|error| error.contains("runtime")) { "" } else { config::THREADS };
 
     let members = names.into_iter().zip(&layout.members).map(|(name, at)| {
-        let settings =
-            config::server(&name, DOMAIN, at, (OTHER_DOMAIN, layout.to_other)) + &config::member(&name, at);
+        let settings = config::server(&name, DOMAIN, at, (OTHER_DOMAIN, layout.to_other))
+            + &config::member(&name, at, store.engine(), &database.url(&at.database));
         (name, at, settings + threads)
     });
     let mut all = Vec::new();

@@ -24,7 +24,8 @@ use crate::chaos::history::{Clock, Millis, pause};
 pub(crate) enum End {
     /// From 1 on.
     Member(usize),
-    Database,
+    /// A host of the database's URL, from 0 on.
+    Database(usize),
     /// Any member, for the second server.
     Cluster,
     OtherServer,
@@ -126,10 +127,16 @@ impl Network {
 
     /// Puts the rules in force for this time.
     pub(crate) async fn impose(&self, rules: Vec<Rule>, duration: Millis) {
+        self.impose_during(rules, pause(duration)).await;
+    }
+
+    /// Puts the rules in force until the future is ready.
+    pub(super) async fn impose_during<T>(&self, rules: Vec<Rule>, lasts: impl Future<Output = T>) -> T {
         let fault = self.faults.fetch_add(1, Ordering::Relaxed) + 1;
         self.set(fault, rules);
-        pause(duration).await;
+        let result = lasts.await;
         self.set(fault, Vec::new());
+        result
     }
 
     /// Replaces the rules of one fault.

@@ -15,14 +15,18 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::chaos::history::pause;
 
 /// Waits for the end of its input, which also comes if this program is killed. Then it sends the signals of the last
-/// line, each written as `SIGNAL:PID`, and deletes the folder.
+/// line, each written as `SIGNAL:PID`, has the database's script stop its nodes, and deletes the folder.
 const GUARD: &str = r#"
 trap '' INT TERM HUP
 while read -r line; do orders=$line; done
 for order in $orders; do kill -s "${order%:*}" "${order#*:}"; kill -s CONT "${order#*:}"; done
 [ -z "$orders" ] || sleep 1
+[ -z "$2" ] || "$2" stop "$1/$3" || exit
 for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done
 "#;
+
+/// The folder of the database, within that of the run.
+pub(super) const DATABASE_FOLDER: &str = "database";
 
 /// The folder of a run, and the process that cleans up if this program cannot.
 pub(super) struct Guard {
@@ -32,12 +36,14 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    /// Creates the folder. PostgreSQL may run as another user, who must be able to pass through it.
-    pub(super) fn new(folder: PathBuf) -> Result<Rc<Self>, String> {
+    /// Creates the folder. PostgreSQL may run as another user, who must be able to pass through it. `script`
+    /// is that of a database of several nodes.
+    pub(super) fn new(folder: PathBuf, script: Option<&Path>) -> Result<Rc<Self>, String> {
         let failed = |error| format!("{}: {error}", folder.display());
         DirBuilder::new().mode(0o700).create(&folder).map_err(failed)?;
         let mut shell = Command::new("sh");
-        shell.args(["-c", GUARD, "guard"]).arg(&folder).process_group(0);
+        shell.args(["-c", GUARD, "guard"]).arg(&folder);
+        shell.arg(script.unwrap_or(Path::new(""))).arg(DATABASE_FOLDER).process_group(0);
         let shell = shell
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -175,7 +181,7 @@ impl Drop for Frozen {
     }
 }
 
-fn send(process: u32, signal: Signal) {
+pub(super) fn send(process: u32, signal: Signal) {
     // It fails only if the process has ended.
     let _ = process.try_into().ok().and_then(Pid::from_raw).map(|pid| kill_process(pid, signal));
 }

@@ -1,0 +1,272 @@
+//! The single PostgreSQL of a run, and its standby.
+
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::rc::Rc;
+use std::time::Instant;
+
+use rustix::process::geteuid;
+use tokio::sync::{Mutex, watch};
+
+use super::database::PASSWORD_FILE;
+use super::process::{self, DATABASE_FOLDER, Ending, Frozen, Guard, Process};
+use super::{DEADLINE, private_folder, write};
+use crate::chaos::history::{Millis, pause};
+
+/// PostgreSQL's programs, and the user who runs them.
+pub(super) struct Installation {
+    folder: PathBuf,
+    /// PostgreSQL refuses to run as root. Then it runs with these ids of the user `postgres`.
+    user: Option<(u32, u32)>,
+}
+
+impl Installation {
+    pub(super) fn find() -> Result<Self, String> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        // Debian keeps the programs out of the path.
+        let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+        let mut versions: Vec<PathBuf> = versions.map(|version| version.path().join("bin")).collect();
+        versions.sort_by_key(|folder| std::cmp::Reverse((folder.as_os_str().len(), folder.clone())));
+        let initdb = std::env::split_paths(&path)
+            .chain(versions)
+            .find_map(|folder| folder.join("initdb").canonicalize().ok());
+        let folder = initdb.as_deref().and_then(Path::parent).map(Path::to_owned);
+        let folder =
+            folder.ok_or("PostgreSQL is missing; install it, for example with apt-get install postgresql")?;
+        let id = |flag| {
+            String::from_utf8(Command::new("id").args([flag, "postgres"]).output().ok()?.stdout)
+                .ok()?
+                .trim()
+                .parse()
+                .ok()
+        };
+        let user = match geteuid().is_root() {
+            true => Some(
+                id("-u")
+                    .zip(id("-g"))
+                    .ok_or("PostgreSQL does not run as root, and there is no user postgres")?,
+            ),
+            false => None,
+        };
+        Ok(Self { folder, user })
+    }
+
+    /// The first program that a standby needs and that is missing.
+    pub(super) fn missing_for_standby(&self) -> Option<&'static str> {
+        ["pg_basebackup", "psql"].into_iter().find(|program| !self.folder.join(program).exists())
+    }
+}
+
+/// One server of the database.
+struct Instance {
+    data: PathBuf,
+    address: SocketAddr,
+    process: Option<Process>,
+}
+
+pub(crate) struct Postgres {
+    installation: Installation,
+    guard: Rc<Guard>,
+    password: String,
+    /// The primary server, and the standby. Faults take turns by this lock.
+    instances: Mutex<(Instance, Instance)>,
+    /// The address of the primary server, to which the proxies lead.
+    pub(super) primary: watch::Sender<Vec<SocketAddr>>,
+}
+
+impl Postgres {
+    /// Creates and starts the database. It listens at the first address, and its standby at the second.
+    pub(super) async fn start(
+        installation: Installation,
+        guard: Rc<Guard>,
+        [first, second]: [SocketAddr; 2],
+        has_standby: bool,
+    ) -> Result<Self, String> {
+        let password = super::secret()?;
+        let folder = guard.folder.join(DATABASE_FOLDER);
+        private_folder(&folder)?;
+        let initial = folder.join("password");
+        write(&initial, &password)?;
+        write(&guard.folder.join(PASSWORD_FILE), &password)?;
+        for path in [&folder, &initial] {
+            let (user, group) = installation.user.unzip();
+            std::os::unix::fs::chown(path, user, group)
+                .map_err(|error| format!("{}: {error}", path.display()))?;
+        }
+        let instance = |name, address| Instance { data: folder.join(name), address, process: None };
+        let instances = Mutex::new((instance("a", first), instance("b", second)));
+        let database =
+            Self { installation, guard, password, instances, primary: watch::Sender::new(vec![first]) };
+        {
+            let (primary, standby) = &mut *database.instances.lock().await;
+            let mut initdb = database.command("initdb");
+            initdb.arg("-D").arg(&primary.data).arg("--pwfile").arg(initial);
+            initdb.args(["-U", "stentor", "-A", "scram-sha-256", "-E", "UTF8", "--locale", "C", "--no-sync"]);
+            process::run(&database.guard, &mut initdb).await?;
+            if has_standby {
+                let settings = primary.data.join("postgresql.auto.conf");
+                write(
+                    &settings,
+                    "synchronous_standby_names = '*'\nwal_retrieve_retry_interval = '200ms'\nwal_keep_size = '256MB'\n",
+                )?;
+            }
+            database.launch(primary).await?;
+            if has_standby {
+                database.follow(standby, primary).await?;
+            }
+        }
+        Ok(database)
+    }
+
+    fn command(&self, program: &str) -> Command {
+        self.as_owner(Command::new(self.installation.folder.join(program)))
+    }
+
+    fn as_owner(&self, mut command: Command) -> Command {
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"PG")) {
+            command.env_remove(name);
+        }
+        command.current_dir("/").env("PGPASSWORD", &self.password).env("PGUSER", "stentor");
+        if let Some((user, group)) = self.installation.user {
+            command.uid(user).gid(group);
+        }
+        command
+    }
+
+    fn client(&self, program: &str, of: &Instance) -> Command {
+        let mut command = self.command(program);
+        command.args(["-h", &of.address.ip().to_string(), "-p", &of.address.port().to_string()]);
+        command
+    }
+
+    pub(super) fn log(&self) -> PathBuf {
+        self.guard.folder.join("database.log")
+    }
+
+    /// Starts the server, and waits until it accepts connections.
+    async fn launch(&self, instance: &mut Instance) -> Result<(), String> {
+        let mut postgres = self.client("postgres", instance);
+        postgres.arg("-D").arg(&instance.data).args([
+            "-k",
+            "",
+            "-N",
+            "200",
+            "-c",
+            "dynamic_shared_memory_type=mmap",
+        ]);
+        let pid_file = instance.data.join("postmaster.pid");
+        let process =
+            instance.process.insert(Process::spawn(&self.guard, &mut postgres, &self.log(), Ending::Quit)?);
+        let began = Instant::now();
+        loop {
+            let state = std::fs::read_to_string(&pid_file).unwrap_or_default();
+            let is_ours = state.lines().next() == Some(&process.id().to_string());
+            if is_ours && state.lines().nth(7).is_some_and(|state| state.starts_with("ready")) {
+                return Ok(());
+            }
+            if process.status().is_some() || began.elapsed() > DEADLINE {
+                return Err(format!("PostgreSQL does not start:\n{}", process::tail(&self.log())));
+            }
+            pause(50).await;
+        }
+    }
+
+    /// Makes `standby` a fresh copy of `primary`, and waits until it confirms each commit.
+    async fn follow(&self, standby: &mut Instance, primary: &Instance) -> Result<(), String> {
+        // The folder is missing the first time. If it stays, pg_basebackup says so.
+        let _ = tokio::fs::remove_dir_all(&standby.data).await;
+        let mut copy = self.client("pg_basebackup", primary);
+        copy.arg("-D").arg(&standby.data).args([
+            "--write-recovery-conf",
+            "--checkpoint",
+            "fast",
+            "--no-sync",
+        ]);
+        process::run(&self.guard, &mut copy).await?;
+        self.launch(standby).await?;
+        self.await_standby(primary).await
+    }
+
+    async fn await_standby(&self, primary: &Instance) -> Result<(), String> {
+        let began = Instant::now();
+        let question =
+            "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync' AND state = 'streaming'";
+        while self.sql(primary, question).await?.trim() == "0" {
+            if began.elapsed() > DEADLINE {
+                return Err(format!("the standby does not follow:\n{}", process::tail(&self.log())));
+            }
+            pause(200).await;
+        }
+        Ok(())
+    }
+
+    async fn sql(&self, instance: &Instance, statement: &str) -> Result<String, String> {
+        process::run(&self.guard, self.client("psql", instance).args(["-XAtd", "postgres", "-c", statement]))
+            .await
+    }
+
+    pub(crate) async fn crash(&self, duration: Millis) -> Result<(), String> {
+        let (primary, _) = &mut *self.instances.lock().await;
+        primary.end().await;
+        pause(duration).await;
+        self.launch(primary).await
+    }
+
+    pub(crate) async fn freeze(&self, duration: Millis) -> Result<(), String> {
+        let (primary, _) = &*self.instances.lock().await;
+        let Some(first) = primary.process.as_ref().map(Process::id) else { return Ok(()) };
+        // The first process hangs before its children are listed, so that it starts no more.
+        let parent = Frozen::new(&self.guard, first);
+        let children: Vec<_> =
+            process::children(first).into_iter().map(|pid| Frozen::new(&self.guard, pid)).collect();
+        pause(duration).await;
+        drop((parent, children));
+        Ok(())
+    }
+
+    /// Makes each write to a file fail, by a limit on the size of files. A real full disk would need root. PostgreSQL
+    /// reacts to both in the same way: it stops when it cannot write its log.
+    pub(crate) async fn fill_disk(&self, duration: Millis) -> Result<(), String> {
+        let (primary, _) = &mut *self.instances.lock().await;
+        let Some(first) = primary.process.as_ref().map(Process::id) else { return Ok(()) };
+        // Root in a container may not limit the processes of other users, so PostgreSQL's own user does it.
+        let limit = async |pid: u32| {
+            let mut prlimit = self.as_owner(Command::new("prlimit"));
+            process::run(&self.guard, prlimit.args(["--fsize=0", "--pid", &pid.to_string()])).await
+        };
+        limit(first).await?;
+        for child in process::children(first) {
+            // A child may have ended meanwhile.
+            let _ = limit(child).await;
+        }
+        pause(duration).await;
+        primary.end().await;
+        self.launch(primary).await
+    }
+
+    /// The standby takes over after the time. Then the old primary becomes its standby.
+    pub(crate) async fn fail_over(&self, duration: Millis) -> Result<(), String> {
+        let (primary, standby) = &mut *self.instances.lock().await;
+        self.await_standby(primary).await?;
+        primary.end().await;
+        pause(duration).await;
+        std::mem::swap(primary, standby);
+        process::run(
+            &self.guard,
+            self.command("pg_ctl").arg("-D").arg(&primary.data).args(["-w", "promote"]),
+        )
+        .await?;
+        self.primary.send_replace(vec![primary.address]);
+        self.follow(standby, primary).await
+    }
+}
+
+impl Instance {
+    async fn end(&mut self) {
+        if let Some(process) = self.process.take() {
+            process.end().await;
+        }
+    }
+}
