@@ -7,6 +7,11 @@ has_nodes() {
     [ -s "$FOLDER/store" ]
 }
 
+# features STORE: prints the flag with which cargo compiles the store's engine, if it needs one.
+features() {
+    [ "$1" != mongodb ] || echo --features=stentor-server/mongodb
+}
+
 # nodes COMMAND [NODE]: a command of the database's script.
 nodes() {
     "scripts/lib/$(<"$FOLDER/store").sh" "$1" "$(<"$FOLDER/database")" "${@:2}"
@@ -75,7 +80,7 @@ change_node() {
             [ -z "$(nodes pids "$node" 2>/dev/null)" ] || give_up "$node of the database is already running"
             nodes restart "$node"
             ;;
-        1:switch) nodes switch ;;
+        1:switch | 1:add-shard) nodes "$1" ;;
         *) give_up "unknown command: database $*. See --help" ;;
     esac
 }

@@ -24,11 +24,12 @@ partition() {
 }
 
 start_proxies() {
-    local load
+    local load flags=()
     load=$(dirname "$(program)")/stentor-load
     if [ -z "${STENTOR_PROGRAM-}" ]; then
         need_rust
-        cargo build --locked --release --package stentor-server --package stentor-load
+        ! has_nodes || mapfile -t flags < <(features "$(<"$FOLDER/store")")
+        cargo build --locked --release --package stentor-server --package stentor-load "${flags[@]}"
     fi
     [ -x "$load" ] || give_up "a partition needs stentor-load beside the program in STENTOR_PROGRAM"
     : >"$FOLDER/partition"

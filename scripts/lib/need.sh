@@ -93,7 +93,7 @@ need_rust() {
     done
 }
 
-# compile_server: compiles target/release/stentor, and says what to expect.
+# compile_server [FLAG...]: compiles target/release/stentor, and says what to expect.
 compile_server() {
     need_rust
     if [ -e "${CARGO_TARGET_DIR:-$PWD/target}/release/stentor" ]; then
@@ -102,5 +102,5 @@ compile_server() {
         say "downloading and compiling about 300 crates: a few minutes on two cores, and only this once"
         say "this build is made for a quick start; ./scripts/package makes a fully optimised one"
     fi
-    cargo build --locked --release --package stentor-server
+    cargo build --locked --release --package stentor-server "$@"
 }

@@ -55,6 +55,8 @@ async fn inject_into(testbed: &Testbed, entry: Entry) -> Result<(), String> {
         | Kind::StandbyKill
         | Kind::StandbyFreeze
         | Kind::StandbyCut
+        | Kind::RouterCut
+        | Kind::AddShard
         | Kind::DiskFull => return inject_into_database(testbed, entry).await,
         Kind::PartitionFlapping => {
             for _ in 0..duration.div_ceil(2 * FLAP) {
@@ -98,6 +100,8 @@ async fn inject_into_database(testbed: &Testbed, Entry { kind, duration, .. }: E
     };
     let harm = match kind {
         Kind::DatabaseSwitch => return nodes.change("switch", duration).await,
+        Kind::AddShard => return nodes.change("add-shard", duration).await,
+        Kind::RouterCut => (Harm::CutFromMembers, Role::Primary),
         Kind::DatabaseKill => (Harm::Restart, Role::Primary),
         Kind::DatabaseFailover => (Harm::Kill, Role::Primary),
         Kind::DatabaseFreeze => (Harm::Freeze, Role::Primary),

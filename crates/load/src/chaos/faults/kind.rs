@@ -51,6 +51,10 @@ pub(crate) enum Kind {
     StandbyFreeze,
     /// It is cut off from the other nodes. Needs --store
     StandbyCut,
+    /// The members cannot reach the node of the database's primary. Needs --store
+    RouterCut,
+    /// The database gets a third shard, and moves data to it. Needs --store
+    AddShard,
     /// The database cannot write to its files
     DiskFull,
     /// A member's clock is an hour ahead. Needs libfaketime
@@ -118,6 +122,13 @@ impl Kind {
                 Self::StandbyKill,
                 Self::StandbyFreeze,
                 Self::StandbyCut,
+            ],
+            Store::Mongodb => &[
+                Self::DatabaseKill,
+                Self::DatabaseFreeze,
+                Self::DatabaseFailover,
+                Self::RouterCut,
+                Self::AddShard,
             ],
         }
     }

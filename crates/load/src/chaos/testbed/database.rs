@@ -21,6 +21,8 @@ pub(crate) enum Store {
     Postgres,
     /// PostgreSQL on three nodes, with Patroni and etcd
     Patroni,
+    /// MongoDB with two shards on three nodes
+    Mongodb,
 }
 
 impl Store {
@@ -36,6 +38,7 @@ impl Store {
     pub(super) fn engine(self) -> &'static str {
         match self {
             Self::Postgres | Self::Patroni => "postgres",
+            Self::Mongodb => "mongodb",
         }
     }
 }

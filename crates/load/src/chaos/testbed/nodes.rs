@@ -45,6 +45,8 @@ pub(crate) enum Harm {
     Cut,
     /// It reaches only the members.
     Split,
+    /// It reaches only the other nodes, so it keeps its role.
+    CutFromMembers,
 }
 
 pub(crate) struct Nodes {
@@ -88,19 +90,22 @@ impl Nodes {
         let frozen = match harm {
             Harm::Restart | Harm::Kill | Harm::Freeze => self.freeze("pids", &node).await?,
             Harm::Cut | Harm::Split => self.freeze("links", &node).await?,
+            Harm::CutFromMembers => BTreeMap::new(),
         };
         let is_killed = matches!(harm, Harm::Restart | Harm::Kill);
         if is_killed {
             // They hang first, so that none notices the end of another.
             frozen.keys().for_each(|pid| process::send(*pid, Signal::KILL));
         }
-        let host = self.names.iter().position(|name| *name == node).filter(|_| harm == Harm::Cut);
+        let is_cut = matches!(harm, Harm::Cut | Harm::CutFromMembers);
+        let is_replaced = !matches!(harm, Harm::Restart | Harm::CutFromMembers);
+        let host = self.names.iter().position(|name| *name == node).filter(|_| is_cut);
         let cut = |host| {
             (1..=members).flat_map(move |one| Rule::both(End::Member(one), End::Database(host), Effect::Cut))
         };
         let lasts = async {
             pause(duration).await;
-            if harm == Harm::Restart { Ok(()) } else { self.await_node(role, Some(&node)).await.map(drop) }
+            if is_replaced { self.await_node(role, Some(&node)).await.map(drop) } else { Ok(()) }
         };
         network.impose_during(host.into_iter().flat_map(cut).collect(), lasts).await?;
         drop(frozen);
