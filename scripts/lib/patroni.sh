@@ -136,7 +136,10 @@ launch() {
         spawn "$1" socat socat "TCP-LISTEN:$((port + own + 1)),bind=$network.${1#node},fork,reuseaddr,nodelay" \
             "TCP:$(at "$1" "$own"),nodelay"
     done
-    spawn "$1" patroni patroni "$dir/$1/patroni.yml"
+    # Patroni chooses etcd's protocol once, by the version of the whole cluster. A new cluster first reports 3.0.
+    # shellcheck disable=SC2016 # The inner shell expands its arguments.
+    spawn "$1" patroni sh -c 'until curl --silent --max-time 5 "$1" | grep -q "etcdcluster...3[.][1-9]"; do sleep 0.5; done
+        exec patroni "$2"' patroni "http://$(at "$1" $ETCD)/version" "$dir/$1/patroni.yml"
 }
 
 # pids [NODE]: the processes that work in the node's folder, or in that of any node. A process with a terminal is somebody's
