@@ -78,6 +78,12 @@ at() {
     echo "$network.${1#node}:$((port + $2))"
 }
 
+# The section of Patroni's settings for etcd. With etcd3, Patroni 3.0 lets a primary that hung take the role back from its
+# successor, whose commits are then lost.
+protocol() {
+    if grep -qsx 'patroni [0-2][.].*\|patroni 3[.]0[.].*' "$dir/version"; then echo etcd; else echo etcd3; fi
+}
+
 # The times are shorter than those in docs/postgresql.md, so that a run has room for more failovers. Each Patroni uses only
 # its own node's etcd, so that it loses etcd when the node is cut off. That page explains wal_sender_timeout.
 configure() {
@@ -89,7 +95,7 @@ restapi:
   listen: $(at "$1" $API)
   connect_address: $(at "$1" $API_LINK)
   authentication: {username: patroni, password: '$password'}
-etcd3: {hosts: '$(at "$1" $ETCD)', use_proxies: true}
+$(protocol): {hosts: '$(at "$1" $ETCD)', use_proxies: true}
 watchdog: {mode: 'off'}
 bootstrap:
   initdb: [{encoding: UTF8}, {locale: C}, no-sync]
@@ -127,9 +133,10 @@ spawn() {
 }
 
 launch() {
-    local node peers=() own
+    local node peers=() own flags=()
+    [ "$(protocol)" != etcd ] || flags=(--enable-v2=true)
     for node in "${NODES[@]}"; do peers+=("$node=http://$(at "$node" $ETCD_LINK)"); done
-    spawn "$1" etcd etcd --name "$1" --data-dir etcd --initial-cluster "$(IFS=, && echo "${peers[*]}")" \
+    spawn "$1" etcd etcd "${flags[@]}" --name "$1" --data-dir etcd --initial-cluster "$(IFS=, && echo "${peers[*]}")" \
         --listen-client-urls "http://$(at "$1" $ETCD)" --advertise-client-urls "http://$(at "$1" $ETCD)" \
         --listen-peer-urls "http://$(at "$1" $ETCD_LINK)" --initial-advertise-peer-urls "http://$(at "$1" $ETCD_LINK)"
     for own in $SQL $API; do
@@ -231,6 +238,7 @@ start() {
     chmod 700 "$dir"
     trap stop EXIT
     choose_addresses
+    patroni --version >"$dir/version"
     for node in "${NODES[@]}"; do configure "$node"; done
     [ "$(id -u)" != 0 ] || chown -R postgres "$dir"
     "${as_user[@]}" test -x "$dir" || give_up "the user postgres cannot reach $dir"
