@@ -1,0 +1,223 @@
+#!/usr/bin/env bash
+# A private, throwaway MongoDB with two shards, for tests and trials. Node N has the address 127.0.0.N. It runs a router
+# (mongos), and a server (mongod) of each shard. The first shard also keeps MongoDB's own configuration.
+#
+#   mongodb.sh install           only installs the programs
+#   mongodb.sh start DIR         starts three nodes on free ports, with their files in DIR, and prints the URL
+#   mongodb.sh light DIR         the same with one node. Stops it once standard input closes
+#   mongodb.sh stop DIR          ends all processes, and removes DIR
+#   mongodb.sh url DIR           prints the URL, with the password and all routers
+#   mongodb.sh nodes DIR         prints the address of each node on a line. NODE is one of them
+#   mongodb.sh primary DIR       prints the node with the primary of the first shard, which has the leases. Fails
+#                                if there is none
+#   mongodb.sh ready DIR         waits until all processes work, and each shard has a primary
+#   mongodb.sh pids DIR NODE     prints the ids of the node's processes
+#   mongodb.sh restart DIR NODE  kills what is left of a node, and starts it again
+#   mongodb.sh add-shard DIR     adds a third shard, and moves a third of the slots to it
+#
+# If DIR/router.pem (a certificate and its key) and DIR/authority.pem exist at the start, the routers also accept TLS.
+# Without mongod and mongos on the PATH, conda-forge's package is installed below the target folder.
+set -euo pipefail
+# The servers would keep open whatever the caller left open, also the other end of this script's standard input.
+for fd in "/proc/$$/fd"/*; do
+    fd=${fd##*/}
+    [ "$fd" -le 2 ] || [ "$fd" = 255 ] || exec {fd}>&-
+done
+[ $# -lt 2 ] || dir=$(realpath -m "$2")
+cd "$(dirname "$0")/../.."
+source scripts/lib/need.sh
+
+readonly VERSION=8.0.23 PYMONGO_VERSION=4.20.3
+readonly FOLDER=${CARGO_TARGET_DIR:-$PWD/target}/mongodb-$VERSION
+
+install_servers() {
+    local conda
+    conda=$(command -v micromamba || command -v mamba || command -v conda) ||
+        give_up "MongoDB is missing, and so is micromamba, which could install it"
+    say "installing MongoDB $VERSION"
+    rm -rf "$FOLDER/servers"
+    "$conda" create --yes --quiet --prefix "$FOLDER/servers" --override-channels --channel conda-forge \
+        "mongodb=$VERSION" >/dev/null || give_up "MongoDB cannot be installed from conda-forge"
+    touch "$FOLDER/servers/installed"
+}
+
+# The package has no shell, so commands go through Python.
+install_client() {
+    need_program python3 python3
+    say "installing pymongo $PYMONGO_VERSION"
+    # Debian keeps a part of the module in a package of its own.
+    python3 -m venv --clear "$FOLDER/python" >/dev/null 2>&1 ||
+        { need_program python3-venv python3-venv && python3 -m venv --clear "$FOLDER/python"; }
+    "$FOLDER/python/bin/python" -m pip install --quiet --disable-pip-version-check "pymongo==$PYMONGO_VERSION"
+    touch "$FOLDER/python/installed"
+}
+
+# Tests that run at the same time wait for one installation.
+need_programs() {
+    mkdir -p "$FOLDER"
+    {
+        flock 9
+        if ! command -v mongod >/dev/null || ! command -v mongos >/dev/null; then
+            [ -e "$FOLDER/servers/installed" ] || install_servers
+            bin=$FOLDER/servers/bin/
+        fi
+        [ -e "$FOLDER/python/installed" ] || install_client
+    } 9>"$FOLDER/lock" >&2
+}
+
+admin() {
+    "$FOLDER/python/bin/python" scripts/lib/mongodb_admin.py "$dir" "$@" </dev/null
+}
+
+# pid_of NODE/NAME: the id of that process, if it runs. The number in its file may be another's by now.
+pid_of() {
+    local pid
+    pid=$(cat "$dir/$1/pid" 2>/dev/null) || return 1
+    tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | grep -qF -- "$dir/$1/log" && echo "$pid"
+}
+
+# start_process NODE NAME: starts the router, or the server of a shard.
+start_process() {
+    local place=$dir/$1/$2 command
+    mkdir -p "$place/data"
+    # A journal takes 300 MB otherwise, and a cache half of the machine's memory.
+    command=("${bin}mongod" --replSet "$2" --dbpath "$place/data" --wiredTigerCacheSizeGB 0.25 --oplogSize 200
+        --wiredTigerEngineConfigString "log=(file_max=20MB,prealloc=false)")
+    case $2 in
+        a) command+=(--configsvr) ;;
+        b | c) command+=(--shardsvr) ;;
+        router)
+            command=("${bin}mongos" --configdb "a/$(sed "s/$/:$(<"$dir/a.port")/" "$dir/nodes" | paste -sd,)")
+            [ ! -e "$dir/router.pem" ] || command+=(--tlsMode allowTLS --tlsCertificateKeyFile "$dir/router.pem"
+                --tlsCAFile "$dir/authority.pem" --tlsAllowConnectionsWithoutCertificates)
+            # Tests make commands fail.
+            [ ! -e "$dir/light" ] || command+=(--setParameter enableTestCommands=1)
+            ;;
+    esac
+    setsid "${command[@]}" --bind_ip "$1" --port "$(<"$dir/$2.port")" --nounixsocket --keyFile "$dir/key" --quiet \
+        --setParameter diagnosticDataCollectionEnabled=false --logpath "$place/log" --logappend \
+        >>"$place/output" 2>&1 </dev/null &
+    echo $! >"$place/pid"
+    disown
+}
+
+# start_everywhere NAME...: starts these processes on each node, on free ports.
+start_everywhere() {
+    local name node
+    for name in "$@"; do
+        admin choose-port "$name"
+        for node in $(<"$dir/nodes"); do start_process "$node" "$name"; done
+    done
+}
+
+pids() {
+    local name
+    for name in a b c router; do pid_of "$1/$name" || true; done
+}
+
+end_node() {
+    local running deadline=$((SECONDS + 30))
+    while mapfile -t running < <(pids "$1") && [ ${#running[@]} != 0 ]; do
+        [ $SECONDS -lt $deadline ] || give_up "the database in $dir does not end; its processes are ${running[*]}"
+        kill -KILL "${running[@]}" 2>/dev/null || true
+        # A process that is ending has lost its command line, but may still have its port.
+        while [ $SECONDS -lt $deadline ] && has_threads "${running[@]}"; do sleep 0.05; done
+    done
+}
+
+# has_threads PID...: whether one of the processes is more than a zombie.
+has_threads() {
+    local pid
+    for pid in "$@"; do
+        ! grep -qsE '^State:\s+[^Z[:space:]]' "/proc/$pid"/task/*/status || return 0
+    done
+    return 1
+}
+
+end_processes() {
+    local node
+    for node in $(<"$dir/nodes"); do end_node "$node"; done
+}
+
+stop() {
+    [ -e "$dir/nodes" ] || return 0
+    end_processes
+    rm -rf "$dir"
+}
+
+# start NODES
+start() {
+    local attempt
+    [ ! -e "$dir/nodes" ] || give_up "$dir has a database already"
+    need_programs
+    umask 077
+    mkdir -p "$dir"
+    trap stop EXIT
+    seq --format 127.0.0.%g "$1" >"$dir/nodes"
+    od -An -N16 -tx1 /dev/urandom | tr -d ' ' >"$dir/password"
+    od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >"$dir/key"
+    # Another process may take a port between its choice and its use.
+    for attempt in 1 2 3; do
+        start_everywhere a b router
+        admin set-up && trap - EXIT && return
+        [ "$attempt" != 3 ] || tail -q -n 2 "$dir"/127.*/*/{log,output} >&2 || true
+        end_processes
+        rm -rf "$dir"/127.*
+    done
+    give_up "MongoDB does not start"
+}
+
+url() {
+    echo "mongodb://stentor:$(<"$dir/password")@$(sed "s/$/:$(<"$dir/router.port")/" "$dir/nodes" | paste -sd,)/stentor"
+}
+
+light() {
+    mkdir -p "$dir"
+    touch "$dir/light"
+    start 1
+    trap stop EXIT
+    url
+    # Whoever interrupts the caller must not interrupt the removal.
+    trap '' INT TERM HUP
+    cat >/dev/null
+}
+
+restart() {
+    local name
+    need_programs
+    end_node "$1"
+    for name in a b c router; do
+        [ ! -e "$dir/$name.port" ] || start_process "$1" "$name"
+    done
+}
+
+add_shard() {
+    need_programs
+    [ -e "$dir/c.port" ] || start_everywhere c
+    admin add-shard
+}
+
+bin=
+case "$#:${1-}" in
+    1:install | 2:start | 2:light | 2:stop) ;;
+    2:url | 2:nodes | 2:primary | 2:ready | 2:add-shard | 3:pids | 3:restart)
+        [ -e "$dir/nodes" ] || give_up "$dir has no database"
+        [ $# = 2 ] || grep -qxF -- "$3" "$dir/nodes" || give_up "$3 is not one of the nodes: $(paste -sd' ' "$dir/nodes")"
+        ;;
+    *)
+        sed -n 's/^#   mongodb/usage: mongodb/p' scripts/lib/mongodb.sh >&2
+        exit 1
+        ;;
+esac
+case $1 in
+    install) need_programs ;;
+    start) start 3; url ;;
+    light) light ;;
+    stop) stop ;;
+    url) url ;;
+    nodes) cat "$dir/nodes" ;;
+    primary | ready) admin "$1" ;;
+    pids) pids "$3" ;;
+    restart) restart "$3" ;;
+    add-shard) add_shard ;;
+esac
