@@ -53,8 +53,9 @@ pub trait Backend: Send {
     /// If a write of an owner conflicts, all sets of that owner in the batch are refused, and those of others are
     /// committed. If the engine fails, every owner is refused with [`CommitError::Store`], and so is every later
     /// batch until the store is opened again. A second try proves nothing, because the kernel drops the pages after a
-    /// failed fsync. It is unknown whether the store has such a batch after it is opened again, but it has all of it
-    /// or nothing.
+    /// failed fsync. It is unknown whether the store has such a batch after it is opened again, but it has all sets
+    /// of an owner or none. An engine with shards commits the owners of each shard separately. If it fails in between,
+    /// it refuses only those that may be missing.
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal>;
 
     /// A reader, for a thread of its own.
@@ -101,7 +102,7 @@ pub trait Backend: Send {
 ///
 /// [`Write::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *floor*: the id
 /// below which all entries are erased. No reader and no export sees those. An entry that is appended below the floor
-/// lowers it, and its commit deletes the erased entries in between.
+/// lowers it, and its commit deletes the erased entries in between. An engine may hide the entries in another way.
 pub trait Sweeper: Send {
     /// Deletes one portion of one log, whichever member has erased it. Returns the number of entries, or `None` if
     /// there is no floor.
@@ -135,7 +136,7 @@ pub trait Reader: Send {
         Arc::default()
     }
 
-    /// Passes every row of one state of the store to `each`, ordered by owner, until `each` returns false.
+    /// Passes every row of one state of the store to `each`, owner after owner, until `each` returns false.
     ///
     /// # Errors
     /// The engine failed, or a row is damaged. The rows are then incomplete.
@@ -187,14 +188,17 @@ pub(crate) fn is_contact(contact: &str) -> bool {
 }
 
 /// The ranges of a log's open entries, from the value of their record. Without a record, the whole log.
-pub(crate) fn open_runs(record: Option<&[u8]>) -> Result<Vec<(u64, u64)>, Fault> {
+///
+/// # Errors
+/// The record is damaged.
+pub fn open_runs(record: Option<&[u8]>) -> Result<Vec<(u64, u64)>, Fault> {
     let Some(value) = record else { return Ok(vec![(0, LogId::END.0)]) };
     let known = serde_json::from_slice::<OpenRuns>(value).ok().filter(|open| open.v == 1);
     Ok(known.ok_or(Fault::Corrupt("which entries of a log are open"))?.runs)
 }
 
 /// The write sets of each owner, in order. Owners are ordered by their first set.
-pub(crate) fn by_owner(batch: &Batch) -> Vec<(&Key, Vec<&[Write]>)> {
+pub fn by_owner(batch: &Batch) -> Vec<(&Key, Vec<&[Write]>)> {
     let mut index = HashMap::with_capacity(batch.sets.len());
     let mut owners: Vec<(&Key, Vec<&[Write]>)> = Vec::with_capacity(batch.sets.len());
     for set in &batch.sets {

@@ -10,7 +10,7 @@ use stentor_engine::{CHECKED, Collection, LOG, LogId, QUIET, Write};
 const ROOM_CONFIG: (Collection, &str) = (Collection("room"), "config");
 
 /// The rows of one owner, after its writes.
-pub(crate) trait Source {
+pub trait Source {
     /// True if the collection has a record.
     fn has_records(&self, collection: Collection) -> Result<bool, Fault>;
 
@@ -21,22 +21,22 @@ pub(crate) trait Source {
     fn first_entry(&self, from: LogId) -> Result<Option<LogId>, Fault>;
 }
 
-/// See the module.
+/// The facts about an owner from which its marks follow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Facts {
-    /// One flag for each of [`Having::ALL`].
-    pub(crate) having: [bool; 4],
+pub struct Facts {
+    /// One flag for each kind of [`Having`].
+    pub having: [bool; 4],
     /// `None` without an account.
-    pub(crate) skeleton: Option<Skeleton>,
+    pub skeleton: Option<Skeleton>,
     /// No entry before this one is left to check. `None` if there is none at all.
-    pub(crate) oldest: Option<LogId>,
+    pub oldest: Option<LogId>,
     /// The days for which a room keeps its messages, or zero.
-    pub(crate) days: u32,
+    pub days: u32,
 }
 
 /// The rows that have changed, as far as facts depend on them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Changed {
+pub struct Changed {
     has_account: bool,
     /// One flag for each of [`Having::ALL`]. That of [`Having::Sending`] stands for the record [`QUIET`].
     having: [bool; 4],
@@ -50,7 +50,7 @@ pub(crate) struct Changed {
 
 impl Changed {
     /// Any row may have changed.
-    pub(crate) const ALL: Self = Self {
+    pub const ALL: Self = Self {
         has_account: true,
         having: [true; 4],
         has_config: true,
@@ -60,7 +60,7 @@ impl Changed {
     };
 
     /// The changes of an owner's writes.
-    pub(crate) fn by<'a>(writes: impl Iterator<Item = &'a Write>) -> Self {
+    pub fn by<'a>(writes: impl Iterator<Item = &'a Write>) -> Self {
         let mut changed = Self::default();
         for write in writes {
             match write {
@@ -77,7 +77,7 @@ impl Changed {
     }
 
     /// Adds a restored row.
-    pub(crate) fn restored(&mut self, row: &Row) {
+    pub fn restored(&mut self, row: &Row) {
         match row {
             Row::Record { collection, key, .. } => self.record(collection, key),
             Row::Entry { .. } => self.has_older = true,
@@ -98,19 +98,17 @@ impl Changed {
     }
 
     /// True if no fact depends on the changed rows.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
 impl Facts {
     /// The facts after a change. An ordinary message of an account reads no row here.
-    pub(crate) fn after(
-        mut self,
-        owner: &Owner,
-        changed: &Changed,
-        rows: &impl Source,
-    ) -> Result<Self, Fault> {
+    ///
+    /// # Errors
+    /// A row could not be read.
+    pub fn after(mut self, owner: &Owner, changed: &Changed, rows: &impl Source) -> Result<Self, Fault> {
         if changed.has_account {
             self.skeleton = rows.has_records(ACCOUNT)?.then(|| skeleton::digest(&owner.address));
         }
@@ -145,7 +143,7 @@ impl Facts {
     }
 
     /// The marks of an owner with these facts.
-    pub(crate) fn marks(&self, owner: &Owner) -> Vec<Mark> {
+    pub fn marks(&self, owner: &Owner) -> Vec<Mark> {
         let (domain, slot) = (domain_place(split(&owner.address).1), slot_place(owner.slot()));
         let mut marks = Vec::new();
         let mut add = |kind, place: &[u8]| marks.push(Mark::new(kind, place, owner.clone()));

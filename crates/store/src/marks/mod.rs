@@ -16,8 +16,8 @@
 //! | `e` | domain, NUL, day of the entry | a log entry that is not [checked](stentor_engine::CHECKED); only users and rooms |
 //! | `x` | the entry's day plus the room's days | the same, and `archive_days` in the record `config` of `room` |
 //!
-//! Numbers are big-endian: a slot has two bytes, and a day four. `facts.rs` has these rules for the engines in this
-//! process, and `postgres/sql/0006.sql` for PostgreSQL.
+//! Numbers are big-endian: a slot has two bytes, and a day four. `facts.rs` has these rules, and
+//! `postgres/sql/0006.sql` has them again for PostgreSQL.
 //!
 //! One exception keeps ordinary messages cheap: removing a log entry of an account changes no mark. So `s` and `e` may
 //! be outdated for an account, until it writes one of those two records. They are never missing or too late.
@@ -113,8 +113,14 @@ impl Mark {
         Self { prefix: [&[kind], place].concat(), owner }
     }
 
-    /// The bytes by which marks are ordered.
-    pub(crate) fn key(&self) -> Vec<u8> {
+    /// The mark of this owner with this [key](Mark::key). `None` if the key is another owner's.
+    pub fn from_key(key: &[u8], owner: Owner) -> Option<Self> {
+        let prefix = key.strip_suffix(owner.address.as_bytes())?.strip_suffix(&[owner.kind])?;
+        Some(Self { prefix: prefix.into(), owner })
+    }
+
+    /// The bytes by which marks are ordered. The first one is the letter of the kind.
+    pub fn key(&self) -> Vec<u8> {
         [&self.prefix, &[self.owner.kind][..], self.owner.address.as_bytes()].concat()
     }
 }
@@ -129,7 +135,7 @@ impl List {
     }
 
     /// The ranges of [keys](Mark::key) that the list has after a key, in order. Neither end belongs to a range.
-    pub(crate) fn ranges(&self, after: Option<&[u8]>) -> Vec<(Vec<u8>, Vec<u8>)> {
+    pub fn ranges(&self, after: Option<&[u8]>) -> Vec<(Vec<u8>, Vec<u8>)> {
         let one = |place: Vec<u8>| vec![(place.clone(), place)];
         let days = |prefix: &[u8], end: u32| {
             let range = |last| (day_place(prefix, 0), day_place(prefix, last));

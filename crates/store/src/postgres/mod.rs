@@ -3,8 +3,7 @@
 //!
 //! - `sql/`: the tables, and the statement that commits a batch. A batch is one statement and one round trip.
 //!   `docs/decisions/0012-postgresql.md` explains why this is safe.
-//! - `statement.rs`: the parts of that statement that a batch needs. `fold.rs`, `rows.rs`: turn a batch into
-//!   parameters.
+//! - `statement.rs`: the parts of that statement that a batch needs. `rows.rs`: turns a batch into parameters.
 //! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`, `sweeper.rs`: the backend. `register.rs`: leases and the
 //!   routing table.
 //! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
@@ -19,7 +18,6 @@ mod config;
 mod connections;
 mod dial;
 mod export;
-mod fold;
 mod lane;
 mod marks;
 mod migrate;

@@ -1,9 +1,10 @@
 //! A batch as the parameters of its statement. The rows of each part are columns.
 
-use super::fold::{Change, Folded, Version};
 use super::names;
 use super::statement::Shape;
 use crate::backend::by_owner;
+use crate::fold::{Change, Folded, Version};
+use crate::limits::LOG_ID_MAX;
 use crate::marks::{ACCOUNT, skeleton};
 use bytes::BytesMut;
 use std::borrow::Cow;
@@ -118,12 +119,25 @@ pub(super) fn number(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(-1)
 }
 
+const _: () = assert!(
+    LOG_ID_MAX < i64::MAX as u64,
+    "ids are stored as numbers with a sign, below that which stands for none"
+);
+
+/// Refuses writes whose names do not fit into an index.
+fn fitting(folded: Folded<'_>) -> Result<Folded<'_>, CommitError> {
+    if folded.records.keys().any(|(collection, _)| collection.len() > names::COLLECTION_BYTES_MAX) {
+        return Err(CommitError::Store("the name of a collection is too long".to_owned()));
+    }
+    Ok(folded)
+}
+
 impl<'a> Rows<'a> {
     pub(super) fn of(batch: &'a Batch) -> Self {
         let epochs = epochs(&batch.sets);
         let mut rows = Self::default();
         for (ix, (owner, sets)) in (0..).zip(by_owner(batch)) {
-            let (folded, error) = match Folded::of(owner, sets.into_iter().flatten()) {
+            let (folded, error) = match Folded::of(owner, sets.into_iter().flatten()).and_then(fitting) {
                 Ok(folded) => (folded, None),
                 // Then the statement only checks the owner's slot.
                 Err(error) => (Folded::default(), Some(error)),

@@ -1,55 +1,60 @@
-//! Combines the writes of a batch for one owner into one change for each row, because a statement can change a row
-//! only once. Effects of one write on another are computed here. Expected versions become versions that must be
-//! stored before the batch.
+//! Combines the writes of a batch for one owner into one change for each row, because a database changes all rows of
+//! a kind together. Effects of one write on another are computed here. Expected versions become versions that must
+//! be stored before the batch.
 
 use crate::backend;
-use crate::limits::LOG_ID_MAX;
-use crate::postgres::names::COLLECTION_BYTES_MAX;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use stentor_engine::{Append, Collection, CommitError, Expect, Key, LogId, Write};
 
 /// The combined writes of an owner.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Folded<'a> {
+pub struct Folded<'a> {
     /// The records by collection and name.
-    pub(super) records: BTreeMap<(&'a str, &'a str), Cell<'a>>,
+    pub records: BTreeMap<(&'a str, &'a str), Cell<'a>>,
     /// True if all stored rows are removed first.
-    pub(super) is_erased: bool,
+    pub is_erased: bool,
     /// The first appended id. The last id of the stored log must be lower.
-    pub(super) first: Option<LogId>,
+    pub first: Option<LogId>,
     /// The last appended id, or zero.
-    pub(super) tail: LogId,
+    pub tail: LogId,
     /// The appended entries, each with the contact by which it can be found. `None` for one that the batch removes
     /// again.
-    pub(super) entries: BTreeMap<LogId, Option<(&'a Bytes, Option<&'a str>)>>,
+    pub entries: BTreeMap<LogId, Option<(&'a Bytes, Option<&'a str>)>>,
     /// The next values of stored entries. `None` removes an entry.
-    pub(super) amended: BTreeMap<LogId, Option<&'a Bytes>>,
+    pub amended: BTreeMap<LogId, Option<&'a Bytes>>,
     /// The first and the last id of ranges whose stored entries are removed. None of them is in `amended`.
-    pub(super) trimmed: Vec<(LogId, LogId)>,
+    pub trimmed: Vec<(LogId, LogId)>,
 }
 
 /// A record.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Cell<'a> {
+pub struct Cell<'a> {
     /// The version that must be stored, or zero for no record. `None` if any is allowed.
-    pub(super) expected: Option<u64>,
-    pub(super) version: Version,
-    pub(super) change: Change<'a>,
+    pub expected: Option<u64>,
+    /// Its version afterwards.
+    pub version: Version,
+    /// What becomes of it.
+    pub change: Change<'a>,
 }
 
+/// The version of a record after a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Version {
+pub enum Version {
     /// The stored version plus this number. A missing record counts as zero.
     Added(u64),
     /// This version, whatever is stored. Zero if the record does not exist.
     Known(u64),
 }
 
+/// The change of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Change<'a> {
+pub enum Change<'a> {
+    /// The record was written before an erasure. Only its expected version counts.
     None,
+    /// The record gets this value.
     Put(&'a Bytes),
+    /// The record is removed.
     Delete,
 }
 
@@ -58,17 +63,17 @@ impl<'a> Folded<'a> {
     ///
     /// # Errors
     /// The writes conflict with each other, or no engine accepts one of them.
-    pub(super) fn of(owner: &Key, writes: impl Iterator<Item = &'a Write>) -> Result<Self, CommitError> {
+    pub fn of(owner: &Key, writes: impl Iterator<Item = &'a Write>) -> Result<Self, CommitError> {
         let mut folded = Self::default();
         for write in writes {
-            check(owner, write)?;
+            backend::check(owner, write)?;
             folded.add(write)?;
         }
         Ok(folded)
     }
 
     /// True if the owner has any rows afterwards, as far as the batch shows.
-    pub(super) fn is_kept(&self) -> bool {
+    pub fn is_kept(&self) -> bool {
         self.tail > LogId(0) || self.records.values().any(|cell| matches!(cell.change, Change::Put(_)))
     }
 
@@ -165,23 +170,6 @@ impl Cell<'_> {
         if is_so { Ok(()) } else { Err(CommitError::Conflict) }
     }
 }
-
-fn check(owner: &Key, write: &Write) -> Result<(), CommitError> {
-    backend::check(owner, write)?;
-    let collection = match write {
-        Write::Put { collection, .. } | Write::Delete { collection, .. } => collection.0,
-        Write::Append(_) | Write::Amend { .. } | Write::Trim { .. } | Write::Erase => "",
-    };
-    if collection.len() > COLLECTION_BYTES_MAX {
-        return Err(CommitError::Store("the name of a collection is too long".to_owned()));
-    }
-    Ok(())
-}
-
-const _: () = assert!(
-    LOG_ID_MAX < i64::MAX as u64,
-    "ids are stored as numbers with a sign, below that which stands for none"
-);
 
 #[cfg(test)]
 mod tests {
