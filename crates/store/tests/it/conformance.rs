@@ -1,7 +1,9 @@
 //! Behaviour that all storage engines must share. Each case starts with an empty store.
 
+use crate::databases::Database;
 use crate::engines::*;
 use crate::log;
+use crate::mongo;
 use crate::owners;
 use crate::postgres::Server;
 use bytes::Bytes;
@@ -43,18 +45,24 @@ fn suite() {
 
 #[test]
 fn on_postgres() {
-    Server::shared().into_iter().for_each(on);
+    Server::shared().into_iter().for_each(|server| on(|| Database::postgres(server)));
 }
 
 #[test]
 fn through_a_connection_pool() {
-    Server::pool().iter().for_each(on);
+    Server::pool().iter().for_each(|server| on(|| Database::postgres(server)));
 }
 
-fn on(server: &Server) {
+#[test]
+fn on_mongodb() {
+    mongo::Server::shared().into_iter().for_each(|server| on(|| Database::mongodb(server)));
+}
+
+fn on(empty: impl Fn() -> Database) {
     for (case, run) in CASES {
-        println!("postgres: {case}");
-        run(&mut Bench::postgres(server));
+        let mut bench = Bench::on(empty());
+        println!("{}: {case}", bench.name);
+        run(&mut bench);
     }
 }
 

@@ -1,12 +1,12 @@
 //! The engines under test, and short functions for writes, queries and expected rows.
 
+use crate::databases::{Database, Handle};
 use crate::postgres::Server;
 use bytes::Bytes;
 use stentor_engine::{
     Append, Batch, Collection, CommitError, Epoch, Expect, Key, LOG, LogId, LogRow, OPEN, OpenRuns, Query,
     Record, Rows, Write, WriteSet,
 };
-use stentor_store::postgres::Postgres;
 use stentor_store::{Backend, Config, Engine, MemoryBackend, open_backend};
 use stentor_xmpp::BareJid;
 use tempfile::TempDir;
@@ -22,7 +22,7 @@ pub(crate) struct Bench {
 enum Stored {
     Memory(MemoryBackend),
     Files(Config, #[expect(dead_code, reason = "it goes with this")] TempDir),
-    Postgres(Box<Postgres>),
+    Database(Handle, #[expect(dead_code, reason = "it goes with this")] Box<Database>),
 }
 
 impl Bench {
@@ -44,7 +44,11 @@ impl Bench {
 
     /// Opens PostgreSQL with its own tables.
     pub(crate) fn postgres(server: &Server) -> Self {
-        Self::of("postgres", Stored::Postgres(Box::new(Postgres::open(&server.config()).unwrap())))
+        Self::on(Database::postgres(server))
+    }
+
+    pub(crate) fn on(database: Database) -> Self {
+        Self::of(database.name(), Stored::Database(database.open(), Box::new(database)))
     }
 
     fn of(name: &'static str, stored: Stored) -> Self {
@@ -60,7 +64,7 @@ impl Bench {
             Stored::Files(config, _) => {
                 open_backend(config).unwrap_or_else(|error| panic!("{}: {error}", self.name))
             }
-            Stored::Postgres(postgres) => postgres.alone().unwrap(),
+            Stored::Database(handle, _) => handle.alone().unwrap(),
         });
     }
 

@@ -1,5 +1,6 @@
 //! An erased log disappears at once, and its entries are deleted in portions.
 
+use crate::databases::Database;
 use crate::engines::*;
 use crate::members::{self, entry, romeo};
 use crate::owners::everywhere;
@@ -17,7 +18,7 @@ const NURSE: Option<&str> = Some("nurse@example.org");
 /// The engines that have a sweeper.
 fn benches() -> Vec<Bench> {
     let embedded = [Engine::Fjall, Engine::Sled].map(Bench::new);
-    embedded.into_iter().chain(Server::shared().map(Bench::postgres)).collect()
+    embedded.into_iter().chain(Database::all().map(Bench::on)).collect()
 }
 
 fn entries(ids: impl Iterator<Item = u64>) -> Vec<Write> {

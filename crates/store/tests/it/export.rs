@@ -1,5 +1,6 @@
 //! An export can be imported into any engine. A damaged export is refused as a whole.
 
+use crate::databases::Database;
 use crate::engines::*;
 use bytes::Bytes;
 use stentor_engine::{Append, Expect, LogId, Write};
@@ -68,7 +69,30 @@ fn export_format_never_changes() {
 }
 
 #[test]
-fn export_moves_between_all_engines() {
+fn export_moves_between_any_two_engines() {
+    let empty = || Bench::all().into_iter().chain(Database::all().map(Bench::on));
+    for mut from in empty() {
+        full(from.backend());
+        let text = text_of(from.backend());
+        for mut to in empty() {
+            let what = format!("{} to {}", from.name, to.name);
+            assert_eq!(
+                restore(to.backend(), text.as_bytes()).unwrap(),
+                Imported { rows: 8, secret: Some(SECRET) }
+            );
+            to.reopen();
+            assert_eq!(sorted(&text_of(to.backend())), sorted(&text), "{what}");
+            crate::owners::assert_marks_follow_rows(&what, &*to.backend().reader());
+            assert!(matches!(restore(to.backend(), text.as_bytes()), Err(ImportError::HasRows)), "{what}");
+            let romeo = user("romeo@example.org");
+            assert_eq!(to.commit(vec![set(&romeo, vec![append(9, "used")])]).len(), 1, "{what}");
+            to.write(&romeo, vec![append(10, "next"), put(ROSTER, "a", "next", Expect::Version(2))]);
+        }
+    }
+}
+
+#[test]
+fn import_creates_a_folder_of_any_engine() {
     for from in [Engine::Memory, Engine::Fjall, Engine::Sled] {
         let mut bench = Bench::new(from);
         full(bench.backend());

@@ -2,87 +2,26 @@
 //! lost, and none is applied twice. A repeated entry would be refused, because its id is not greater than the last
 //! one.
 
+use crate::databases::Database;
 use crate::engines::{ROSTER, append, is_record, put, record, set, user};
 use crate::members::{Bench, Lane, entry, romeo, slot};
 use crate::postgres::{Server, Sql, until};
+use crate::proxy::{Fault, Proxy};
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use stentor_engine::{
-    CommitError, Epoch, Expect, LogId, Query, RegisterReply, RegisterRequest, Rows, Slot, TableChange,
+    CommitError, Epoch, Expect, Key, LogId, Query, RegisterReply, RegisterRequest, Rows, Slot, TableChange,
 };
 use stentor_store::postgres::{Postgres, PostgresConfig, PostgresError};
-use stentor_store::{LaneId, OwnedRow, Owner, Row, Shared};
+use stentor_store::{LaneId, OwnedRow, Owner, Row};
 
-/// A proxy that passes bytes on, and can cut a connection at a chosen moment.
-struct Proxy {
-    port: u16,
-    /// The moment of the next cut. 1: after the database's answer, before it is passed on. 2: in the middle of a
-    /// request.
-    cut: Arc<AtomicU32>,
-    connections: Arc<AtomicUsize>,
-    /// Number of requests from clients.
-    questions: Arc<AtomicUsize>,
-}
-
-const NOT: u32 = 0;
-const ANSWER: u32 = 1;
-const QUESTION: u32 = 2;
-
-impl Proxy {
-    fn before(address: &str) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let proxy =
-            Self { port, cut: Arc::default(), connections: Arc::default(), questions: Arc::default() };
-        let (address, cut, connections, questions) = (
-            address.to_owned(),
-            Arc::clone(&proxy.cut),
-            Arc::clone(&proxy.connections),
-            Arc::clone(&proxy.questions),
-        );
-        std::thread::spawn(move || {
-            for client in listener.incoming() {
-                let (client, server) = (client.unwrap(), TcpStream::connect(&address).unwrap());
-                connections.fetch_add(1, Ordering::Relaxed);
-                for (from, to, when) in [(&client, &server, QUESTION), (&server, &client, ANSWER)] {
-                    let (from, to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
-                    let (cut, questions) = (Arc::clone(&cut), Arc::clone(&questions));
-                    std::thread::spawn(move || {
-                        pass(from, to, when, &cut, || {
-                            questions.fetch_add(usize::from(when == QUESTION), Ordering::Relaxed);
-                        });
-                    });
-                }
-            }
-        });
-        proxy
-    }
-
-    fn config(&self, config: &PostgresConfig, address: &str) -> PostgresConfig {
-        let url = config.url.replace(address, &format!("127.0.0.1:{}", self.port));
-        PostgresConfig { url, ..config.clone() }
-    }
-}
-
-fn pass(mut from: TcpStream, mut to: TcpStream, when: u32, cut: &AtomicU32, count: impl Fn()) {
-    let mut bytes = vec![0; 65_536];
-    while let Ok(read @ 1..) = from.read(&mut bytes) {
-        count();
-        let is_cut = cut.compare_exchange(when, NOT, Ordering::Relaxed, Ordering::Relaxed).is_ok();
-        let passed = match (is_cut, when) {
-            (true, ANSWER) => 0,
-            (true, _) => read / 2,
-            (false, _) => read,
-        };
-        if to.write_all(&bytes[..passed]).is_err() || is_cut {
-            break;
-        }
-    }
-    let _ = from.shutdown(Shutdown::Both);
-    let _ = to.shutdown(Shutdown::Both);
+/// A configuration with new tables, behind a proxy.
+fn behind(proxy: &Proxy, server: &Server) -> PostgresConfig {
+    let config = server.config();
+    PostgresConfig { url: config.url.replace(server.address(), &proxy.address), ..config }
 }
 
 fn bench(config: &PostgresConfig) -> Bench {
@@ -90,49 +29,50 @@ fn bench(config: &PostgresConfig) -> Bench {
     Bench { name: "postgres", shared: Box::new(postgres.clone()), other: Box::new(postgres) }
 }
 
+/// Each request of a batch is cut in turn, and then each answer.
 #[test]
 fn batch_with_lost_answer_is_applied_once() {
-    let Some(server) = Server::shared() else { return };
-    let config = server.config();
-    let proxy = Proxy::before(server.address());
-    let mut bench = bench(&config);
-    let (member, direct) = bench.only_member();
-    let postgres = Postgres::open(&proxy.config(&config, server.address())).unwrap();
-    let backend = postgres.backend(LaneId { member, lane: 0 }).unwrap();
-    let mut lane = Lane { backend, number: 0 };
-    let juliet = user("juliet@example.org");
-    for (when, id) in [(NOT, 1), (ANSWER, 2), (QUESTION, 3), (ANSWER, 4), (QUESTION, 5)] {
-        let before = proxy.connections.load(Ordering::Relaxed);
-        proxy.cut.store(when, Ordering::Relaxed);
-        let version = if id == 1 { Expect::Absent } else { Expect::Version(id - 1) };
-        let refused = lane.commit(vec![
-            set(&romeo(), vec![append(id, "x"), put(ROSTER, "n", "v", version)]),
-            set(&juliet, vec![put(ROSTER, "n", "v", Expect::Version(9))]),
-        ]);
-        assert_eq!(refused, [(juliet.clone(), CommitError::Conflict)], "{when} {id}");
-        assert_eq!(proxy.cut.load(Ordering::Relaxed), NOT, "it was cut");
-        if when != NOT {
-            assert!(proxy.connections.load(Ordering::Relaxed) > before, "it came back");
+    for (database, is_member) in
+        [true, false].into_iter().flat_map(|is_member| Database::all().zip([is_member; 2]))
+    {
+        let proxy = Proxy::before(database.address());
+        let handle = database.open_at(&proxy.address);
+        let backend = match is_member {
+            true => handle
+                .shared()
+                .backend(LaneId { member: database.members().only_member().0, lane: 0 })
+                .unwrap(),
+            false => handle.alone().unwrap(),
+        };
+        let (mut lane, mut id) = (Lane { backend, number: 0 }, 0);
+        // The two are on one shard, so the requests come in the same order each time.
+        let is_near = |owner: &Key| owner.slot().number() / 2_048 == romeo().slot().number() / 2_048;
+        let refused_one = (0..).map(|n| user(&format!("u{n}@example.org"))).find(is_near).unwrap();
+        let mut commit = |what: &str| {
+            id += 1;
+            let refused = lane.commit(vec![
+                set(&romeo(), vec![append(id, "x"), put(ROSTER, "n", "v", Expect::Any)]),
+                set(&refused_one, vec![put(ROSTER, "n", "v", Expect::Version(9))]),
+            ]);
+            proxy.disarm();
+            assert_eq!(refused, [(refused_one.clone(), CommitError::Conflict)], "{what}");
+            let rows = lane.backend.reader().query(&romeo(), &[record(ROSTER, "n"), Query::Tail]);
+            assert_eq!(rows, [is_record("n", id, "v"), Rows::Tail(LogId(id))], "{what}");
+            assert_eq!(lane.backend.failure(), None, "{what}");
+        };
+        commit("the first");
+        let faults = [Fault::LoseAnswers(2), Fault::LoseAnswers(1), Fault::CutRequest];
+        for fault in faults.into_iter().take(if is_member { 3 } else { 1 }) {
+            for passing in 0.. {
+                proxy.arm(fault, passing);
+                commit(&format!("{}: {fault:?} after {passing} requests", database.name()));
+                if !proxy.has_struck() {
+                    assert!(passing > 0, "{}: {fault:?}", database.name());
+                    break;
+                }
+            }
         }
-        let rows = direct.backend.reader().query(&romeo(), &[record(ROSTER, "n")]);
-        assert_eq!(rows, [is_record("n", id, "v")], "{when} {id}");
-        assert_eq!(direct.tail(&romeo()), id);
     }
-    assert_eq!(lane.backend.failure(), None);
-}
-
-#[test]
-fn single_server_continues_after_a_lost_answer() {
-    let Some(server) = Server::shared() else { return };
-    let config = server.config();
-    let proxy = Proxy::before(server.address());
-    let postgres = Postgres::open(&proxy.config(&config, server.address())).unwrap();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
-    for id in 1..=6 {
-        proxy.cut.store([NOT, ANSWER, QUESTION][id as usize % 3], Ordering::Relaxed);
-        assert_eq!(lane.commit(vec![entry(&romeo(), 1, id)]), [], "{id}");
-    }
-    assert_eq!(lane.tail(&romeo()), 6);
 }
 
 #[test]
@@ -173,41 +113,42 @@ fn database_restart_loses_and_repeats_nothing() {
 /// owner. Everything that it acknowledged is there.
 #[test]
 fn batch_is_committed_before_a_move_or_refused() {
-    let Some(server) = Server::shared() else { return };
-    let mut bench = bench(&server.config());
-    let members = [bench.join("one"), bench.join("two")];
-    bench.give(members[0], Slot::all());
-    let mut lanes = members.map(|member| bench.lane(member));
-    let (mut tail, mut epoch) = (0, 1);
-    for round in 0..20 {
-        let next = members[(round + 1) % 2];
-        let lane = &mut lanes[round % 2];
-        let base = bench.table().version();
-        let moves = vec![(romeo().slot(), next), (slot(1), next)];
-        let change = RegisterRequest::Change(TableChange { base, moves, ..TableChange::default() });
-        let begun = AtomicUsize::new(0);
-        let (told, seen) = std::thread::scope(|scope| {
-            let writing = scope.spawn(|| {
-                for id in tail + 1.. {
-                    let refused = lane.commit(vec![entry(&romeo(), epoch, id)]);
-                    begun.fetch_add(1, Ordering::Relaxed);
-                    if !refused.is_empty() {
-                        assert_eq!(refused, [(romeo(), CommitError::Fenced)]);
-                        return id - 1;
+    for database in Database::all() {
+        let mut bench = database.members();
+        let members = [bench.join("one"), bench.join("two")];
+        bench.give(members[0], Slot::all());
+        let mut lanes = members.map(|member| bench.lane(member));
+        let (mut tail, mut epoch) = (0, 1);
+        for round in 0..20 {
+            let next = members[(round + 1) % 2];
+            let lane = &mut lanes[round % 2];
+            let base = bench.table().version();
+            let moves = vec![(romeo().slot(), next), (slot(1), next)];
+            let change = RegisterRequest::Change(TableChange { base, moves, ..TableChange::default() });
+            let begun = AtomicUsize::new(0);
+            let (told, seen) = std::thread::scope(|scope| {
+                let writing = scope.spawn(|| {
+                    for id in tail + 1.. {
+                        let refused = lane.commit(vec![entry(&romeo(), epoch, id)]);
+                        begun.fetch_add(1, Ordering::Relaxed);
+                        if !refused.is_empty() {
+                            assert_eq!(refused, [(romeo(), CommitError::Fenced)]);
+                            return id - 1;
+                        }
                     }
+                    unreachable!()
+                });
+                while begun.load(Ordering::Relaxed) < round {
+                    std::thread::yield_now();
                 }
-                unreachable!()
+                assert_eq!(bench.shared.ask(&change), RegisterReply::Changed { version: base + 1 });
+                let seen = bench.lane(next).tail(&romeo());
+                (writing.join().unwrap(), seen)
             });
-            while begun.load(Ordering::Relaxed) < round {
-                std::thread::yield_now();
-            }
-            assert_eq!(bench.shared.ask(&change), RegisterReply::Changed { version: base + 1 });
-            let seen = bench.lane(next).tail(&romeo());
-            (writing.join().unwrap(), seen)
-        });
-        assert_eq!(told, seen, "round {round}");
-        (tail, epoch) = (told, epoch + 1);
-        assert_eq!(bench.table().owner(romeo().slot()).epoch, Epoch(epoch));
+            assert_eq!(told, seen, "round {round}");
+            (tail, epoch) = (told, epoch + 1);
+            assert_eq!(bench.table().owner(romeo().slot()).epoch, Epoch(epoch));
+        }
     }
 }
 
@@ -247,22 +188,17 @@ fn batch_overtaken_by_a_move_is_refused() {
 
 #[test]
 fn single_server_excludes_others_and_members() {
-    let Some(server) = Server::shared() else { return };
-    let mut bench = bench(&server.config());
-    let config = PostgresConfig { schema: "alone and not".to_owned(), ..server.config() };
-    let postgres = Postgres::open(&config).unwrap();
-    bench.shared = Box::new(postgres.clone());
-    let mut first = Lane { backend: postgres.alone().unwrap(), number: 0 };
-    assert_eq!(first.commit(vec![entry(&romeo(), 1, 1)]), []);
-    let mut second = Lane { backend: postgres.clone().alone().unwrap(), number: 0 };
-    assert_eq!(first.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
-    assert!(first.backend.failure().is_some());
-    assert_eq!(second.commit(vec![entry(&romeo(), 1, 2)]), []);
-    bench.join("one");
-    assert_eq!(second.commit(vec![entry(&romeo(), 1, 3)]), [(romeo(), CommitError::Fenced)]);
-    match postgres.alone() {
-        Err(PostgresError::HasMembers(name)) => assert_eq!(name, "one"),
-        other => panic!("{:?}", other.map(|_| ())),
+    for database in Database::all() {
+        let alone = || database.open().alone().map(|backend| Lane { backend, number: 0 });
+        let mut first = alone().unwrap();
+        assert_eq!(first.commit(vec![entry(&romeo(), 1, 1)]), []);
+        let mut second = alone().unwrap();
+        assert_eq!(first.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
+        assert!(first.backend.failure().is_some());
+        assert_eq!(second.commit(vec![entry(&romeo(), 1, 2)]), []);
+        database.members().join("one");
+        assert_eq!(second.commit(vec![entry(&romeo(), 1, 3)]), [(romeo(), CommitError::Fenced)]);
+        assert!(alone().is_err_and(|refused| refused.contains("has the member one:")));
     }
 }
 
@@ -339,17 +275,17 @@ fn database_password_can_change_at_runtime() {
     let file = directory.path().join("password");
     std::fs::write(&file, "one\n").unwrap();
     let proxy = Proxy::before(server.address());
-    let url = format!("postgresql://changing@127.0.0.1:{}/postgres", proxy.port);
+    let url = format!("postgresql://changing@{}/postgres", proxy.address);
     let config = PostgresConfig { url, password_file: Some(file.clone()), ..server.config() };
     let postgres = Postgres::open(&config).unwrap();
     let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
     sql.run("ALTER ROLE changing PASSWORD 'two'");
     sql.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'changing'");
-    let before = proxy.connections.load(Ordering::Relaxed);
+    let before = proxy.connections();
     std::thread::scope(|scope| {
         let batch = scope.spawn(|| lane.commit(vec![entry(&romeo(), 1, 2)]));
-        until("it is refused", || proxy.connections.load(Ordering::Relaxed) > before + 1);
+        until("it is refused", || proxy.connections() > before + 1);
         std::fs::write(&file, "two\n").unwrap();
         assert_eq!(batch.join().unwrap(), []);
     });
@@ -363,22 +299,22 @@ fn database_password_can_change_at_runtime() {
 fn restore_and_export_need_few_requests() {
     let Some(server) = Server::shared() else { return };
     let proxy = Proxy::before(server.address());
-    let postgres = Postgres::open(&proxy.config(&server.config(), server.address())).unwrap();
+    let postgres = Postgres::open(&behind(&proxy, server)).unwrap();
     let mut backend = postgres.alone().unwrap();
     let row = |n: u64| OwnedRow {
         owner: Owner::from(&user(&format!("u{}@example.org", n % 100))),
         row: Row::Entry { id: LogId(n + 1), contact: None, value: "value".into() },
     };
-    let before = proxy.questions.load(Ordering::Relaxed);
+    let before = proxy.requests();
     backend.restore((0..1_000).map(row).collect()).unwrap();
-    let asked = proxy.questions.load(Ordering::Relaxed) - before;
+    let asked = proxy.requests() - before;
     assert!(asked < 50, "{asked}");
     assert_eq!(backend.reader().query(&user("u99@example.org"), &[Query::Tail]), [Rows::Tail(LogId(1_000))]);
 
     // The portion is written again, as after a lost answer.
     backend.restore((0..10_000).map(row).collect()).unwrap();
-    let before = proxy.questions.load(Ordering::Relaxed);
+    let before = proxy.requests();
     let exported = stentor_store::export(&*backend.reader(), None, &mut std::io::sink()).unwrap();
-    let asked = proxy.questions.load(Ordering::Relaxed) - before;
+    let asked = proxy.requests() - before;
     assert!(exported.rows == 10_100 && asked < 20, "{} rows in {asked} requests", exported.rows);
 }

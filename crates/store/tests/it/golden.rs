@@ -1,5 +1,6 @@
 //! The program can open the data of released versions. `golden/README.md` describes it.
 
+use crate::databases::Database;
 use crate::engines::{Bench, ROSTER, record, user};
 use crate::owners::{assert_marks_follow_rows, everywhere, listed};
 use crate::postgres::Server;
@@ -113,10 +114,10 @@ fn old_backup_can_be_restored() {
             assert_eq!(import(&config, backup.as_bytes()).unwrap().secret, None);
             check(release, "a backup", &*open_backend(&config).unwrap().reader());
         }
-        let Some(server) = Server::shared() else { continue };
-        let mut bench = Bench::postgres(server);
-        stentor_store::restore(bench.backend(), backup.as_bytes()).unwrap();
-        check(release, "a backup in PostgreSQL", &*bench.backend().reader());
+        for mut bench in Database::all().map(Bench::on) {
+            stentor_store::restore(bench.backend(), backup.as_bytes()).unwrap();
+            check(release, &format!("a backup in {}", bench.name), &*bench.backend().reader());
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! A server with several lanes.
 
+use crate::databases::Database;
 use crate::engines::*;
 use crate::members::{Lane, entry, romeo};
 use crate::postgres::{Server, Sql, until};
@@ -9,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use stentor_engine::limits::BATCH_SETS_MAX;
 use stentor_engine::{Batch, CommitError, Key, WriteSet};
-use stentor_store::postgres::{Postgres, PostgresConfig};
+use stentor_store::postgres::Postgres;
 use stentor_store::{
     Backend, Committed, Completion, Failure, Fault, MemoryBackend, OwnedRow, Reader, Refusal, Store,
 };
@@ -71,36 +72,38 @@ fn slow_batch_holds_up_only_its_slots() {
 /// An entry that overtook an earlier one would make the store refuse that one.
 #[test]
 fn owners_keep_their_order_across_lanes() {
-    let Some(server) = Server::shared() else { return };
-    let config = server.config();
-    let (store, heard) = open(Postgres::open(&config).unwrap().alone().unwrap());
-    let owners = users(700);
-    for ticket in 1..=6 {
-        owners.iter().for_each(|owner| write(&store, owner, ticket));
+    for database in Database::all() {
+        let (store, heard) = open(database.open().alone().unwrap());
+        let owners = users(700);
+        for ticket in 1..=6 {
+            owners.iter().for_each(|owner| write(&store, owner, ticket));
+        }
+        store.close();
+        let mut tickets = HashMap::new();
+        for Committed { owner, ticket, result, .. } in heard.try_iter() {
+            assert_eq!((tickets.insert(owner, ticket).unwrap_or(0) + 1, result), (ticket, Ok(())));
+        }
+        assert!(tickets.len() == 700 && tickets.values().all(|last| *last == 6));
+        let stored =
+            stentor_store::export(&*database.open().alone().unwrap().reader(), None, &mut std::io::sink());
+        assert_eq!(stored.unwrap().rows, 700 * (6 + 1), "six entries and a tail each");
     }
-    store.close();
-    let mut tickets = HashMap::new();
-    for Committed { owner, ticket, result, .. } in heard.try_iter() {
-        assert_eq!((tickets.insert(owner, ticket).unwrap_or(0) + 1, result), (ticket, Ok(())));
-    }
-    assert!(tickets.len() == 700 && tickets.values().all(|last| *last == 6));
-    let stored = Sql::new(&server.url).number(&format!("SELECT count(*) FROM \"{}\".log", config.schema));
-    assert_eq!(stored, 4_200);
 }
 
 #[test]
 fn new_server_fences_every_lane() {
-    let Some(server) = Server::shared() else { return };
-    let postgres = Postgres::open(&PostgresConfig { lanes: 3, ..server.config() }).unwrap();
-    let lane = |backend| Lane { backend, number: 0 };
-    let mut lanes: Vec<Lane> = postgres.alone().unwrap().further_lanes().into_iter().map(lane).collect();
-    assert_eq!(lanes.len(), 2);
-    assert_eq!(lanes[0].commit(vec![entry(&romeo(), 1, 1)]), []);
-    let mut heir = lane(postgres.alone().unwrap().further_lanes().remove(0));
-    for lane in &mut lanes {
-        assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
+    for database in Database::all() {
+        let handle = database.open();
+        let lane = |backend| Lane { backend, number: 0 };
+        let mut lanes: Vec<Lane> = handle.alone().unwrap().further_lanes().into_iter().map(lane).collect();
+        assert_eq!(lanes.len(), 3);
+        assert_eq!(lanes[0].commit(vec![entry(&romeo(), 1, 1)]), []);
+        let mut heir = lane(handle.alone().unwrap().further_lanes().remove(0));
+        for lane in &mut lanes {
+            assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
+        }
+        assert_eq!(heir.commit(vec![entry(&romeo(), 1, 2)]), []);
     }
-    assert_eq!(heir.commit(vec![entry(&romeo(), 1, 2)]), []);
 }
 
 /// Two lanes in memory. A batch reports its lane and size, and then waits for the gate of its lane.

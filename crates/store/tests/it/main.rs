@@ -7,12 +7,14 @@
 )]
 
 mod conformance;
+mod databases;
 mod directory;
 mod engines;
 mod erasure;
 mod export;
 mod faults;
 mod golden;
+mod hanging;
 mod kill;
 mod lanes;
 mod log;
@@ -20,11 +22,14 @@ mod marks_in_postgres;
 mod members;
 mod migrations;
 mod model;
+mod mongo;
 mod owners;
 mod postgres;
 mod power;
+mod proxy;
 mod readers;
 mod registers;
+mod shards;
 mod standby;
 mod sync;
 mod threads;

@@ -1,7 +1,9 @@
 //! After any sequence of batches, every engine has the same rows as the reference in memory. The rows are also the
 //! same after the engine is opened again.
 
+use crate::databases::Database;
 use crate::engines::*;
+use crate::mongo;
 use crate::owners::{everywhere, listed};
 use crate::postgres::Server;
 use proptest::collection::vec;
@@ -71,22 +73,30 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 #[test]
 fn fjall() {
-    compare(|| Bench::new(Engine::Fjall));
+    compare(CASES, || Bench::new(Engine::Fjall));
 }
 
 #[test]
 fn sled() {
-    compare(|| Bench::new(Engine::Sled));
+    compare(CASES, || Bench::new(Engine::Sled));
 }
 
 #[test]
 fn postgres() {
     let Some(server) = Server::shared() else { return };
-    compare(|| Bench::postgres(server));
+    compare(CASES, || Bench::postgres(server));
 }
 
-fn compare(new: impl Fn() -> Bench) {
-    let config = ProptestConfig { cases: CASES, failure_persistence: None, ..ProptestConfig::default() };
+/// Each query is a command of its own there, so the gate runs few cases.
+#[test]
+fn mongodb() {
+    let Some(server) = mongo::Server::shared() else { return };
+    let cases = if std::env::var_os("STENTOR_FULL").is_some() { CASES } else { 2 };
+    compare(cases, || Bench::on(Database::mongodb(server)));
+}
+
+fn compare(cases: u32, new: impl Fn() -> Bench) {
+    let config = ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
     TestRunner::new(config)
         .run(&steps(), |steps| {
             let (mut bench, mut model) = (new(), Memory::new());

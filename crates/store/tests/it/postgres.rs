@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
-use stentor_store::postgres::{Postgres, PostgresConfig};
+use stentor_store::postgres::PostgresConfig;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/postgres.sh");
 
@@ -181,15 +181,4 @@ fn stopped_test_database_leaves_no_files() {
     postgres.end();
     assert!(TcpStream::connect(postgres.address()).is_err());
     assert!(!Path::new(&postgres.directory).exists());
-}
-
-#[test]
-fn first_stored_secret_is_kept() {
-    let Some(postgres) = Server::shared() else { return };
-    let config = postgres.config();
-    for offered in 1..4 {
-        let store = Postgres::open(&config).unwrap();
-        assert_eq!(store.secret([offered; 32]).unwrap(), [1; 32]);
-        assert_eq!(store.clone().secret([9; 32]).unwrap(), [1; 32]);
-    }
 }

@@ -1,5 +1,6 @@
 //! Readers that ask many questions together, and several at a time.
 
+use crate::databases::Database;
 use crate::engines::*;
 use crate::postgres::{Server, Sql, until};
 use std::sync::mpsc::{Receiver, channel};
@@ -62,17 +63,46 @@ fn many_owners_are_read_by_one_statement() {
 }
 
 #[test]
+fn owners_read_together_get_their_own_answers() {
+    let mut memory = Bench::new(Engine::Memory);
+    let asked = filled(&mut memory, 40);
+    for mut bench in Database::all().map(Bench::on) {
+        filled(&mut bench, 40);
+        assert_eq!(together(&mut bench, &asked).0, together(&mut memory, &asked).0, "{}", bench.name);
+    }
+}
+
+/// Each commit changes a record, the log and its tail.
+#[test]
+fn queries_of_a_question_see_one_state() {
+    for mut bench in Database::all().map(Bench::on) {
+        let (romeo, reader, name) = (user("romeo@example.org"), bench.backend().reader(), bench.name);
+        let mut write = |id| bench.write(&romeo, vec![append(id, "x"), put(ROSTER, "n", "x", Expect::Any)]);
+        write(1);
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| (2..40).for_each(write));
+            while !writer.is_finished() {
+                let rows = reader.query(&romeo, &[Query::Tail, record(ROSTER, "n"), before(None, 1)]);
+                let Rows::Tail(tail) = rows[0] else { panic!("{name}: {rows:?}") };
+                assert_eq!(rows[1..], [is_record("n", tail.0, "x"), is_log(&[(tail.0, "x")])], "{name}");
+            }
+        });
+    }
+}
+
+#[test]
 fn damaged_owner_does_not_fail_the_others() {
-    let Some(server) = Server::shared() else { return };
-    let mut bench = Bench::postgres(server);
-    let mut asked = filled(&mut bench, 12);
-    let (expected, _) = together(&mut bench, &asked);
-    let damaged = user("damaged@example.org");
-    bench.write(&damaged, vec![put(LOG, OPEN, "no JSON", Expect::Any)]);
-    asked.insert(5, (damaged, vec![Query::LogOpen { limit: 9 }]));
-    let (mut answers, _) = together(&mut bench, &asked);
-    assert!(matches!(answers.remove(5)[..], [Rows::Failed(_)]));
-    assert_eq!(answers, expected);
+    for database in Database::all() {
+        let mut bench = Bench::on(database);
+        let mut asked = filled(&mut bench, 12);
+        let (expected, _) = together(&mut bench, &asked);
+        let damaged = user("damaged@example.org");
+        bench.write(&damaged, vec![put(LOG, OPEN, "no JSON", Expect::Any)]);
+        asked.insert(5, (damaged, vec![Query::LogOpen { limit: 9 }]));
+        let (mut answers, _) = together(&mut bench, &asked);
+        assert!(matches!(answers.remove(5)[..], [Rows::Failed(_)]));
+        assert_eq!(answers, expected);
+    }
 }
 
 /// A store with these readers, whose reads of logs wait until the returned connection commits.

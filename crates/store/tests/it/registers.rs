@@ -1,15 +1,16 @@
 //! Behaviour of every store that members can share: leases, the table, and permission to write. Each case starts with
 //! an empty store.
 
+use crate::databases::Database;
 use crate::engines::{ROSTER, is_record, put, record, set, user};
 use crate::members::*;
+use crate::mongo;
 use crate::postgres::Server;
 use stentor_engine::{
     Batch, CommitError, Epoch, Expect, Key, Member, MemberId, Owner, RegisterReply, RegisterRequest, Slot,
     Table, TableChange, WriteSet,
 };
 use stentor_store::MemoryBackend;
-use stentor_store::postgres::Postgres;
 
 const CASES: &[(&str, fn(&mut Bench))] = &[
     ("nothing is there at first", nothing),
@@ -48,7 +49,25 @@ fn suite() {
 
 #[test]
 fn on_postgres() {
-    Server::shared().into_iter().for_each(on);
+    Server::shared().into_iter().for_each(|server| on(|| Database::postgres(server)));
+}
+
+#[test]
+fn through_a_connection_pool() {
+    Server::pool().iter().for_each(|server| on(|| Database::postgres(server)));
+}
+
+#[test]
+fn on_mongodb() {
+    mongo::Server::shared().into_iter().for_each(|server| on(|| Database::mongodb(server)));
+}
+
+fn on(empty: impl Fn() -> Database) {
+    for (case, run) in CASES {
+        let database = empty();
+        println!("{}: {case}", database.name());
+        run(&mut database.members());
+    }
 }
 
 /// The last lane of a member is as safe as the first.
@@ -56,27 +75,11 @@ fn on_postgres() {
 fn in_another_lane() {
     LANE.set(stentor_store::limits::LANES_MAX - 1);
     suite();
-    let Some(server) = Server::shared() else { return };
     for run in [once, gaps, fencing, epochs] {
-        let postgres = Postgres::open(&server.config()).unwrap();
-        run(&mut Bench { name: "postgres", shared: Box::new(postgres.clone()), other: Box::new(postgres) });
+        Database::all().for_each(|database| run(&mut database.members()));
     }
     // Tests may share a thread.
     LANE.set(0);
-}
-
-#[test]
-fn through_a_connection_pool() {
-    Server::pool().iter().for_each(on);
-}
-
-fn on(server: &Server) {
-    for (case, run) in CASES {
-        println!("postgres: {case}");
-        let postgres = Postgres::open(&server.config()).unwrap();
-        let (shared, other) = (Box::new(postgres.clone()), Box::new(postgres));
-        run(&mut Bench { name: "postgres", shared, other });
-    }
 }
 
 fn nothing(bench: &mut Bench) {

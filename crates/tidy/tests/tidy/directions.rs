@@ -19,6 +19,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It reads files, whatever their content.
     ("files", &[]),
     ("store", &["engine", "files", "xmpp"]),
+    ("mongodb", &["engine", "store"]),
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
     ("net", &["auth", "engine", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
@@ -28,8 +29,8 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     (
         "server",
         &[
-            "auth", "cluster", "config", "engine", "entities", "files", "http", "net", "runtime", "store",
-            "stream", "upload", "xml", "xmpp",
+            "auth", "cluster", "config", "engine", "entities", "files", "http", "mongodb", "net", "runtime",
+            "store", "stream", "upload", "xml", "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.
@@ -41,7 +42,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that may be used in addition for tests.
-const TESTS_MAY_NEED: &[(&str, &str)] = &[("entities", "store")];
+const TESTS_MAY_NEED: &[(&str, &str)] = &[("entities", "store"), ("server", "server"), ("store", "mongodb")];
 
 /// Crates with no I/O, no clock and no randomness.
 const PURE: &[&str] = &["auth", "cluster", "engine", "entities", "sim", "stream", "upload", "xml", "xmpp"];
@@ -97,9 +98,10 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("actix-web", &["http"], &[]),
     ("bincode", &["cluster"], &[]),
     ("fjall", &["store"], &[]),
+    ("mongodb", &["mongodb"], &["store"]),
     ("quick-xml", &["xml"], &["xmpp"]),
     ("sled", &["store"], &[]),
-    ("tokio", &["cluster-tests", "http", "load", "net", "runtime", "server", "store"], &[]),
+    ("tokio", &["cluster-tests", "http", "load", "mongodb", "net", "runtime", "server", "store"], &[]),
     ("tokio-postgres", &["store"], &[]),
 ];
 

@@ -1,0 +1,83 @@
+//! The settings for the connection to the database, and why it cannot be opened.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The settings for the connection to the database. Its `Debug` does not show the password.
+#[derive(Clone)]
+pub struct MongoConfig {
+    /// `mongodb://USER@HOST:PORT,HOST:PORT/DATABASE`. The hosts are routers, or the servers of one replica set.
+    pub url: String,
+    /// The readings of the user's password. The first one that the database accepts is used.
+    pub passwords: Vec<String>,
+    /// True to use TLS. The server's certificate and name are checked.
+    pub is_tls: bool,
+    /// The authorities that are trusted for the server's certificate, as PEM. Without it, those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// The number of lanes, up to [`LANES_MAX`](stentor_store::limits::LANES_MAX).
+    pub lanes: u16,
+    /// See [`Backend::gather_time`](stentor_store::Backend::gather_time).
+    pub gather_time: Duration,
+    /// How long a batch waits for a database that cannot be reached, before the store fails.
+    pub patience: Duration,
+    /// The number of [readers](stentor_store::Reading::readers). `None`: it follows from the number of cores.
+    pub readers: Option<usize>,
+}
+
+impl MongoConfig {
+    /// The default settings.
+    pub fn new(url: impl Into<String>) -> Self {
+        Self {
+            url: url.into(),
+            passwords: Vec::new(),
+            is_tls: true,
+            ca_file: None,
+            lanes: 4,
+            gather_time: Duration::from_millis(15),
+            patience: Duration::from_secs(120),
+            readers: None,
+        }
+    }
+
+    /// The hosts and the database, for messages.
+    pub(crate) fn place(&self) -> &str {
+        let rest = self.url.split_once("://").map_or(&*self.url, |(_, rest)| rest);
+        rest.rsplit_once('@').map_or(rest, |(_, place)| place)
+    }
+
+    pub(crate) fn failed(&self, reason: impl ToString) -> MongoError {
+        MongoError::Database { place: self.place().to_owned(), reason: reason.to_string() }
+    }
+}
+
+impl fmt::Debug for MongoConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MongoConfig").field("place", &self.place()).finish_non_exhaustive()
+    }
+}
+
+/// Why the store cannot be opened. No row was changed.
+#[derive(Debug, thiserror::Error)]
+pub enum MongoError {
+    /// The database refuses the connection, cannot be reached, or is not suitable.
+    #[error("the database at {place}: {reason}")]
+    Database {
+        /// Its hosts and its name.
+        place: String,
+        /// The reason.
+        reason: String,
+    },
+    /// A server without a cluster opens the store of a cluster.
+    #[error(
+        "the store belongs to a cluster that has the member {0}: start this server as a member of it, or drain its \
+         members first"
+    )]
+    HasMembers(String),
+    /// A member of a cluster opens the store of another.
+    #[error(
+        "the store belongs to the cluster {0:?}, which has members in it, be they running or not: name another \
+         database, or drain those members first"
+    )]
+    OtherCluster(String),
+}

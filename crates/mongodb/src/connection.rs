@@ -1,0 +1,278 @@
+//! The driver, on a thread of its own. Callers begin any number of calls, and then block until they are answered.
+//!
+//! The driver's futures must not be dropped halfway. So a call that takes too long runs on, and only its answer is
+//! given up.
+
+use crate::config::MongoConfig;
+use crate::limits::{
+    ANSWER_TIME_MAX, CONNECT_TIME_MAX, CONNECTIONS_MAX, HEARTBEAT_INTERVAL, KILL_TIME_MAX, WARNING_INTERVAL,
+};
+use crate::trouble::{Pause, Trouble};
+use futures_util::StreamExt;
+use mongodb::bson::{Document, RawDocumentBuf, Timestamp, doc};
+use mongodb::options::{ClientOptions, Tls, TlsOptions};
+use mongodb::{Client, ClientSession, Database};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+/// The connections to all routers or servers.
+pub(crate) struct Connection {
+    database: Database,
+    driver: Driver,
+    /// The database's time of the last commit or routing table that this server has seen.
+    newest: Mutex<Timestamp>,
+    is_open: AtomicBool,
+    warned: Mutex<Option<Instant>>,
+    /// Counts the commands of lanes and readers.
+    pub(crate) statements: Arc<AtomicU64>,
+}
+
+/// The thread of the driver. It ends when this is dropped.
+struct Driver {
+    runtime: Handle,
+    _end: oneshot::Sender<()>,
+}
+
+/// A call that is under way.
+#[must_use]
+pub(crate) struct Call<T> {
+    answer: Receiver<Result<T, Trouble>>,
+    deadline: Instant,
+}
+
+/// The state that a read sees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Level {
+    /// All acknowledged writes, document by document. A primary that was replaced without noticing cannot answer with
+    /// less than this server has seen.
+    Committed,
+    /// The state at this time.
+    Snapshot(Timestamp),
+    /// The present state of one document, as a majority confirms now. This costs a write.
+    Confirmed,
+}
+
+/// The answer to a read.
+pub(crate) struct Found {
+    pub(crate) documents: Vec<RawDocumentBuf>,
+    /// A time of the database at which all that the read could see was there.
+    pub(crate) time: Timestamp,
+}
+
+/// The write concern of every write: it is in the journal of a majority.
+pub(crate) fn durable() -> Document {
+    doc! { "w": "majority", "j": true }
+}
+
+/// A time as `maxTimeMS`.
+pub(crate) fn milliseconds(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// The locked values are always consistent, so a panic in another thread does no harm.
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Connection {
+    /// Connects and logs in. Waits for an unreachable database as long as [`MongoConfig::patience`].
+    pub(crate) fn open(config: &MongoConfig) -> Result<Self, Trouble> {
+        let mut passwords = config.passwords.iter().cloned();
+        let mut opened = Self::open_with(config, passwords.next());
+        while let (Err(Trouble::Denied(_)), Some(password)) = (&opened, passwords.next()) {
+            opened = Self::open_with(config, Some(password));
+        }
+        opened
+    }
+
+    fn open_with(config: &MongoConfig, password: Option<String>) -> Result<Self, Trouble> {
+        let driver = Driver::start().map_err(|error| Trouble::Final(error.to_string()))?;
+        let database = driver.spawn(ANSWER_TIME_MAX, database(config.clone(), password)).wait()?;
+        let connection = Self {
+            database,
+            driver,
+            newest: Mutex::new(Timestamp { time: 0, increment: 1 }),
+            is_open: AtomicBool::new(false),
+            warned: Mutex::new(None),
+            statements: Arc::default(),
+        };
+        Pause::new(&connection, config.patience)
+            .repeat(|| connection.admin(doc! { "ping": 1 }, ANSWER_TIME_MAX).wait())?;
+        Ok(connection)
+    }
+
+    /// From now on, a refused login is tried again.
+    pub(crate) fn set_open(&self) {
+        self.is_open.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_open.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn database(&self) -> &Database {
+        &self.database
+    }
+
+    /// Logs that a call is repeated. All lanes and readers together do so only now and then.
+    pub(crate) fn warn(&self, trouble: &Trouble) {
+        let mut warned = locked(&self.warned);
+        if warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
+            *warned = Some(Instant::now());
+            tracing::warn!(reason = %trouble, "the database failed to answer; trying again");
+        }
+    }
+
+    /// Later reads of this server see everything up to this time.
+    pub(crate) fn saw(&self, time: Option<Timestamp>) {
+        let mut newest = locked(&self.newest);
+        *newest = time.map_or(*newest, |time| time.max(*newest));
+    }
+
+    pub(crate) fn count(&self, commands: usize) {
+        self.statements.fetch_add(commands as u64, Ordering::Relaxed);
+    }
+
+    /// Begins work of the driver that may take so long.
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        time: Duration,
+        work: impl Future<Output = Result<T, Trouble>> + Send + 'static,
+    ) -> Call<T> {
+        self.driver.spawn(time, work)
+    }
+
+    /// Sends a command that writes to the store's database.
+    pub(crate) fn write(&self, mut command: Document, time: Duration) -> Call<Document> {
+        command.insert("writeConcern", durable());
+        self.command(self.database.clone(), command, time)
+    }
+
+    /// Sends a command to the database `admin`.
+    pub(crate) fn admin(&self, command: Document, time: Duration) -> Call<Document> {
+        self.command(self.database.client().database("admin"), command, time)
+    }
+
+    fn command(&self, database: Database, mut command: Document, time: Duration) -> Call<Document> {
+        command.insert("maxTimeMS", milliseconds(time));
+        self.spawn(time, async move { Trouble::check(database.run_command(command).await?) })
+    }
+
+    /// Sends a `find` to the store's database, and reads all its documents.
+    pub(crate) fn find(&self, mut command: Document, level: Level, time: Duration) -> Call<Found> {
+        let concern = match level {
+            Level::Committed => doc! { "level": "majority", "afterClusterTime": *locked(&self.newest) },
+            Level::Snapshot(at) => doc! { "level": "snapshot", "atClusterTime": at },
+            Level::Confirmed => doc! { "level": "linearizable" },
+        };
+        command.insert("readConcern", concern);
+        self.find_in(self.database.clone(), command, time)
+    }
+
+    /// The documents of a collection in which MongoDB describes its shards.
+    pub(crate) fn describe(
+        &self,
+        collection: &str,
+        filter: Document,
+        time: Duration,
+    ) -> Result<Vec<RawDocumentBuf>, Trouble> {
+        let command = doc! { "find": collection, "filter": filter };
+        Ok(self.find_in(self.database.client().database("config"), command, time).wait()?.documents)
+    }
+
+    fn find_in(&self, database: Database, mut command: Document, time: Duration) -> Call<Found> {
+        command.insert("maxTimeMS", milliseconds(time));
+        self.spawn(time, async move {
+            let mut batches = database.run_cursor_command(command).batch().await?;
+            let mut found = Found { documents: Vec::new(), time: Timestamp { time: 0, increment: 0 } };
+            while let Some(batch) = batches.next().await.transpose()? {
+                found.time = found.time.max(batch.as_raw_document().get_timestamp("operationTime")?);
+                for document in batch.doc_slices()? {
+                    found.documents.extend(document?.as_document().map(ToOwned::to_owned));
+                }
+            }
+            Ok(found)
+        })
+    }
+
+    /// A session for transactions.
+    pub(crate) fn session(&self) -> Result<ClientSession, Trouble> {
+        let client = self.database.client().clone();
+        self.spawn(
+            ANSWER_TIME_MAX,
+            async move { Ok(client.start_session().causal_consistency(false).await?) },
+        )
+        .wait()
+    }
+
+    /// Ends the transactions of these sessions. They would keep their documents locked for a minute, even after their
+    /// client has died.
+    pub(crate) fn kill(&self, sessions: Vec<Document>) -> Call<Document> {
+        let admin = self.database.client().database("admin");
+        self.spawn(
+            KILL_TIME_MAX,
+            async move { Ok(admin.run_command(doc! { "killSessions": sessions }).await?) },
+        )
+    }
+}
+
+async fn database(config: MongoConfig, password: Option<String>) -> Result<Database, Trouble> {
+    let mut options = ClientOptions::parse(&*config.url).await?;
+    if let (Some(credential), Some(password)) = (&mut options.credential, password) {
+        credential.password = Some(password);
+    }
+    // Without a file, the driver would trust a list of its own.
+    let authorities = config.ca_file.or_else(|| openssl_probe::probe().cert_file);
+    options.tls = Some(match config.is_tls {
+        true => Tls::Enabled(TlsOptions::builder().ca_file_path(authorities).build()),
+        false => Tls::Disabled,
+    });
+    options.app_name = Some("stentor".to_owned());
+    options.connect_timeout = Some(CONNECT_TIME_MAX);
+    options.server_selection_timeout = Some(CONNECT_TIME_MAX);
+    options.heartbeat_freq = Some(HEARTBEAT_INTERVAL);
+    options.max_pool_size = Some(CONNECTIONS_MAX);
+    options.max_idle_time = Some(Duration::from_secs(300));
+    Client::with_options(options)?
+        .default_database()
+        .ok_or_else(|| Trouble::Final("the URL names no database".to_owned()))
+}
+
+impl Driver {
+    fn start() -> std::io::Result<Self> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let (handle, (end, ended)) = (runtime.handle().clone(), oneshot::channel());
+        std::thread::Builder::new().name("store-mongodb".to_owned()).spawn(move || {
+            let _ = runtime.block_on(ended);
+            runtime.shutdown_background();
+        })?;
+        Ok(Self { runtime: handle, _end: end })
+    }
+
+    fn spawn<T: Send + 'static>(
+        &self,
+        time: Duration,
+        work: impl Future<Output = Result<T, Trouble>> + Send + 'static,
+    ) -> Call<T> {
+        let (done, answer) = sync_channel(1);
+        self.runtime.spawn(async move { drop(done.send(work.await)) });
+        Call { answer, deadline: Instant::now() + time }
+    }
+}
+
+impl<T> Call<T> {
+    /// Blocks until the answer is there, or the time of the call is over.
+    pub(crate) fn wait(self) -> Result<T, Trouble> {
+        let answer = self.answer_within(self.deadline.saturating_duration_since(Instant::now()));
+        answer.unwrap_or_else(|| Err(Trouble::Passing("no answer came in time".to_owned())))
+    }
+
+    /// The answer, if it comes so soon.
+    pub(crate) fn answer_within(&self, time: Duration) -> Option<Result<T, Trouble>> {
+        self.answer.recv_timeout(time).ok()
+    }
+}

@@ -1,0 +1,71 @@
+//! Finds deployments that could lose acknowledged writes. Every write waits for the journal of a majority, whatever the
+//! database's defaults are. So the only question is where the copies of that majority are.
+
+use crate::config::{MongoConfig, MongoError};
+use crate::connection::Connection;
+use crate::limits::ANSWER_TIME_MAX;
+use crate::setup::Topology;
+use crate::trouble::Trouble;
+use mongodb::bson::doc;
+use std::collections::BTreeMap;
+
+/// A sentence for each shard that could lose acknowledged writes with one machine. Nothing is changed, and an
+/// unreachable database is not waited for.
+///
+/// # Errors
+/// The database cannot be reached, or is not suitable.
+pub fn risks(config: &MongoConfig) -> Result<Vec<String>, MongoError> {
+    let impatient = MongoConfig { patience: std::time::Duration::ZERO, ..config.clone() };
+    let sets = Connection::open(&impatient).and_then(|connection| replica_sets(&connection));
+    Ok(sets.map_err(|trouble| config.failed(trouble))?.iter().filter_map(|set| risk(set)).collect())
+}
+
+/// Each as `NAME/HOST:PORT,HOST:PORT`. Arbiters and hidden servers are not listed.
+fn replica_sets(connection: &Connection) -> Result<Vec<String>, Trouble> {
+    match Topology::of(connection)? {
+        Topology::Sharded => {
+            let shards = connection.describe("shards", doc! {}, ANSWER_TIME_MAX)?;
+            shards.iter().map(|shard| Ok(shard.get_str("host")?.to_owned())).collect()
+        }
+        Topology::ReplicaSet(hello) => {
+            let hosts =
+                ["hosts", "passives"].into_iter().filter_map(|list| hello.get_array(list).ok()).flatten();
+            let hosts: Vec<&str> = hosts.filter_map(|host| host.as_str()).collect();
+            Ok(vec![format!("{}/{}", hello.get_str("setName")?, hosts.join(","))])
+        }
+    }
+}
+
+fn risk(set: &str) -> Option<String> {
+    let (name, servers) = set.split_once('/')?;
+    let mut machines: BTreeMap<&str, usize> = BTreeMap::new();
+    for server in servers.split(',') {
+        *machines.entry(server.rsplit_once(':').map_or(server, |(machine, _)| machine)).or_default() += 1;
+    }
+    let total: usize = machines.values().sum();
+    let (machine, count) = machines.into_iter().find(|(_, count)| count * 2 > total)?;
+    Some(format!(
+        "the replica set {name} has {count} of its {total} servers with data on {machine}, so acknowledged messages are \
+         lost with that machine: give it three servers on three machines"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::risk;
+
+    #[test]
+    fn majority_on_one_machine_is_a_risk() {
+        for (set, expected) in [
+            ("a/one:1", Some("1 of its 1 servers with data on one,")),
+            ("a/one:1,one:2,two:1", Some("2 of its 3 servers with data on one,")),
+            ("a/[::1]:1,[::1]:2,[::1]:3", Some("3 of its 3 servers with data on [::1],")),
+            ("a/one:1,two:1", None),
+            ("a/one:1,two:1,three:1", None),
+        ] {
+            let found = risk(set);
+            assert_eq!(found.is_some(), expected.is_some(), "{set}");
+            assert!(found.zip(expected).is_none_or(|(found, expected)| found.contains(expected)), "{set}");
+        }
+    }
+}

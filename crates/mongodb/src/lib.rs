@@ -1,0 +1,39 @@
+//! The store in MongoDB, with shards or as one replica set. The members of a cluster share it, and a single server can
+//! use one too. `docs/decisions/0026-mongodb.md` explains the layout, and why it is safe.
+//!
+//! - `store.rs`: the handle. `config.rs`: its settings. `setup.rs`: creates the collections. `durability.rs`: finds
+//!   deployments that could lose acknowledged writes.
+//! - `layout.rs`: the keys and documents. `placement.rs`: which slots are on the same shard.
+//! - `lane.rs`: commits a batch in one part for each shard. `part.rs`: the transaction of a part. `plan.rs`: the
+//!   statements for an owner's writes. `heads.rs`: what lanes remember of owners.
+//! - `register.rs`: leases and the routing table. `cluster.rs`: their document. `fence.rs`: stops the previous owners
+//!   of slots.
+//! - `reader.rs`, `export.rs`, `sweeper.rs`: the reading side, and erasure. `lookups.rs`: reads for many owners at once.
+//! - `connection.rs`: the driver, behind calls that block. `trouble.rs`: the errors after which a retry makes sense.
+//!
+//! The contract tests of all engines are in the crate `store`.
+
+mod cluster;
+mod config;
+mod connection;
+mod durability;
+mod export;
+mod fence;
+mod heads;
+mod lane;
+mod layout;
+pub mod limits;
+mod lookups;
+mod part;
+mod placement;
+mod plan;
+mod reader;
+mod register;
+mod setup;
+mod store;
+mod sweeper;
+mod trouble;
+
+pub use config::{MongoConfig, MongoError};
+pub use durability::risks;
+pub use store::Mongo;

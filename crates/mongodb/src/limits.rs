@@ -1,0 +1,45 @@
+//! The limits of the store in MongoDB.
+
+use std::time::Duration;
+
+/// The size of a value in bytes. A document has at most 16 MiB, with its key.
+pub const VALUE_BYTES_MAX: usize = 15 * 1024 * 1024;
+/// The bytes of statements at which a command takes no further one. A command is a document too.
+pub(crate) const COMMAND_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Statements in one command. MongoDB takes 100,000.
+pub(crate) const COMMAND_STATEMENTS_MAX: usize = 10_000;
+/// Keys in one filter. The longest ones fill a quarter of a document.
+pub(crate) const FILTER_KEYS_MAX: usize = 256;
+/// Ranges in one filter. The database has a cursor for each.
+pub(crate) const FILTER_RANGES_MAX: usize = 64;
+/// Reads that one lane or reader has under way at the same time. Each takes a connection.
+pub(crate) const READS_TOGETHER_MAX: usize = 8;
+/// Connections to each router. Lanes and readers never take so many, so a lease never waits for one.
+pub(crate) const CONNECTIONS_MAX: u32 = 4_096;
+/// Documents that an export reads at once.
+pub(crate) const EXPORT_ROWS_MAX: i64 = 4_096;
+/// Owners whose heads a server remembers at least. It remembers up to twice as many, in about 50 MB.
+pub(crate) const HEADS_KEPT: usize = 100_000;
+
+/// The longest time for a command or a transaction.
+pub(crate) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+/// The longest time to create a collection, or to move an empty range of it.
+pub(crate) const SETUP_TIME_MAX: Duration = Duration::from_secs(60);
+/// The longest time for a request to the register. The member that asks has a lease of a few seconds.
+pub(crate) const REGISTER_TIME_MAX: Duration = Duration::from_secs(4);
+/// The longest time for one attempt to renew or read leases. A second one, by another router, is still in time.
+pub(crate) const LEASE_TIME_MAX: Duration = Duration::from_secs(2);
+/// The longest time to find a server, and to connect to it. A server that is silent for longer counts as lost.
+pub(crate) const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+/// How often the driver asks each server whether it is there.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a change of the routing table waits for a lane's transaction, before it ends that transaction.
+pub(crate) const FENCE_PATIENCE: Duration = Duration::from_millis(250);
+/// The longest wait for the end of a session. The router asks every node, also those that do not answer.
+pub(crate) const KILL_TIME_MAX: Duration = Duration::from_secs(1);
+/// How often a server reads which slots are on which shard, and how long it waits for that.
+pub(crate) const PLACEMENT_TIMES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(2));
+/// The first and the longest pause between attempts.
+pub(crate) const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+/// The time between two warnings about a database that does not answer.
+pub(crate) const WARNING_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,0 +1,114 @@
+//! Checks that a database is suitable, and creates the collections of a new store. Each step may be repeated, also by
+//! several members at the same time.
+
+use crate::cluster::{self, KEY, REGISTER};
+use crate::connection::{Connection, Level};
+use crate::layout::{BY_CONTACT, BY_MARK, FORMAT, ROWS, slot_start};
+use crate::limits::{ANSWER_TIME_MAX, SETUP_TIME_MAX};
+use crate::placement::{chunks, namespace};
+use crate::trouble::Trouble;
+use mongodb::bson::{Bson, Document, doc};
+use stentor_engine::Slot;
+
+/// The version of the protocol of MongoDB 8.0.
+const WIRE_VERSION_MIN: i32 = 25;
+
+/// The kind of deployment.
+pub(crate) enum Topology {
+    Sharded,
+    /// One replica set, with the answer of its primary to `hello`.
+    ReplicaSet(Document),
+}
+
+impl Topology {
+    pub(crate) fn of(connection: &Connection) -> Result<Self, Trouble> {
+        Self::read(connection.admin(doc! { "hello": 1 }, ANSWER_TIME_MAX).wait()?)
+    }
+
+    fn read(hello: Document) -> Result<Self, Trouble> {
+        let unsuitable = |reason: &str| Err(Trouble::Final(reason.to_owned()));
+        match (hello.get_str("msg"), hello.contains_key("setName")) {
+            _ if hello.get_i32("maxWireVersion")? < WIRE_VERSION_MIN => {
+                unsuitable("MongoDB 8.0 or later is needed")
+            }
+            (Ok("isdbgrid"), _) => Ok(Self::Sharded),
+            (_, true) => Ok(Self::ReplicaSet(hello)),
+            (_, false) => unsuitable(
+                "this server has no transactions, because it is in no replica set: name the routers (mongos) of a \
+                 sharded cluster, or the servers of a replica set",
+            ),
+        }
+    }
+}
+
+/// Returns true if the database has shards.
+pub(crate) fn run(connection: &Connection) -> Result<bool, Trouble> {
+    let is_sharded = matches!(Topology::of(connection)?, Topology::Sharded);
+    match cluster::fields(connection, doc! { "format": 1 }, Level::Confirmed, ANSWER_TIME_MAX)? {
+        None => create(connection, is_sharded)?,
+        Some(found) if found.get_i64("format")? == FORMAT => {}
+        Some(found) => {
+            return Err(Trouble::Final(format!(
+                "its collections have version {}, and this program knows version {FORMAT}: use a later version of this \
+                 program",
+                found.get_i64("format")?
+            )));
+        }
+    }
+    Ok(is_sharded)
+}
+
+fn create(connection: &Connection, is_sharded: bool) -> Result<(), Trouble> {
+    let indexes = [
+        doc! { "name": BY_CONTACT, "key": { "c": 1, "_id": 1 }, "partialFilterExpression": { "c": { "$exists": true } } },
+        doc! { "name": BY_MARK, "key": { "m": 1 }, "sparse": true },
+    ];
+    connection.write(doc! { "createIndexes": ROWS, "indexes": indexes.to_vec() }, SETUP_TIME_MAX).wait()?;
+    if is_sharded {
+        let shard = doc! { "shardCollection": namespace(connection), "key": { "_id": 1 } };
+        connection.admin(shard, SETUP_TIME_MAX).wait()?;
+        spread(connection)?;
+    }
+    // The last step, because it marks the store as complete.
+    let first =
+        doc! { "q": { "_id": KEY }, "u": { "$setOnInsert": cluster::first_revision() }, "upsert": true };
+    connection.write(doc! { "update": REGISTER, "updates": [first] }, SETUP_TIME_MAX).wait().map(drop)
+}
+
+/// Gives each shard an equal range of slots. The balancer would leave the first hundreds of megabytes on one.
+fn spread(connection: &Connection) -> Result<(), Trouble> {
+    let first = chunks(connection)?.into_iter().next().map(|chunk| chunk.shard).unwrap_or_default();
+    let filter = doc! { "_id": { "$ne": first }, "draining": { "$ne": true } };
+    let others = connection.describe("shards", filter, ANSWER_TIME_MAX)?;
+    let mut others = others.iter().map(|shard| shard.get_str("_id")).collect::<Result<Vec<_>, _>>()?;
+    others.sort_unstable();
+    let bound = |share: usize| match u16::try_from(share * usize::from(Slot::COUNT) / (others.len() + 1)) {
+        Ok(slot) if slot < Slot::COUNT => Bson::from(slot_start(slot)),
+        _ => Bson::MaxKey,
+    };
+    for (share, shard) in (1..).zip(&others) {
+        let range = doc! {
+            "moveRange": namespace(connection),
+            "toShard": *shard,
+            "min": { "_id": bound(share) },
+            "max": { "_id": bound(share + 1) },
+        };
+        connection.admin(range, SETUP_TIME_MAX).wait()?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unsuitable_server_is_refused_with_a_reason() {
+        let refused =
+            |hello| Topology::read(hello).err().map(|trouble| trouble.to_string()).unwrap_or_default();
+        assert_eq!(refused(doc! { "maxWireVersion": 25, "msg": "isdbgrid" }), "");
+        assert_eq!(refused(doc! { "maxWireVersion": 27, "setName": "a" }), "");
+        assert!(refused(doc! { "maxWireVersion": 25 }).contains("no replica set"));
+        assert!(refused(doc! { "maxWireVersion": 21, "setName": "a" }).contains("8.0 or later"));
+    }
+}

@@ -1,0 +1,175 @@
+//! A temporary private MongoDB, with two shards of one server each.
+
+use mongodb::Client;
+use mongodb::bson::{Document, doc};
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{LazyLock, Mutex};
+use stentor_mongodb::{Mongo, MongoConfig};
+use tokio::runtime::Runtime;
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/mongodb.sh");
+
+/// It ends, and its files are deleted, when this process ends.
+pub(crate) struct Server {
+    address: String,
+    password: String,
+    pub(crate) directory: PathBuf,
+    /// Databases that no test uses now, each with the first document of its register. A new one takes a second.
+    free: Mutex<Vec<(String, Document)>>,
+    _child: Child,
+}
+
+static SHARED: LazyLock<Option<Server>> = LazyLock::new(Server::start);
+static DATABASES: AtomicU32 = AtomicU32::new(0);
+
+/// An empty store.
+pub(crate) struct Database {
+    server: &'static Server,
+    pub(crate) name: String,
+    /// `None` if no other test may have this database afterwards.
+    first: Option<Document>,
+}
+
+/// A connection with all privileges, for the test itself.
+pub(crate) struct Administrator {
+    client: Client,
+    runtime: Runtime,
+}
+
+impl Server {
+    /// One server for all tests of this process. `None` if MongoDB is not available. The reason is printed.
+    pub(crate) fn shared() -> Option<&'static Self> {
+        if SHARED.is_none() {
+            println!("skipped: MongoDB cannot be had here; one of the tests tells the reason");
+        }
+        SHARED.as_ref()
+    }
+
+    fn start() -> Option<Self> {
+        let directory = tempfile::tempdir().unwrap().keep();
+        write_certificates(&directory);
+        let mut command = Command::new(SCRIPT);
+        let mut child = command
+            .arg("light")
+            .arg(&directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut url = String::new();
+        BufReader::new(child.stdout.take().unwrap()).read_line(&mut url).unwrap();
+        let parts =
+            url.strip_prefix("mongodb://stentor:").and_then(|rest| rest.split_once('/')?.0.split_once('@'));
+        let Some((password, address)) = parts else {
+            child.wait().unwrap();
+            let _ = std::fs::remove_dir_all(&directory);
+            return None;
+        };
+        Some(Self {
+            address: address.into(),
+            password: password.into(),
+            directory,
+            free: Mutex::default(),
+            _child: child,
+        })
+    }
+
+    pub(crate) fn database(&'static self) -> Database {
+        let administrator = self.router();
+        let free = self.free.lock().unwrap().pop();
+        let Some((name, first)) = free else {
+            let mut database = self.own_database();
+            Mongo::open(&database.config()).unwrap();
+            database.first = administrator.find(&database.name, "register").pop();
+            return database;
+        };
+        administrator.run(&name, doc! { "delete": "rows", "deletes": [{ "q": {}, "limit": 0 }] });
+        administrator.run(&name, doc! { "update": "register", "updates": [{ "q": {}, "u": &first }] });
+        Database { server: self, name, first: Some(first) }
+    }
+
+    /// A database without collections, which the test may change as it likes.
+    pub(crate) fn own_database(&'static self) -> Database {
+        Database {
+            server: self,
+            name: format!("test{}", DATABASES.fetch_add(1, Ordering::Relaxed)),
+            first: None,
+        }
+    }
+
+    fn file(&self, name: &str) -> String {
+        std::fs::read_to_string(self.directory.join(name)).unwrap()
+    }
+
+    pub(crate) fn router(&self) -> Administrator {
+        Administrator::new(&format!("mongodb://admin:{}@{}/admin", self.file("key"), self.address))
+    }
+
+    /// The server of each shard.
+    pub(crate) fn shards(&self) -> [Administrator; 2] {
+        ["a.port", "b.port"].map(|port| {
+            let (key, port) = (self.file("key"), self.file(port));
+            Administrator::new(&format!(
+                "mongodb://__system:{key}@127.0.0.1:{port}/local?directConnection=true"
+            ))
+        })
+    }
+}
+
+/// The router's certificate is valid for 127.0.0.1.
+fn write_certificates(directory: &Path) {
+    let (authority_key, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let mut authority = rcgen::CertificateParams::default();
+    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(rcgen::DnType::CommonName, "authority");
+    std::fs::write(directory.join("authority.pem"), authority.self_signed(&authority_key).unwrap().pem())
+        .unwrap();
+    let router = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    let router = router.signed_by(&key, &rcgen::Issuer::new(authority, authority_key)).unwrap();
+    std::fs::write(directory.join("router.pem"), router.pem() + &key.serialize_pem()).unwrap();
+}
+
+impl Database {
+    pub(crate) fn address(&self) -> &str {
+        &self.server.address
+    }
+
+    pub(crate) fn config(&self) -> MongoConfig {
+        let url = format!("mongodb://stentor@{}/{}?authSource=stentor", self.address(), self.name);
+        MongoConfig { passwords: vec![self.server.password.clone()], is_tls: false, ..MongoConfig::new(url) }
+    }
+}
+
+impl Drop for Database {
+    fn drop(&mut self) {
+        if let Some(first) = self.first.take().filter(|_| !std::thread::panicking()) {
+            self.server.free.lock().unwrap().push((self.name.clone(), first));
+        }
+    }
+}
+
+impl Administrator {
+    fn new(url: &str) -> Self {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        Self { client: runtime.block_on(Client::with_uri_str(url)).unwrap(), runtime }
+    }
+
+    pub(crate) fn run(&self, database: &str, command: Document) -> Document {
+        let answer = self
+            .runtime
+            .block_on(async { self.client.database(database).run_command(command).await })
+            .unwrap();
+        assert!(!answer.contains_key("writeErrors"), "{answer}");
+        answer
+    }
+
+    /// The first thousand documents of a collection.
+    pub(crate) fn find(&self, database: &str, collection: &str) -> Vec<Document> {
+        let answer = self.run(database, doc! { "find": collection, "batchSize": 1_000, "singleBatch": true });
+        let found = answer.get_document("cursor").unwrap().get_array("firstBatch").unwrap();
+        found.iter().map(|document| document.as_document().unwrap().clone()).collect()
+    }
+}

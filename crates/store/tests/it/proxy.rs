@@ -1,0 +1,131 @@
+//! A proxy before a database. It can lose or hold back a chosen request, or lose its answer.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Condvar, Mutex};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// The connection ends in the middle of the request.
+    CutRequest,
+    /// The database gets the request, and the connection ends in place of the answer. That happens so many times in a
+    /// row, because a driver may repeat a request by itself.
+    LoseAnswers(usize),
+    /// The database gets neither this request nor any later one, until [`Proxy::disarm`]. So the client seems to hang.
+    Hold,
+}
+
+pub(crate) struct Proxy {
+    pub(crate) address: String,
+    state: Arc<State>,
+}
+
+#[derive(Default)]
+struct State {
+    plan: Mutex<Plan>,
+    released: Condvar,
+    connections: AtomicUsize,
+    requests: AtomicUsize,
+}
+
+#[derive(Default)]
+struct Plan {
+    /// The fault, and the number of requests that pass before it.
+    next: Option<(Fault, usize)>,
+    has_struck: bool,
+}
+
+impl Proxy {
+    pub(crate) fn before(database: &str) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let proxy = Self { address: listener.local_addr().unwrap().to_string(), state: Arc::default() };
+        let (database, state) = (database.to_owned(), Arc::clone(&proxy.state));
+        std::thread::spawn(move || {
+            for client in listener.incoming() {
+                let (client, server) = (client.unwrap(), TcpStream::connect(&database).unwrap());
+                state.connections.fetch_add(1, Ordering::Relaxed);
+                let (state, is_doomed) = (Arc::clone(&state), Arc::new(AtomicBool::new(false)));
+                let is_answer_lost = Arc::clone(&is_doomed);
+                pass(&client, &server, move |request| state.request(request, &is_doomed));
+                pass(
+                    &server,
+                    &client,
+                    move |answer| if is_answer_lost.load(Ordering::SeqCst) { 0 } else { answer.len() },
+                );
+            }
+        });
+        proxy
+    }
+
+    /// Lets so many requests pass, and then causes the fault.
+    pub(crate) fn arm(&self, fault: Fault, passing: usize) {
+        *self.state.plan.lock().unwrap() = Plan { next: Some((fault, passing)), has_struck: false };
+    }
+
+    /// True if the fault has happened.
+    pub(crate) fn has_struck(&self) -> bool {
+        self.state.plan.lock().unwrap().has_struck
+    }
+
+    /// Lets everything pass again.
+    pub(crate) fn disarm(&self) {
+        self.state.plan.lock().unwrap().next = None;
+        self.state.released.notify_all();
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        self.state.connections.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn requests(&self) -> usize {
+        self.state.requests.load(Ordering::Relaxed)
+    }
+}
+
+impl State {
+    /// The number of bytes that pass.
+    fn request(&self, request: &[u8], is_doomed: &AtomicBool) -> usize {
+        // MongoDB's driver greets and watches the database whenever it likes.
+        let has = |word: &[u8]| request.windows(word.len()).take(64).any(|bytes| bytes == word);
+        if has(b"hello") || has(b"isMaster") || has(b"saslContinue") {
+            return request.len();
+        }
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        let mut plan = self.plan.lock().unwrap();
+        let Some((fault, 0)) = plan.next else {
+            plan.next = plan.next.map(|(fault, passing)| (fault, passing - 1));
+            return request.len();
+        };
+        plan.has_struck = true;
+        match fault {
+            Fault::CutRequest => {
+                plan.next = None;
+                return request.len() / 2;
+            }
+            Fault::LoseAnswers(count) => {
+                plan.next = (count > 1).then(|| (Fault::LoseAnswers(count - 1), 0));
+                is_doomed.store(true, Ordering::SeqCst);
+            }
+            Fault::Hold => drop(self.released.wait_while(plan, |plan| plan.next.is_some()).unwrap()),
+        }
+        request.len()
+    }
+}
+
+/// Copies bytes on a thread of its own. Both connections end when `passing` lets fewer pass than were read.
+fn pass(from: &TcpStream, to: &TcpStream, passing: impl Fn(&[u8]) -> usize + Send + 'static) {
+    let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+    to.set_nodelay(true).unwrap();
+    std::thread::spawn(move || {
+        let mut bytes = vec![0; 65_536];
+        while let Ok(read @ 1..) = from.read(&mut bytes) {
+            let passed = passing(&bytes[..read]);
+            if to.write_all(&bytes[..passed]).is_err() || passed < read {
+                break;
+            }
+        }
+        let _ = from.shutdown(Shutdown::Both);
+        let _ = to.shutdown(Shutdown::Both);
+    });
+}

@@ -1,0 +1,238 @@
+//! What only MongoDB has: shards, ranges that move, states that it forgets, and its own way to log in.
+
+use crate::engines::*;
+use crate::members::{Lane, entry, romeo};
+use crate::mongo::{Database, Server};
+use crate::owners::listed;
+use crate::postgres::until;
+use bytes::Bytes;
+use mongodb::bson::doc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+use stentor_engine::{Append, Collection, CommitError, Expect, Key, LogId, LogRow, Query, Rows, Slot, Write};
+use stentor_mongodb::limits::VALUE_BYTES_MAX;
+use stentor_mongodb::{Mongo, MongoConfig, risks};
+use stentor_store::limits::LOG_ID_MAX;
+use stentor_store::{Having, List, MemoryBackend, Reader};
+
+fn lane(database: &Database) -> Lane {
+    Lane { backend: Mongo::open(&database.config()).unwrap().alone().unwrap(), number: 0 }
+}
+
+fn users(count: usize) -> Vec<Key> {
+    (0..count).map(|number| user(&format!("u{number}@example.org"))).collect()
+}
+
+fn exported(reader: &dyn Reader) -> Result<u64, String> {
+    let summary = stentor_store::export(reader, None, &mut std::io::sink());
+    summary.map(|summary| summary.rows).map_err(|error| error.to_string())
+}
+
+#[test]
+fn each_of_two_shards_takes_half_of_the_writes() {
+    let Some(server) = Server::shared() else { return };
+    let database = server.database();
+    assert_eq!(lane(&database).commit(users(1_000).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
+    let count = doc! { "count": "rows", "query": { "v": { "$exists": true } } };
+    let entries = server.shards().map(|shard| shard.run(&database.name, count.clone()).get_i32("n").unwrap());
+    assert!(entries.iter().all(|entries| (400..=600).contains(entries)), "{entries:?}");
+}
+
+/// For each shard: the lane's document, the entries, the records, and the commit.
+#[test]
+fn ordinary_batch_needs_four_commands_a_shard() {
+    let Some(server) = Server::shared() else { return };
+    let database = server.database();
+    let mut lane = lane(&database);
+    let statements = lane.backend.reader().statements();
+    let mut commands = |owners, id| {
+        let writes = vec![append_of(id, Some("a@b.org"), "v"), put(ROSTER, "seen", "v", Expect::Any)];
+        let before = statements.load(Ordering::Relaxed);
+        assert_eq!(lane.commit(users(owners).iter().map(|owner| set(owner, writes.clone())).collect()), []);
+        statements.load(Ordering::Relaxed) - before
+    };
+    commands(256, 1);
+    assert_eq!([commands(16, 2), commands(256, 3)], [8, 8]);
+}
+
+#[test]
+fn reads_examine_only_what_they_return() {
+    let Some(server) = Server::shared() else { return };
+    let (database, shards) = (server.own_database(), server.shards());
+    let mut lane = lane(&database);
+    let contact = |id: u64| Some(if id.is_multiple_of(50) { "rare" } else { "often" });
+    let mut writes: Vec<Write> = (1..=1_000).map(|id| append_of(id, contact(id), "v")).collect();
+    writes.extend((0..1_000).map(|number| put(ROSTER, &number.to_string(), "v", Expect::Any)));
+    writes.push(open(&[(5, 5), (100, 400), (900, LOG_ID_MAX)]));
+    let online = |owner| set(owner, vec![put(Collection("online"), "x", "v", Expect::Any)]);
+    assert_eq!(lane.commit(users(1_000).iter().map(online).chain([set(&romeo(), writes)]).collect()), []);
+
+    shards.iter().for_each(|shard| drop(shard.run(&database.name, doc! { "profile": 2 })));
+    let (reader, all) = (lane.backend.reader(), (0, LOG_ID_MAX));
+    let mut queries = vec![Query::Tail, Query::LogOpen { limit: 5 }, after(500, 5), before(None, 5)];
+    queries.extend([
+        records(ROSTER, Some("5"), 5),
+        between(Some("rare"), all, true, 5),
+        between(Some("no"), all, false, 5),
+    ]);
+    assert!(!reader.query(&romeo(), &queries).iter().any(|rows| matches!(rows, Rows::Failed(_))));
+    let slots = Slot::all().filter(|slot| slot.number() % 400 < 200).collect();
+    assert_eq!(reader.marks(&List::InSlots(Having::Online, slots), None, 5).unwrap().len(), 5);
+    let reads: Vec<_> =
+        shards.iter().flat_map(|shard| shard.find(&database.name, "system.profile")).collect();
+    let reads: Vec<_> = reads.iter().filter(|read| read.get_str("ns").unwrap().ends_with(".rows")).collect();
+    assert!(reads.len() > queries.len(), "{reads:?}");
+    for read in reads {
+        let examined = ["keysExamined", "docsExamined"].map(|count| read.get_i32(count).unwrap());
+        assert!(examined.iter().all(|count| *count <= 20), "{read}");
+    }
+}
+
+/// Afterwards the lane's idea of the shards is outdated, and its transactions reach both.
+#[test]
+fn range_moves_to_another_shard_under_writes() {
+    let Some(server) = Server::shared() else { return };
+    let (database, router) = (server.own_database(), server.router());
+    let (mut lane, owners) = (lane(&database), users(32));
+    let (acknowledged, is_moved) = (AtomicU64::new(0), AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut rest = 3;
+            for id in 1.. {
+                assert_eq!(lane.commit(owners.iter().map(|owner| entry(owner, 1, id)).collect()), [], "{id}");
+                acknowledged.store(id, Ordering::Relaxed);
+                rest -= u8::from(is_moved.load(Ordering::Relaxed));
+                if rest == 0 {
+                    break;
+                }
+            }
+        });
+        until("a batch is committed", || acknowledged.load(Ordering::Relaxed) > 0);
+        // One of the shards has the range already.
+        let has_it = server.shards()[0]
+            .run(&database.name, doc! { "count": "rows", "query": { "_id": { "$lt": "7" } } });
+        let to = if has_it.get_i32("n").unwrap() > 0 { "b" } else { "config" };
+        let rows = format!("{}.rows", database.name);
+        let moving =
+            doc! { "moveRange": rows, "toShard": to, "min": { "_id": "200" }, "max": { "_id": "600" } };
+        let moved = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| router.run("admin", moving)));
+        is_moved.store(true, Ordering::Relaxed);
+        moved.unwrap();
+    });
+    let (last, reader) = (acknowledged.into_inner(), lane.backend.reader());
+    let entries: Vec<_> = (1..=last).map(|id| (id, "x")).collect();
+    for owner in &owners {
+        assert_eq!(reader.query(owner, &[after(0, u32::MAX)]), [is_log(&entries)], "{owner:?}");
+    }
+    assert_eq!(exported(&*reader), Ok(32 * (last + 1)));
+    assert_eq!(listed(&*reader, &crate::owners::everywhere(Having::Sending)).len(), 32);
+}
+
+#[test]
+fn export_outlives_its_snapshot_only_without_writes() {
+    let Some(server) = Server::shared() else { return };
+    let (database, router) = (server.own_database(), server.router());
+    let mut lane = lane(&database);
+    assert_eq!(lane.commit(users(20).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
+    for is_written in [false, true] {
+        let mut rows = 0;
+        let read = lane.backend.reader().rows(&mut |_| {
+            rows += 1;
+            if rows == 1 {
+                assert_eq!(lane.commit(Vec::from_iter(is_written.then(|| entry(&romeo(), 1, 1)))), []);
+                // The router answers the next page with `SnapshotTooOld`.
+                let data = doc! { "failCommands": ["find"], "namespace": format!("{}.rows", database.name), "errorCode": 239 };
+                router.run("admin", doc! { "configureFailPoint": "failCommand", "mode": { "times": 1 }, "data": data });
+            }
+            true
+        });
+        match read {
+            Ok(()) => assert_eq!((is_written, rows), (false, 40)),
+            Err(fault) => {
+                assert!(is_written && fault.to_string().contains("stop them for the backup"), "{fault}")
+            }
+        }
+    }
+}
+
+#[test]
+fn value_beyond_a_document_is_refused_alone() {
+    let Some(server) = Server::shared() else { return };
+    let database = server.database();
+    let (mut lane, juliet) = (lane(&database), user("juliet@example.org"));
+    let value = |bytes| Bytes::from(vec![b'x'; bytes]);
+    let long = |id, bytes| Write::Append(Append { id: LogId(id), contact: None, value: value(bytes) });
+    let sizes = [VALUE_BYTES_MAX, 2 << 20];
+    let refused = lane.commit(vec![
+        set(&romeo(), vec![long(1, sizes[0]), long(2, sizes[1])]),
+        set(&juliet, vec![long(1, VALUE_BYTES_MAX + 1)]),
+    ]);
+    assert!(matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == juliet), "{refused:?}");
+    // Together they are more than one answer can carry.
+    let expected =
+        (1..).zip(sizes).map(|(id, bytes)| LogRow { id: LogId(id), value: value(bytes) }).collect();
+    assert!(lane.backend.reader().query(&romeo(), &[after(0, 9)]) == [Rows::Log(expected)]);
+    let mut text = Vec::new();
+    stentor_store::export(&*lane.backend.reader(), None, &mut text).unwrap();
+    assert_eq!(stentor_store::restore(&mut MemoryBackend::new(), &text[..]).unwrap().rows, 3);
+}
+
+#[test]
+fn lost_commits_are_noticed() {
+    let Some(server) = Server::shared() else { return };
+    let database = server.database();
+    let mut lane = lane(&database);
+    assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
+    let back = doc! { "q": { "session": { "$exists": true } }, "u": { "$inc": { "n": -1 } }, "multi": true };
+    server.router().run(&database.name, doc! { "update": "rows", "updates": [back] });
+    assert!(matches!(lane.commit(vec![entry(&romeo(), 1, 2)])[..], [(_, CommitError::Store(_))]));
+    assert!(matches!(lane.backend.failure(), Some(stentor_store::Failure::WentBack(_))));
+}
+
+#[test]
+fn later_format_is_refused() {
+    let Some(server) = Server::shared() else { return };
+    let database = server.database();
+    let later = doc! { "q": {}, "u": { "$inc": { "format": 1 } } };
+    server.router().run(&database.name, doc! { "update": "register", "updates": [later] });
+    let refused = Mongo::open(&database.config()).unwrap_err().to_string();
+    assert!(refused.contains("use a later version of this program"), "{refused}");
+}
+
+#[test]
+fn password_and_certificate_are_checked() {
+    let Some(server) = Server::shared() else { return };
+    let database = server.database();
+    let ca_file = Some(server.directory.join("authority.pem"));
+    let good = MongoConfig { is_tls: true, ca_file, ..database.config() };
+    let second = MongoConfig {
+        passwords: [vec!["wrong".to_owned()], good.passwords.clone()].concat(),
+        ..good.clone()
+    };
+    let mut lane = Lane { backend: Mongo::open(&second).unwrap().alone().unwrap(), number: 0 };
+    assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
+
+    let impatient = MongoConfig { patience: Duration::ZERO, ..good.clone() };
+    for (config, expected) in [
+        (MongoConfig { passwords: vec!["wrong".to_owned()], ..good.clone() }, "Authentication failed"),
+        (
+            MongoConfig {
+                url: good.url.replace("stentor@", "").replace("?authSource=stentor", ""),
+                ..good.clone()
+            },
+            "privileges",
+        ),
+        (MongoConfig { ca_file: None, ..impatient.clone() }, "UnknownIssuer"),
+        (MongoConfig { url: good.url.replace("127.0.0.1", "localhost"), ..impatient }, "not valid for name"),
+    ] {
+        let refused = Mongo::open(&config).unwrap_err().to_string();
+        assert!(refused.contains(expected) && !refused.contains(&good.passwords[0]), "{expected}: {refused}");
+    }
+}
+
+#[test]
+fn shards_of_one_server_are_a_risk() {
+    let Some(server) = Server::shared() else { return };
+    let risks = risks(&server.own_database().config()).unwrap();
+    assert!(risks.len() == 2 && risks.iter().all(|risk| risk.contains("1 of its 1 servers")), "{risks:?}");
+}
