@@ -10,7 +10,8 @@ WORKDIR /source
 COPY . .
 # For `stentor version`: --build-arg STENTOR_COMMIT=$(git rev-parse --short HEAD)
 ARG STENTOR_COMMIT
-RUN cargo build --locked --profile dist --package stentor-server --bin stentor && strip target/dist/stentor
+RUN cargo build --locked --profile dist --package stentor-server --bin stentor --features mongodb \
+    && strip target/dist/stentor
 
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*

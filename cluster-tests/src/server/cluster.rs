@@ -1,8 +1,8 @@
-//! A cluster of several members, with its own PostgreSQL.
+//! A cluster of several members, with its own database.
 
 mod config;
 
-use super::database::Database;
+use super::database::{Database, Engine};
 use super::{DOMAIN, Listeners, Server, Tls, certificate};
 use crate::process::{self, Process, free_address, until};
 use crate::proxy::Proxy;
@@ -26,7 +26,7 @@ pub const MADE: &str = "members";
 /// The reason why there is no cluster.
 #[derive(Debug)]
 pub enum NoCluster {
-    /// PostgreSQL is not available here. The test is skipped.
+    /// The database is not available here. The test is skipped.
     Absent(String),
     /// One of our own parts fails. The test fails.
     Broken(String),
@@ -71,8 +71,12 @@ impl Cluster {
     /// # Errors
     /// See [`NoCluster`].
     pub fn new(names: &[&'static str]) -> Result<Self, NoCluster> {
+        Self::on(Engine::Postgres, names)
+    }
+
+    pub(super) fn on(engine: Engine, names: &[&'static str]) -> Result<Self, NoCluster> {
         let program = process::built("stentor")?;
-        let database = Database::start().map_err(NoCluster::Absent)?;
+        let database = Database::start(engine).map_err(NoCluster::Absent)?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let path = folder.path();
         let files = certificate::create(path).map_err(|e| e.to_string())?;

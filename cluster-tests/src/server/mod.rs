@@ -7,6 +7,7 @@ mod prosody;
 mod stentor;
 
 pub use cluster::{Cluster, MADE, NoCluster};
+pub use database::Engine;
 pub use stentor::Stentor;
 
 use crate::process::free_address;
@@ -48,7 +49,15 @@ pub trait Server: Sync {
 /// # Errors
 /// Any other reason why the cluster cannot be created.
 pub fn cluster(names: &[&'static str]) -> Result<Option<Cluster>, String> {
-    match Cluster::new(names) {
+    cluster_on(Engine::Postgres, names)
+}
+
+/// The same with another database.
+///
+/// # Errors
+/// The same.
+pub fn cluster_on(engine: Engine, names: &[&'static str]) -> Result<Option<Cluster>, String> {
+    match Cluster::on(engine, names) {
         Ok(cluster) => Ok(Some(cluster)),
         Err(NoCluster::Absent(reason)) => {
             println!("skipped: {reason}");

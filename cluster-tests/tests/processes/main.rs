@@ -12,6 +12,7 @@ mod federation;
 mod history;
 mod install;
 mod load_balancer;
+mod mongodb;
 mod nodes;
 mod pictures;
 mod proxies;

@@ -70,7 +70,7 @@ pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use setting::{Change, Diff, Listed, Reload};
 pub use stentor_store::Engine;
-pub use store::{ENGINES, StoreConfig, StoreEngine, StoreTls};
+pub use store::{ENGINES, MONGODB_STANZA_BYTES_MAX, StoreConfig, StoreEngine, StoreTls};
 pub use stream_management::StreamManagementConfig;
 pub use tls::{TlsConfig, TlsVersion};
 pub use tree::ENVIRONMENT_PREFIX;

@@ -3,17 +3,15 @@
 
 use std::path::Path;
 
+use super::Config;
 use super::certificate::{Check, Content};
 use super::mistake::{Mistake, Severity};
 use super::tree::{Table, Value};
-use super::{Config, StoreEngine};
 
 /// The mistakes in these files. `root` is the configuration as it is written.
 pub(super) fn check(config: &Config, root: &Table) -> Vec<Mistake> {
     let mut mistakes = Vec::new();
-    if let Some(path) =
-        config.store.password_file.as_deref().filter(|_| config.store.engine == StoreEngine::Postgres)
-    {
+    if let Some(path) = config.store.password_file.as_deref().filter(|_| config.store.engine.is_shared()) {
         let mut check = Check::new("store", root.get("store"));
         let allowed = "a file whose first line is the password";
         check_line(&mut check, "password_file", path, Content::Private, allowed);

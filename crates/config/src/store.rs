@@ -17,9 +17,24 @@ pub enum StoreEngine {
     Embedded(Engine),
     /// PostgreSQL, or a database with its protocol, for a single server, or for the members of a cluster together.
     Postgres,
+    /// MongoDB, for the same. Only a program that was compiled with the feature `mongodb` can open it.
+    MongoDb,
 }
 
-/// The engines that this program was built with.
+impl StoreEngine {
+    /// True for a database, which several members can share.
+    pub fn is_shared(self) -> bool {
+        !matches!(self, Self::Embedded(_))
+    }
+}
+
+/// The largest stanza with MongoDB. Its log entry is a little larger, and must fit into a document.
+pub const MONGODB_STANZA_BYTES_MAX: u64 = 14 << 20;
+
+/// The engines that [`StoreEngine::is_shared`], as a message names them.
+pub(crate) const SHARED_ENGINES: &str = "with engine = \"postgres\" or \"mongodb\"";
+
+/// The databases, and the embedded engines that this program was built with.
 pub const ENGINES: &[(&str, StoreEngine)] = &[
     #[cfg(feature = "fjall")]
     ("fjall", StoreEngine::Embedded(Engine::Fjall)),
@@ -27,9 +42,10 @@ pub const ENGINES: &[(&str, StoreEngine)] = &[
     ("sled", StoreEngine::Embedded(Engine::Sled)),
     ("memory", StoreEngine::Embedded(Engine::Memory)),
     ("postgres", StoreEngine::Postgres),
+    ("mongodb", StoreEngine::MongoDb),
 ];
 
-/// How the connections to PostgreSQL are protected.
+/// How the connections to the database are protected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StoreTls {
     /// By TLS. The database's certificate must be valid for its host name, and come from a trusted authority.
@@ -44,23 +60,23 @@ pub enum StoreTls {
 pub struct StoreConfig {
     /// The engine.
     pub engine: StoreEngine,
-    /// The folder of the engine's files. A relative path is below `data`. `memory` and `postgres` do not use it.
+    /// The folder of the engine's files. A relative path is below `data`. `memory` and databases do not use it.
     pub path: PathBuf,
-    /// Bytes of memory for data that were read before. `memory` and `postgres` do not use it.
+    /// Bytes of memory for data that were read before. `memory` and databases do not use it.
     pub cache_bytes: u64,
-    /// The address of PostgreSQL: `postgresql://USER@HOST:PORT/DATABASE`.
+    /// The address of the database: `postgresql://USER@HOST:PORT/DATABASE`, or the same with `mongodb://`.
     pub url: Option<String>,
     /// The file whose first line is the user's password.
     pub password_file: Option<PathBuf>,
     /// How the connections are protected.
     pub tls: StoreTls,
-    /// The most connections to PostgreSQL that commit at the same time.
+    /// The most connections to the database that commit at the same time.
     pub lanes: u64,
     /// Milliseconds from one small commit to the next, while traffic is steady.
     pub gather_milliseconds: u64,
     /// PEM file of the authorities for the database's certificate. `None`: those of the system.
     pub authority: Option<PathBuf>,
-    /// The connections to PostgreSQL for logins and other lookups. Zero: it follows from the number of cores.
+    /// The connections to the database for logins and other lookups. Zero: it follows from the number of cores.
     pub readers: u64,
 }
 
@@ -84,7 +100,7 @@ impl Default for StoreConfig {
 }
 
 impl StoreConfig {
-    /// The configuration of an embedded store. `None` for PostgreSQL.
+    /// The configuration of an embedded store. `None` for a database.
     pub fn embedded(&self) -> Option<stentor_store::Config> {
         let StoreEngine::Embedded(engine) = self.engine else { return None };
         let mut config = stentor_store::Config::new(engine, &self.path);
@@ -104,7 +120,7 @@ impl Component for StoreConfig {
                 Integer { min: 1 << 20, max: 1 << 40, unit: "bytes" },
             ),
         ),
-        restart("url", &At(|config: &mut Self| &mut config.url, Optional(PostgresUrl))),
+        restart("url", &At(|config: &mut Self| &mut config.url, Optional(DatabaseUrl))),
         restart("password_file", &At(|config: &mut Self| &mut config.password_file, Optional(File))),
         restart(
             "tls",
@@ -138,11 +154,32 @@ impl Component for StoreConfig {
 /// Checks settings that depend on each other. Each mistake is reported at its place.
 pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     let store = &config.store;
-    let is_shared = store.engine == StoreEngine::Postgres;
+    let is_shared = store.engine.is_shared();
     let engine = ENGINES.iter().find(|(_, engine)| *engine == store.engine).map_or("", |(name, _)| name);
+    let is_mongodb = store.engine == StoreEngine::MongoDb;
+    let example = match is_mongodb {
+        true => "url, such as \"mongodb://stentor@db.example.org:27017/stentor\"",
+        false => "url, such as \"postgresql://stentor@db.example.org:5432/stentor\"",
+    };
     if is_shared && store.url.is_none() && root.node(&["store", "url"]).is_none() {
-        let allowed = "url, such as \"postgresql://stentor@db.example.org:5432/stentor\"";
-        reader.at(root, &["store", "engine"], "is \"postgres\", but url is missing", allowed);
+        reader.at(root, &["store", "engine"], &format!("is {engine:?}, but url is missing"), example);
+    }
+    if is_shared && store.url.as_ref().is_some_and(|url| url.starts_with(MONGODB) != is_mongodb) {
+        reader.at(
+            root,
+            &["store", "url"],
+            &format!("is not for the engine {engine:?}"),
+            &format!("a {example}"),
+        );
+    }
+    if is_mongodb && config.limits.stanza_bytes_max > MONGODB_STANZA_BYTES_MAX {
+        let allowed = format!("up to {MONGODB_STANZA_BYTES_MAX} bytes with this engine");
+        reader.at(
+            root,
+            &["limits", "stanza_bytes_max"],
+            "is more than a document of MongoDB holds",
+            &allowed,
+        );
     }
     if store.tls == StoreTls::Off && store.authority.is_some() {
         reader.at(root, &["store", "authority"], "has no effect with tls = \"off\"", "only one of the two");
@@ -150,18 +187,19 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     for key in ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"] {
         if !is_shared && root.node(&["store", key]).is_some() {
             let what = format!("has no effect with the engine {engine:?}");
-            reader.at(root, &["store", key], &what, "with engine = \"postgres\"");
+            reader.at(root, &["store", key], &what, SHARED_ENGINES);
         }
     }
 }
 
-/// The address of PostgreSQL. It must not contain a password, which would be visible in logs, lists of processes and
+/// The address of a database. It must not contain a password, which would be visible in logs, lists of processes and
 /// copies of the file.
-struct PostgresUrl;
+struct DatabaseUrl;
 
-impl Rule<String> for PostgresUrl {
+impl Rule<String> for DatabaseUrl {
     fn allowed(&self) -> String {
-        "postgresql://USER@HOST:PORT/DATABASE, the password in password_file".to_owned()
+        "postgresql://USER@HOST:PORT/DATABASE or the same with mongodb://, the password in password_file"
+            .to_owned()
     }
 
     fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
@@ -181,6 +219,8 @@ impl Rule<String> for PostgresUrl {
     }
 }
 
+const MONGODB: &str = "mongodb://";
+
 enum UrlMistake {
     /// The text may have a password, so it is not shown.
     Hidden(&'static str),
@@ -188,9 +228,14 @@ enum UrlMistake {
 }
 
 fn url<'a>(text: &'a str) -> Result<(), UrlMistake> {
-    let rest = ["postgresql://", "postgres://"].iter().find_map(|scheme| text.strip_prefix(scheme));
-    let rest = rest.ok_or(UrlMistake::Hidden("does not begin with postgresql://"))?;
+    let rest = ["postgresql://", "postgres://", MONGODB].iter().find_map(|scheme| text.strip_prefix(scheme));
+    let rest = rest.ok_or(UrlMistake::Hidden("does not begin with postgresql:// or mongodb://"))?;
     let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
+    // MongoDB's user may be defined in another database.
+    let database = match database.split_once("?authSource=") {
+        Some((name, source)) if text.starts_with(MONGODB) && !source.contains(['&', ';']) => name,
+        _ => database,
+    };
     // The last @ separates them, as in other programs, since a password may have one too.
     let (user, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     if user.contains(':') || text.to_ascii_lowercase().contains("password=") {

@@ -191,7 +191,7 @@ fn each_mistake_names_place_and_allowed_values() {
             "/etc/s.toml:6:32: auth.mechanisms: is \"SCRAM-SHA256\"; did you mean \"SCRAM-SHA-256\"?; allowed: \
          \"SCRAM-SHA-512\", \"SCRAM-SHA-256\", \"SCRAM-SHA-1\", \"PLAIN\", \"EXTERNAL\"",
             "/etc/s.toml:6:48: auth.mechanisms: names SCRAM-SHA-256 twice; allowed: each once",
-            "/etc/s.toml:8:10: store.engine: is \"\"; allowed: \"fjall\", \"sled\", \"memory\", \"postgres\"",
+            "/etc/s.toml:8:10: store.engine: is \"\"; allowed: \"fjall\", \"sled\", \"memory\", \"postgres\", \"mongodb\"",
         ],
     );
     check(

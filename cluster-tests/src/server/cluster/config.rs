@@ -18,7 +18,8 @@ impl Cluster {
         let Member { listeners: Listeners { starttls, direct }, http, web, database: proxy, .. } =
             self.member(name);
         let (chain, key) = (&self.files.chain, &self.files.key);
-        let Database { user, name: database, .. } = &self.database;
+        let Database { engine, user, name: database, .. } = &self.database;
+        let (engine, scheme) = engine.names();
         let (place, federation) = (proxy.address(), &self.federation);
         format!(
             r#"
@@ -35,8 +36,8 @@ c2s_tls = ["{direct}"]
 {federation}
 
 [store]
-engine = "postgres"
-url = "postgresql://{user}@{place}/{database}"
+engine = "{engine}"
+url = "{scheme}{user}@{place}/{database}"
 password_file = "../password"
 tls = "off"
 

@@ -17,11 +17,11 @@ use stentor_cluster::limits::GOSSIP_KEYS_MAX;
 use zeroize::Zeroizing;
 
 use super::{ClusterConfig, MEMBER_DOMAIN};
+use crate::Config;
 use crate::certificate::{Check, Content};
 use crate::limits::PEM_BYTES_MAX;
 use crate::mistake::{Mistake, Severity};
 use crate::tree::{Node, Table};
-use crate::{Config, StoreEngine};
 
 /// A gossip key.
 pub type GossipKeyBytes = Zeroizing<[u8; 32]>;
@@ -75,7 +75,7 @@ pub(crate) fn check(config: &Config, root: &Table, now: SystemTime) -> Vec<Mista
     if let Some(member) = &config.cluster {
         mistakes.extend(check_member(member, root.get("cluster"), now));
     }
-    if config.store.engine == StoreEngine::Postgres {
+    if config.store.engine.is_shared() {
         let mut check = Check::new("store", root.get("store"));
         if let Some(path) = &config.store.authority {
             check.chain("authority", path);

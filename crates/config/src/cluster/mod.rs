@@ -9,12 +9,13 @@ mod tests;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use super::Config;
 use super::rule::{File, Integer, ListenAddress, Optional};
 use super::setting::{
     At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, live, restart,
 };
+use super::store::SHARED_ENGINES;
 use super::tree::{Node, Table};
-use super::{Config, StoreEngine};
 pub use digest::{difference, settings_digest};
 pub(super) use files::check as check_files;
 pub use files::{GossipKeyBytes, GossipKeysError, is_of_authority, read_gossip_keys};
@@ -159,9 +160,9 @@ impl Rule<Option<ClusterConfig>> for Membership {
 /// Checks settings that depend on each other. Each mistake is reported at its place.
 pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     let Some(cluster) = &config.cluster else { return };
-    if config.store.engine != StoreEngine::Postgres {
+    if !config.store.engine.is_shared() {
         let what = "needs a store that its members share";
-        reader.at(root, &["cluster"], what, "with engine = \"postgres\" in [store]");
+        reader.at(root, &["cluster"], what, &format!("{SHARED_ENGINES} in [store]"));
     }
     let places = [("link", cluster.link, "advertise_link"), ("gossip", cluster.gossip, "advertise_gossip")];
     for (key, address, advertise) in places {

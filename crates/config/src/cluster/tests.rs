@@ -50,7 +50,7 @@ fn each_mistake_names_place_and_allowed_values() {
             "/etc/s.toml:5:1: cluster: lacks certificate; allowed: a path",
             "/etc/s.toml:5:1: cluster: lacks key; allowed: a path",
             "/etc/s.toml:5:1: cluster: lacks gossip_keys; allowed: a path",
-            "/etc/s.toml:5:1: cluster: needs a store that its members share; allowed: with engine = \"postgres\" in \
+            "/etc/s.toml:5:1: cluster: needs a store that its members share; allowed: with engine = \"postgres\" or \"mongodb\" in \
              [store]",
         ],
     );
@@ -62,8 +62,8 @@ fn each_mistake_names_place_and_allowed_values() {
     check(
         "HOST\n[store]\nurl = 'postgresql://a@b/c'\ntls = 'off'\n",
         &[
-            "/etc/s.toml:6:7: store.url: has no effect with the engine \"fjall\"; allowed: with engine = \"postgres\"",
-            "/etc/s.toml:7:7: store.tls: has no effect with the engine \"fjall\"; allowed: with engine = \"postgres\"",
+            "/etc/s.toml:6:7: store.url: has no effect with the engine \"fjall\"; allowed: with engine = \"postgres\" or \"mongodb\"",
+            "/etc/s.toml:7:7: store.tls: has no effect with the engine \"fjall\"; allowed: with engine = \"postgres\" or \"mongodb\"",
         ],
     );
     check(
@@ -229,5 +229,29 @@ fn different_settings_are_named() {
         (two, keeps_not(&one), unnamed),
     ] {
         assert_eq!(difference(&parsed(&ours), settings_digest(&parsed(&theirs))), expected);
+    }
+}
+
+#[test]
+fn mongodb_has_its_own_url_and_limit() {
+    let mistake = |engine: &str, url: &str, more: &str| {
+        let text = format!(
+            "[[host]]\ndomain = 'a.example'\ncertificate = 'a.crt'\nkey = 'a.key'\n[store]\nengine = '{engine}'\nurl = '{url}'\n{more}"
+        );
+        let parsed = crate::Config::parse(std::path::Path::new("s.toml"), &text, &[]);
+        parsed.err().map(|mistakes| mistakes.to_string()).unwrap_or_default()
+    };
+    for (engine, url, more, expected) in [
+        ("mongodb", "mongodb://a@b:1,c/d", "", ""),
+        ("mongodb", "mongodb://a@b/d?authSource=admin", "", ""),
+        ("mongodb", "mongodb://a@b/d?authSource=admin&w=1", "", "nothing may follow"),
+        ("mongodb", "mongodb://a:secret@b/d", "", "has a password in it"),
+        ("mongodb", "mongodb+srv://a@b/d", "", "does not begin with postgresql:// or mongodb://"),
+        ("mongodb", "postgresql://a@b/d", "", "is not for the engine \"mongodb\""),
+        ("postgres", "mongodb://a@b/d", "", "is not for the engine \"postgres\""),
+        ("mongodb", "mongodb://a@b/d", "[limits]\nstanza_bytes_max = 15_000_000", "up to 14680064 bytes"),
+    ] {
+        let found = mistake(engine, url, more);
+        assert!(found.contains(expected) && found.is_empty() == expected.is_empty(), "{url}: {found}");
     }
 }

@@ -156,7 +156,7 @@ pub struct InitArguments {
 /// `stentor check`
 #[derive(Debug, Subcommand)]
 pub enum CheckCommand {
-    /// Connect to PostgreSQL, and check that it allows the connections that all members need
+    /// Connect to the database, and check that it allows the connections that all members need
     Database,
     /// Find out why an account's phones get no push notifications
     Push {

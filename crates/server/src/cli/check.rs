@@ -22,8 +22,8 @@ pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure>
     let member = loaded.config.cluster.as_ref();
     let digest = member.map(|_| format!("{:016x}", settings_digest(&loaded.config)));
     let listeners = loaded.config.listeners();
-    if loaded.config.store.engine == StoreEngine::Postgres {
-        warn_of_risks(&loaded.config, output);
+    if loaded.config.store.engine.is_shared() {
+        warn(&risks(&loaded.config).unwrap_or_else(|error| unchecked(&error)), output);
     }
     let data = serde_json::json!({
         "file": file.display().to_string(),
@@ -44,20 +44,19 @@ pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure>
     })
 }
 
-/// Warns of each way in which the database could lose acknowledged writes. That is no failure, and neither is a database
-/// that does not answer: a server starts in both cases.
-fn warn_of_risks(config: &Config, output: &Output) -> Option<Durability> {
-    let database = wiring::database(config).map_err(|error| error.to_string());
-    let durability =
-        database.and_then(|database| Durability::of(&database).map_err(|error| error.to_string()));
-    let warnings = match &durability {
-        Ok(durability) => durability.risks(),
-        Err(error) => vec![format!("could not check its settings: {error}")],
-    };
-    for warning in warnings {
-        output.warning(&format!("database: {warning}"), None);
-    }
-    durability.ok()
+/// Each way in which the database could lose acknowledged writes.
+fn risks(config: &Config) -> Result<Vec<String>, String> {
+    let settings = wiring::database_settings(config).map_err(|error| error.to_string())?;
+    settings.risks().map_err(|error| error.to_string())
+}
+
+fn unchecked(error: &str) -> Vec<String> {
+    vec![format!("could not check its settings: {error}")]
+}
+
+/// A risk is no failure, and neither is a database that does not answer: a server starts in both cases.
+fn warn(risks: &[String], output: &Output) {
+    risks.iter().for_each(|risk| output.warning(&format!("database: {risk}"), None));
 }
 
 /// `stentor check database`. Unlike `stentor check`, it fails if the database does not answer.
@@ -66,20 +65,27 @@ pub(super) fn database(source: &ConfigSource, output: &Output) -> Result<(), Fai
     if config.store.embedded().is_some() {
         return Err(Failure::new(
             ControlErrorKind::Refused,
-            "this server uses no database: store.engine is not \"postgres\"",
+            "this server uses no database: store.engine is neither \"postgres\" nor \"mongodb\"",
         ));
     }
     let unavailable = |error: String| Failure::new(ControlErrorKind::Unavailable, format!("store: {error}"));
+    if config.store.engine == StoreEngine::MongoDb {
+        let risks = risks(&config).map_err(unavailable)?;
+        warn(&risks, output);
+        return output
+            .print(&serde_json::json!({ "risks": risks }), |_| vec!["the database answers".to_owned()]);
+    }
     let database = wiring::database(&config).map_err(|error| unavailable(error.to_string()))?;
     let member = config.cluster.as_ref().map(|member| member.name.as_str());
     let connections = Connections::of(&database, member).map_err(|error| unavailable(error.to_string()))?;
-    let durability = warn_of_risks(&config, output);
+    let durability = Durability::of(&database);
+    warn(&durability.as_ref().map_or_else(|error| unchecked(&error.to_string()), Durability::risks), output);
     if !connections.are_enough() {
         return Err(Failure::new(ControlErrorKind::Refused, connections.to_string()));
     }
     let Connections { each, servers, allowed, .. } = connections;
     let data = serde_json::json!({ "servers": servers, "each": each, "needed": connections.needed(), "allowed": allowed });
-    let standbys = durability.as_ref().and_then(Durability::synchronous_standbys).map(|names| {
+    let standbys = durability.as_ref().ok().and_then(Durability::synchronous_standbys).map(|names| {
         format!("commits wait for a standby ({names}); only a standby that they wait for may take over")
     });
     output.print(&data, |_| [connections.to_string()].into_iter().chain(standbys).collect())

@@ -8,17 +8,16 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use stentor_config::Config;
+use stentor_config::{Config, StoreEngine};
 use stentor_engine::MemberId;
 use stentor_files::TextReader;
-use stentor_store::postgres::Postgres;
-use stentor_store::{Backend, ImportError, Imported, LaneId, List, Secret, Shared, Store};
+use stentor_store::{Backend, ImportError, Imported, LaneId, List, Secret, Store};
 
 use super::files::failure;
 use super::output::{Failure, Output};
 use super::progress::{Counted, Progress};
 use crate::control::{ControlClient, ControlErrorKind};
-use crate::wiring;
+use crate::wiring::{self, Database};
 
 /// Accounts that are read at once.
 const ACCOUNTS_PAGE: usize = 1_000;
@@ -54,8 +53,12 @@ pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), F
             progress.show(output, || restore_shared(config, input))?,
         ),
     };
-    let is_partly_there = config.store.embedded().is_none();
-    let summary = imported.map_err(|error| not_imported(error, path, &place, is_partly_there))?;
+    let removal = match config.store.engine {
+        StoreEngine::Embedded(_) => None,
+        StoreEngine::Postgres => Some("DROP SCHEMA stentor CASCADE"),
+        StoreEngine::MongoDb => Some("db.dropDatabase()"),
+    };
+    let summary = imported.map_err(|error| not_imported(error, path, &place, removal))?;
     let has_secret = restore_secret(config, summary.secret)?;
     let unserved = not_served(config);
     if config.store.embedded().is_some() {
@@ -131,7 +134,8 @@ pub(super) fn give_to_owner(path: &Path, folder: &Path) -> Result<(), Failure> {
 }
 
 /// The error after a failed import. If the backup is damaged, a database keeps the rows before the error.
-fn not_imported(error: ImportError, path: &Path, place: &str, is_partly_there: bool) -> Failure {
+/// `removal` is its command that removes them.
+fn not_imported(error: ImportError, path: &Path, place: &str, removal: Option<&str>) -> Failure {
     let (kind, message) = match error {
         ImportError::NotEmpty(store) => (
             ControlErrorKind::Conflict,
@@ -159,10 +163,10 @@ fn not_imported(error: ImportError, path: &Path, place: &str, is_partly_there: b
             (ControlErrorKind::Refused, format!("{}: this is not a backup of Stentor", path.display()))
         }
         error @ ImportError::Newer(_) => (ControlErrorKind::Refused, format!("{}: {error}", path.display())),
-        error if is_partly_there => (
+        error if let Some(removal) = removal => (
             ControlErrorKind::Fault,
             format!(
-                "{}: {error}. A part of the backup may be in {place} now: remove that (DROP SCHEMA stentor CASCADE) before you \
+                "{}: {error}. A part of the backup may be in {place} now: remove that ({removal}) before you \
                  try again or start a server",
                 path.display()
             ),
@@ -213,9 +217,9 @@ fn alone(config: &Config) -> Result<Box<dyn Backend>, Failure> {
     shared(config)?.alone().map_err(|error| unavailable(&error))
 }
 
-fn shared(config: &Config) -> Result<Postgres, Failure> {
-    let database = wiring::database(config).map_err(|error| unavailable(&error))?;
-    Postgres::open(&database).map_err(|error| unavailable(&error))
+fn shared(config: &Config) -> Result<Box<dyn Database>, Failure> {
+    let settings = wiring::database_settings(config).map_err(|error| unavailable(&error))?;
+    settings.open().map_err(|error| unavailable(&error))
 }
 
 fn unavailable(error: &dyn Display) -> Failure {

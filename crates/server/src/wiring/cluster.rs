@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use stentor_auth::ServerSecret;
 use stentor_cluster::{Ending, GossipKeys};
-use stentor_config::{Config, StoreTls, difference, read_gossip_keys, settings_digest};
+use stentor_config::{Config, difference, read_gossip_keys, settings_digest};
 use stentor_runtime::Membership;
 use stentor_runtime::cluster::{
     Cluster, ClusterConfig, ClusterHandle, EndingError, Endpoint, JoinError, Joined, TlsMaterial,
 };
-use stentor_store::postgres::{Connections, Durability, Postgres, PostgresConfig};
-use stentor_store::{LaneId, Secret, Shared, Store};
+use stentor_store::{LaneId, Secret, Store};
 use tokio::sync::oneshot;
 
+use super::database::{DatabaseSettings, database_settings};
 use super::error::{ServeError, Unusable, unusable};
 use super::ports::listen_hint;
 use super::secret::{offered_secret, secret};
@@ -52,51 +52,41 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
         let store = blocking(move || Store::open(&embedded)).await??;
         return Ok(Ground::new(store, secret(&config.data)?, None));
     }
-    let database = database(config)?;
+    let settings = database_settings(config)?;
     let offered = offered_secret(&config.data)?;
     tracing::info!(url = config.store.url, "opening the store");
     let claimed_by = config.cluster.as_ref().map(|member| member.id.clone());
     let name = config.cluster.as_ref().map(|member| member.name.clone());
     let opened = blocking(move || {
-        let postgres = Postgres::open(&database)?;
-        claimed_by.map_or(Ok(()), |cluster| postgres.claim(&cluster))?;
-        let secret = Secret(postgres.secret(offered)?);
-        warn_of_connections(&database, name.as_deref());
-        warn_of_risks(&database);
-        Ok::<_, ServeError>((postgres, secret))
+        let database = settings.open()?;
+        claimed_by.map_or(Ok(()), |cluster| database.claim(&cluster))?;
+        let secret = database.secret(offered)?;
+        settings.warn_of_connections(name.as_deref());
+        warn_of_risks(&*settings);
+        Ok::<_, ServeError>((database, secret))
     });
-    let (postgres, secret) = opened.await??;
+    let (database, secret) = opened.await??;
     let Some(member) = &config.cluster else {
-        let store = blocking(move || Ok::<_, ServeError>(Store::over(postgres.alone()?)?)).await??;
+        let store = blocking(move || Ok::<_, ServeError>(Store::over(database.alone()?)?)).await??;
         return Ok(Ground::new(store, secret, None));
     };
     let joining = cluster(config, member)?;
     tracing::info!(name = member.name, cluster = member.id, "joining");
-    let joined = Cluster::join(joining, Box::new(postgres.clone())).await;
+    let joined = Cluster::join(joining, database.register()).await;
     let joined = joined.map_err(|error| refused(error, config))?;
     tracing::info!(member = joined.member().0, "joined");
     let lane = LaneId { member: joined.member(), lane: 0 };
     let store = blocking(move || {
-        Store::over(postgres.backend(lane).map_err(ServeError::Lane)?).map_err(ServeError::from)
+        Store::over(database.backend(lane).map_err(ServeError::Lane)?).map_err(ServeError::from)
     });
     Ok(Ground::new(store.await??, secret, Some(joined)))
 }
 
-/// Warns if the database allows too few connections. The server starts nevertheless, because it opens most of them only
-/// under load.
-fn warn_of_connections(database: &PostgresConfig, member: Option<&str>) {
-    match Connections::of(database, member) {
-        Ok(connections) if connections.are_enough() => {}
-        Ok(connections) => tracing::warn!(reason = %connections, "the database allows too few connections"),
-        Err(error) => tracing::debug!(%error, "could not read the database's limit of connections"),
-    }
-}
-
 /// Warns if the database could lose acknowledged writes. The server starts nevertheless: the operator may want that.
-fn warn_of_risks(database: &PostgresConfig) {
-    match Durability::of(database) {
-        Ok(durability) => {
-            for reason in durability.risks() {
+fn warn_of_risks(settings: &dyn DatabaseSettings) {
+    match settings.risks() {
+        Ok(risks) => {
+            for reason in risks {
                 tracing::warn!(reason, "the database could lose acknowledged messages");
             }
         }
@@ -112,25 +102,6 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
     let run = move || drop(done.send(work()));
     thread.spawn(run).map_err(|error| ServeError::Broken(error.to_string()))?;
     result.await.map_err(|_| ServeError::Broken("its thread panicked".to_owned()))
-}
-
-/// The address of the shared store, and how to connect to it.
-pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
-    let store = &config.store;
-    let mode = match store.tls {
-        StoreTls::Verify => "require",
-        StoreTls::Off => "disable",
-    };
-    let mut database =
-        PostgresConfig::new(format!("{}?sslmode={mode}", store.url.as_deref().unwrap_or_default()));
-    database.readers = usize::try_from(store.readers).ok().filter(|readers| *readers > 0);
-    database.lanes = u16::try_from(store.lanes).unwrap_or(u16::MAX);
-    database.gather_time = Duration::from_millis(store.gather_milliseconds);
-    database.ca_file.clone_from(&store.authority);
-    let password = store.password_file.as_deref().map(settings::secret_line).transpose()?;
-    database.password = password.map(|password| password.plain.to_string());
-    database.password_file.clone_from(&store.password_file);
-    Ok(database)
 }
 
 fn cluster(config: &Config, member: &stentor_config::ClusterConfig) -> Result<ClusterConfig, Unusable> {

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use stentor_cluster::Ending;
 use stentor_runtime::cluster::JoinError;
-use stentor_store::postgres::PostgresError;
 
 use super::cluster;
+use super::database::DatabaseError;
 use super::ports::listen_hint;
 use crate::control::{BindError, ControlErrorKind};
 
@@ -28,7 +28,7 @@ pub(crate) enum ServeError {
     Store(#[from] stentor_store::OpenError),
     /// The shared store cannot be opened.
     #[error("store: {0}")]
-    Postgres(#[from] PostgresError),
+    Database(#[from] DatabaseError),
     /// The store gives this member no connection for writing.
     #[error("store: {0}")]
     Lane(stentor_store::Fault),
@@ -94,7 +94,7 @@ impl ServeError {
             Self::Data { source, .. }
             | Self::Listen { source, .. }
             | Self::Control(BindError::Io { source, .. }) => ControlErrorKind::of(source),
-            Self::Store(_) | Self::Postgres(_) | Self::Lane(_) => ControlErrorKind::Unavailable,
+            Self::Store(_) | Self::Database(_) | Self::Lane(_) => ControlErrorKind::Unavailable,
             Self::Join(_)
             | Self::Differs(..)
             | Self::NoMember(_)

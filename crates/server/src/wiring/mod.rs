@@ -3,11 +3,15 @@
 mod certificates;
 mod cluster;
 mod components;
+mod database;
 mod error;
 mod federation;
 mod http;
 mod metrics;
+#[cfg(feature = "mongodb")]
+mod mongodb;
 mod ports;
+mod postgres;
 mod secret;
 mod settings;
 #[cfg(test)]
@@ -16,14 +20,16 @@ mod uploads;
 mod web;
 
 pub(crate) use certificates::check_certificates;
-pub(crate) use cluster::{Ground, begin_anew, database, drain_member, ground, leave_cluster, renew_member};
+pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};
 pub(crate) use components::{accept_components, federated_components};
+pub(crate) use database::{Database, database_settings};
 pub(crate) use error::ServeError;
 pub(crate) use federation::{
     check_peer, federation_settings, peer_connections, peer_tls, reach_report, start_federation,
 };
 pub(crate) use http::{Http, Running};
 pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
+pub(crate) use postgres::database;
 pub(crate) use secret::{replace_secret, secret_in};
 pub(crate) use settings::{
     address_limits, certificates, derive, hosts, oldest_tls, session_limits, stream_settings,

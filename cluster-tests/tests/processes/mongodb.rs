@@ -1,0 +1,75 @@
+//! Members of a cluster as processes, with their store in MongoDB.
+
+use serde_json::{Value, json};
+use stentor_cluster_tests::accounts;
+use stentor_cluster_tests::load::Load;
+use stentor_cluster_tests::server::{Cluster, Engine, cluster, cluster_on};
+
+type Result<T = ()> = std::result::Result<T, String>;
+
+const MEMBERS: [&str; 3] = ["a", "b", "c"];
+const CLIENTS: u32 = 30;
+
+/// One test for all steps, because the database takes long to start.
+#[test]
+fn messages_survive_a_killed_member_and_a_move() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(mut cluster) = cluster_on(Engine::MongoDb, &MEMBERS)? else { return Ok(()) };
+    cluster.restore(&accounts::backup(CLIENTS, 5)?)?;
+    check_warns(&cluster)?;
+    cluster.start(&MEMBERS)?;
+    one_is_killed(&mut cluster).map_err(|error| {
+        let logs = MEMBERS.map(|name| format!("\n--- log of {name}:\n{}", cluster.log_of(name)));
+        format!("{error}{}", logs.concat())
+    })?;
+    moves_to_postgres(&cluster)
+}
+
+/// Each shard of this database has only one server.
+fn check_warns(cluster: &Cluster) -> Result {
+    let checked = cluster.ask("a", &["check", "database"])?;
+    let risks = checked.get("risks").and_then(Value::as_array).ok_or(format!("no risks: {checked}"))?;
+    assert_eq!(risks.len(), 2, "{checked}");
+    Ok(())
+}
+
+fn one_is_killed(cluster: &mut Cluster) -> Result {
+    let arguments = ["--rate", "100", "--seconds", "600", "--until-eof", "--no-origin-ids"];
+    let mut load = Load::start(cluster, &MEMBERS, "failover", CLIENTS, &arguments)?;
+    load.wait_until("sent", 200)?;
+    cluster.kill("b");
+    cluster.settled(&["a", "c"])?;
+    load.wait_until("back", u64::from(CLIENTS / 3))?;
+    // Slots move once more, while their owners write.
+    cluster.start(&["b"])?;
+    let report = load.finish()?;
+    let check = |count: &str| report.pointer(&format!("/check/{count}")).cloned();
+    for fault in ["lost", "doubled", "out_of_order", "corrupted", "refused", "unacknowledged"] {
+        if check(fault) != Some(json!(0)) || check("received") != check("sent") {
+            return Err(format!("{fault}: {report:#}"));
+        }
+    }
+    Ok(())
+}
+
+fn moves_to_postgres(from: &Cluster) -> Result {
+    let Some(mut to) = cluster(&["a"])? else { return Ok(()) };
+    let backup = |cluster: &Cluster| -> Result<String> {
+        let file = cluster.folder().join("backup");
+        cluster.ask("a", &["backup", &file.to_string_lossy()])?;
+        std::fs::read_to_string(file).map_err(|error| error.to_string())
+    };
+    let rows = |backup: &str| {
+        let mut rows: Vec<String> =
+            backup.lines().filter(|line| !line.starts_with("{\"end\"")).map(Into::into).collect();
+        rows.sort_unstable();
+        rows
+    };
+    let moved = backup(from)?;
+    assert!(moved.matches("<log:entry ").count() >= 400, "each message is in two archives");
+    to.restore(&moved)?;
+    assert!(rows(&backup(&to)?) == rows(&moved));
+    to.start(&["a"])?;
+    assert_eq!(to.ask("a", &["user", "list"])?.as_array().map(Vec::len), Some(CLIENTS as usize));
+    Ok(())
+}
