@@ -3,8 +3,7 @@
 //!
 //! - `sql/`: the tables, and the statement that commits a batch. A batch is one statement and one round trip.
 //!   `docs/decisions/0012-postgresql.md` explains why this is safe.
-//! - `statement.rs`: the parts of that statement that a batch needs. `fold.rs`, `rows.rs`: turn a batch into
-//!   parameters.
+//! - `statement.rs`: the parts of that statement that a batch needs. `rows.rs`: turns a batch into parameters.
 //! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`, `sweeper.rs`: the backend. `register.rs`: leases and the
 //!   routing table.
 //! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
@@ -12,18 +11,22 @@
 //! - `siblings.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
 //!   `config.rs`: the address and TLS settings. `trouble.rs`: the errors after which a retry makes sense.
+//! - `primary.rs`: keeps the connections on the newest primary. `outage.rs`: logs a failure of the database once.
+//!   `durability.rs`: finds settings of the database that would lose commits.
 //!
 //! Every lane, reader and handle has its own connection, which is opened when it is first needed.
 
 mod config;
 mod connections;
 mod dial;
+mod durability;
 mod export;
-mod fold;
 mod lane;
 mod marks;
 mod migrate;
 mod names;
+mod outage;
+mod primary;
 mod questions;
 mod reader;
 mod register;
@@ -38,6 +41,7 @@ mod trouble;
 
 pub use config::{PostgresConfig, PostgresError};
 pub use connections::Connections;
+pub use durability::Durability;
 
 use crate::backend::{Backend, Fault};
 use crate::export_format::Secret;
