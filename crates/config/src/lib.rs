@@ -74,7 +74,7 @@ pub use store::{ENGINES, StoreConfig, StoreEngine, StoreTls};
 pub use stream_management::StreamManagementConfig;
 pub use tls::{TlsConfig, TlsVersion};
 pub use tree::ENVIRONMENT_PREFIX;
-pub use upload::{UploadConfig, uploads_at};
+pub use upload::UploadConfig;
 pub use web::WebConfig;
 
 use crate::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};

@@ -33,7 +33,7 @@ impl Component for UploadConfig {
 }
 
 /// The domain of a host's upload service. `None` if its accounts may not upload files.
-pub fn uploads_at(config: &Config, host: &HostConfig) -> Option<String> {
+pub(super) fn uploads_at(config: &Config, host: &HostConfig) -> Option<String> {
     let has_uploads = host.upload.file_bytes_max > 0 && !config.web.listen.is_empty();
     has_uploads.then(|| format!("upload.{}", host.domain))
 }

@@ -1,9 +1,9 @@
 //! The address book: it finds who answers for an address. Every entity that sends something uses it, and so does the
 //! runtime.
 
-use crate::Hosts;
 use crate::pubsub::model::address;
 use crate::pubsub::service::parts;
+use crate::{Hosts, Role};
 use stentor_engine::{Effects, Event, Key, Reply};
 use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError};
 
@@ -46,28 +46,22 @@ impl Hosts {
 
     /// Returns the entity that answers for this address, whatever its resource.
     pub fn responsible(&self, address: &Jid) -> Responsible {
-        match (self.get(address.domain()), address.local()) {
-            (None, Some(_)) if self.has_rooms(address.domain()) => {
-                Responsible::Entity(Key::Room(address.to_bare()))
-            }
-            (None, Some(_)) if self.has_nodes(address.domain()) => {
-                Responsible::Entity(Key::Node(address.to_bare()))
-            }
-            (None, None) if self.has_rooms(address.domain()) || self.has_nodes(address.domain()) => {
-                Responsible::Entity(Key::Service(address.to_bare()))
-            }
-            (None, _) if self.components.contains_key(address.domain()) => {
-                Responsible::Entity(Key::Domain(address.to_bare().to_domain()))
-            }
+        let domain = address.domain();
+        let key = match (self.domains.find(domain).map(|served| served.role), address.local()) {
+            (Some(Role::Accounts), None) => return Responsible::Server,
+            (Some(Role::Accounts), Some(_)) => Key::User(address.to_bare()),
+            (Some(Role::Rooms), Some(_)) => Key::Room(address.to_bare()),
+            (Some(Role::Nodes), Some(_)) => Key::Node(address.to_bare()),
+            (Some(Role::Rooms | Role::Nodes), None) => Key::Service(address.to_bare()),
+            (None, _) if self.components.contains_key(domain) => Key::Domain(address.to_bare().to_domain()),
             // Requests to an upload service are answered by the account that sends them.
-            (None, None) if self.has_uploads(address.domain()) => Responsible::Server,
-            (None, _) if self.federation.is_some() && !self.has_uploads(address.domain()) => {
-                Responsible::Entity(Key::Domain(address.to_bare().to_domain()))
+            (None, None) if self.has_uploads(domain) => return Responsible::Server,
+            (None, _) if self.federation.is_some() && !self.has_uploads(domain) => {
+                Key::Domain(address.to_bare().to_domain())
             }
-            (None, _) => Responsible::Nobody,
-            (Some(_), None) => Responsible::Server,
-            (Some(_), Some(_)) => Responsible::Entity(Key::User(address.to_bare())),
-        }
+            (None, _) => return Responsible::Nobody,
+        };
+        Responsible::Entity(key)
     }
 
     /// The entity that answers for this address, if one does.

@@ -8,13 +8,6 @@ pub trait OfHost {
     fn host(&self) -> &str;
 }
 
-/// A service without settings has only its host.
-impl OfHost for Box<str> {
-    fn host(&self) -> &str {
-        self
-    }
-}
-
 /// See the module.
 #[derive(Clone, Debug)]
 pub struct ByHost<T> {
@@ -41,13 +34,6 @@ impl<T: OfHost> ByHost<T> {
         self.services.insert(domain, service);
     }
 
-    /// Removes the services of a host.
-    pub(crate) fn remove_host(&mut self, host: &str) {
-        for domain in self.domains.remove(host).unwrap_or_default() {
-            self.services.remove(&domain);
-        }
-    }
-
     /// The service with this domain.
     pub fn get(&self, domain: &str) -> Option<&T> {
         self.services.get(domain)
@@ -64,13 +50,8 @@ impl<T: OfHost> ByHost<T> {
     }
 
     /// The domains of a host's services.
-    pub(crate) fn of_host<'a>(&'a self, host: &str) -> impl Iterator<Item = &'a str> + use<'a, T> {
+    pub fn of_host<'a>(&'a self, host: &str) -> impl Iterator<Item = &'a str> + use<'a, T> {
         self.domains.get(host).into_iter().flatten().map(AsRef::as_ref)
-    }
-
-    /// The domains of all services.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &str> {
-        self.services.keys().map(AsRef::as_ref)
     }
 }
 
@@ -86,13 +67,17 @@ impl<T: OfHost> FromIterator<(Box<str>, T)> for ByHost<T> {
 mod tests {
     use super::*;
 
+    impl OfHost for Box<str> {
+        fn host(&self) -> &str {
+            self
+        }
+    }
+
     #[test]
     fn service_belongs_to_its_last_host() {
         let services = [("x", "a"), ("y", "a"), ("z", "b"), ("y", "b")];
-        let mut all: ByHost<Box<str>> =
+        let all: ByHost<Box<str>> =
             services.into_iter().map(|(domain, host)| (domain.into(), host.into())).collect();
         assert_eq!(["a", "b", "c"].map(|host| all.of_host(host).collect::<String>()), ["x", "yz", ""]);
-        all.remove_host("a");
-        assert_eq!(all.all().collect::<String>(), "yz");
     }
 }

@@ -1,58 +1,11 @@
-//! The settings of the served hosts, which all entities can read.
+//! The data that all entities of a process share: the table of domains, the limits, and facts about the program.
 
 use crate::pubsub::node::People;
 use crate::user::KnownHashes;
-use crate::{ByHost, CallServers, Component, Delegations, Inviting, Uploads};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::{ByHost, CallServers, Component, Delegations, Domains, Host, Profile, Role};
 use std::sync::Arc;
 use stentor_engine::Planted;
-
-/// Settings of one virtual host.
-#[derive(Clone, Debug)]
-pub struct Host {
-    /// Its domain, prepared (RFC 7622 3.2).
-    pub domain: Box<str>,
-    /// True if a message is on disk before it is acknowledged. If not, messages are only in memory, as in other
-    /// servers, and only those for people who are offline are stored.
-    pub keep: bool,
-    /// The archive setting: if clients can read old messages, and how long those are kept.
-    pub archive: Archive,
-    /// Contact addresses for abuse, support and so on (XEP-0157): each field with its addresses.
-    pub contacts: Vec<(String, Vec<String>)>,
-    /// True if accounts may be made in-band (XEP-0077).
-    pub registration: bool,
-}
-
-/// The treatment of a message after all recipients have it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Archive {
-    /// It is removed.
-    #[default]
-    Off,
-    /// It stays for this many days.
-    Days(u32),
-    /// It stays.
-    Forever,
-}
-
-/// The people who may create a room by entering it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum RoomCreators {
-    /// Nobody. The operator creates rooms.
-    Operator,
-    /// People with an account on this server.
-    #[default]
-    Accounts,
-    /// Also people from other servers.
-    Anybody,
-}
-
-impl Host {
-    /// True if messages are archived. This needs `keep`.
-    pub fn has_archive(&self) -> bool {
-        self.keep && self.archive != Archive::Off
-    }
-}
+use stentor_upload::SlotKey;
 
 /// The limits of one account.
 #[derive(Clone, Debug)]
@@ -133,16 +86,30 @@ pub struct Federation {
     pub takes_strangers: bool,
 }
 
-/// The data that all entities of a process share: the hosts, the limits, and facts about the program.
+/// The public HTTP port, which has uploaded files and the pages of invitations.
+#[derive(Clone, Debug)]
+pub struct Web {
+    /// The beginning of its addresses, in which [`Web::DOMAIN`] stands for a host's domain.
+    pub url: Box<str>,
+    /// The key that signs upload slots.
+    pub key: SlotKey,
+}
+
+impl Web {
+    /// The placeholder in [`Web::url`].
+    pub const DOMAIN: &str = "{domain}";
+
+    /// The beginning of the addresses for the users of a host: `https://example.org:5443`.
+    pub fn url_of(&self, host: &str) -> String {
+        self.url.replace(Self::DOMAIN, host)
+    }
+}
+
+/// See the module.
 #[derive(Clone, Debug)]
 pub struct Hosts {
-    hosts: BTreeMap<Box<str>, Arc<Host>>,
-    /// The domains of room services, and the host of each.
-    rooms: ByHost<Box<str>>,
-    /// For each host's domain: the people who may create rooms. For a host that is not here, the default applies.
-    pub creators: BTreeMap<Box<str>, RoomCreators>,
-    /// The domains of publish-subscribe services, and the host of each.
-    node_services: ByHost<Box<str>>,
+    /// The domains that are served.
+    pub domains: Domains,
     /// The limits of each account.
     pub limits: UserLimits,
     /// The limits of publishers.
@@ -151,8 +118,8 @@ pub struct Hosts {
     pub version: Box<str>,
     /// When the process started, milliseconds since 1970 UTC (XEP-0012).
     pub started: u64,
-    /// The upload services (XEP-0363), by their domains.
-    pub uploads: ByHost<Uploads>,
+    /// `None` without a public HTTP port.
+    pub web: Option<Web>,
     /// The space for uploaded files, of all services together.
     pub upload_space: Arc<stentor_upload::Space>,
     /// The components that may connect, by their domains.
@@ -161,10 +128,6 @@ pub struct Hosts {
     pub delegations: Delegations,
     /// The servers for calls (XEP-0215).
     pub calls: CallServers,
-    /// For each host's domain: the rules for invitations by its users.
-    pub invitations: BTreeMap<Box<str>, Inviting>,
-    /// The hosts that accept guests, who have no account (XEP-0175).
-    pub guests: BTreeSet<Box<str>>,
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
     /// takes over.
     pub is_clustered: bool,
@@ -181,31 +144,19 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// Serves these hosts. Each gets a room service at `rooms.` and a publish-subscribe service at `pubsub.`,
-    /// followed by the host's domain.
+    /// Serves these hosts.
     pub fn new(hosts: Vec<Host>, limits: UserLimits, version: &str, started: u64) -> Self {
-        let services = |name| {
-            let at = |host: &Host| (format!("{name}.{}", host.domain).into(), host.domain.clone());
-            hosts.iter().map(at).collect()
-        };
-        let (rooms, node_services) = (services("rooms"), services("pubsub"));
-        let hosts = hosts.into_iter().map(|host| (host.domain.clone(), Arc::new(host))).collect();
         Self {
-            hosts,
-            rooms,
-            creators: BTreeMap::new(),
-            node_services,
+            domains: Domains::new(hosts),
             limits,
             nodes: NodeLimits::default(),
             version: version.into(),
             started,
-            uploads: ByHost::default(),
+            web: None,
             upload_space: Arc::default(),
             components: ByHost::default(),
             delegations: Delegations::default(),
             calls: CallServers::default(),
-            invitations: BTreeMap::new(),
-            guests: BTreeSet::new(),
             is_clustered: false,
             known_hashes: Arc::default(),
             subscribers: Arc::default(),
@@ -228,75 +179,48 @@ impl Hosts {
         }
     }
 
-    /// Sets the domain of a host's room service. `None` for a host without rooms.
-    pub fn set_rooms(&mut self, host: &str, service: Option<&str>) {
-        self.rooms.remove_host(host);
-        service.into_iter().for_each(|service| self.rooms.insert(service.into(), host.into()));
-    }
-
     /// True if a room service has this domain.
     pub fn has_rooms(&self, domain: &str) -> bool {
-        self.rooms.contains_key(domain)
-    }
-
-    /// Sets the domain of a host's publish-subscribe service. `None` for a host without one.
-    pub fn set_nodes(&mut self, host: &str, service: Option<&str>) {
-        self.node_services.remove_host(host);
-        service.into_iter().for_each(|service| self.node_services.insert(service.into(), host.into()));
+        self.domains.with_role(domain, Role::Rooms).is_some()
     }
 
     /// True if a publish-subscribe service has this domain.
     pub fn has_nodes(&self, domain: &str) -> bool {
-        self.node_services.contains_key(domain)
-    }
-
-    /// The domains of all publish-subscribe services.
-    pub(crate) fn node_services(&self) -> impl Iterator<Item = &str> {
-        self.node_services.all()
+        self.domains.with_role(domain, Role::Nodes).is_some()
     }
 
     /// The domain of a host's publish-subscribe service, if it has one.
-    pub(crate) fn nodes_of(&self, host: &str) -> Option<&str> {
-        self.node_services.of_host(host).next()
+    pub fn nodes_of(&self, host: &str) -> Option<&str> {
+        self.domains.service(host, Role::Nodes)
     }
 
-    /// True if this server serves this domain.
+    /// True if this is the domain of a host, or of its rooms or nodes.
     pub fn serves(&self, domain: &str) -> bool {
-        self.hosts.contains_key(domain) || self.has_rooms(domain) || self.has_nodes(domain)
+        self.domains.find(domain).is_some()
     }
 
     /// The domain of a host's room service, if it has one.
     pub fn rooms_of(&self, host: &str) -> Option<&str> {
-        self.rooms.of_host(host).next()
+        self.domains.service(host, Role::Rooms)
     }
 
-    /// The people who may create rooms at the room service with this domain.
-    pub(crate) fn room_creators(&self, service: &str) -> RoomCreators {
-        let host = self.rooms.get(service);
-        host.and_then(|host| self.creators.get(host)).copied().unwrap_or_default()
-    }
-
-    /// The host whose room service has this domain.
-    pub fn host_of_rooms(&self, service: &str) -> Option<&Arc<Host>> {
-        self.get(self.rooms.get(service)?)
+    /// The settings of the host whose room service has this domain.
+    pub fn host_of_rooms(&self, service: &str) -> Option<&Arc<Profile>> {
+        Some(self.domains.with_role(service, Role::Rooms)?.profile)
     }
 
     /// The services of a host, for service discovery: domain and name.
-    pub(crate) fn services(&self, host: &str) -> impl Iterator<Item = (&str, &str)> {
-        let rooms = self.rooms_of(host).map(|domain| (domain, "Rooms"));
-        let nodes = self.nodes_of(host).map(|domain| (domain, "Nodes"));
-        let uploads = self.uploads.of_host(host).map(|domain| (domain, "HTTP File Upload"));
-        let components = self.components.of_host(host).map(|domain| (domain, domain));
+    pub(crate) fn services(&self, host: &str) -> impl Iterator<Item = (String, &str)> {
+        let rooms = self.rooms_of(host).map(|domain| (domain.to_owned(), "Rooms"));
+        let nodes = self.nodes_of(host).map(|domain| (domain.to_owned(), "Nodes"));
+        let uploads = self.web.as_ref().and_then(|_| self.domains.uploads_of(host));
+        let uploads = uploads.map(|domain| (domain, "HTTP File Upload"));
+        let components = self.components.of_host(host).map(|domain| (domain.to_owned(), domain));
         rooms.into_iter().chain(nodes).chain(uploads).chain(components)
     }
 
-    /// The host of a domain, if it is served here.
-    pub fn get(&self, domain: &str) -> Option<&Arc<Host>> {
-        self.hosts.get(domain)
-    }
-
-    /// All of them, by domain.
-    pub fn iter(&self) -> impl Iterator<Item = &Arc<Host>> {
-        self.hosts.values()
+    /// The settings of the host with this domain, if it is served here.
+    pub fn get(&self, domain: &str) -> Option<&Arc<Profile>> {
+        Some(self.domains.host(domain)?.profile)
     }
 }

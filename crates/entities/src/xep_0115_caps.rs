@@ -2,7 +2,7 @@
 //! about their meaning. `user/pep/xep_0115_interests.rs` handles the capabilities of clients. Not here: the legacy
 //! format.
 
-use crate::Host;
+use crate::Profile;
 use crate::user::server_info;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -40,13 +40,13 @@ pub(crate) struct Form<'a> {
 }
 
 /// The host's capabilities as a stream feature.
-pub fn server_caps(host: &Host) -> Element {
+pub fn server_caps(host: &Profile) -> Element {
     let caps = ElementBuilder::new("c", ns::CAPS).attr("hash", "sha-1").attr("node", NODE);
     caps.attr("ver", verification_string(server_info(host, |_| false))).build()
 }
 
 /// The node of requests about a host's capabilities (6.2).
-pub(crate) fn server_node(host: &Host) -> String {
+pub(crate) fn server_node(host: &Profile) -> String {
     format!("{NODE}#{}", verification_string(server_info(host, |_| false)))
 }
 

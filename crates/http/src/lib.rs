@@ -18,9 +18,9 @@ mod source;
 
 pub use metrics::{Kind, Metric};
 pub use public::{
-    AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Guest,
-    GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, Share, Site,
-    UploadPlace, UploadSettings, Visit, check_bucket,
+    AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Domains,
+    Guest, GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, Share, Shares,
+    Site, UploadPlace, UploadSettings, Visit, check_bucket,
 };
 pub use server::HttpServer;
 pub use source::{Source, Told};

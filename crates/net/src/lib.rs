@@ -8,6 +8,7 @@ mod addresses;
 mod arrivals;
 mod bosh;
 pub mod federation;
+mod keyring;
 pub mod limits;
 mod listener;
 mod places;
@@ -23,6 +24,7 @@ mod web;
 
 pub use addresses::{AddressLimits, Addresses};
 pub use bosh::Bosh;
+pub use keyring::CertificateSource;
 pub use listener::{Listener, Port, Security, listen};
 pub use proxy::Proxy;
 pub use session::{Services, SessionLimits, invitation_label};

@@ -1,12 +1,13 @@
 //! TLS with a certificate for each virtual host. The host is found by SNI (RFC 6066 3), and certificates are replaced
 //! without a restart.
 
+use crate::keyring::{CertificateSource, Keyring, Resolver, domain_in};
 use arc_swap::ArcSwap;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{
     DigitallySignedStruct, DistinguishedName, ProtocolVersion, RootCertStore, ServerConfig, SignatureScheme,
@@ -32,14 +33,6 @@ pub struct HostCertificate {
     /// The revocation lists of these authorities (RFC 5280 5). Without a list, an authority has revoked no
     /// certificate. With an outdated list, none of its certificates is accepted.
     pub client_crls: Vec<CertificateRevocationListDer<'static>>,
-}
-
-impl HostCertificate {
-    /// The same certificate for another domain, whose users have no certificates.
-    pub fn of(&self, domain: String) -> Self {
-        let (chain, key) = (self.chain.clone(), self.key.clone_key());
-        Self { domain, chain, key, client_authorities: RootCertStore::empty(), client_crls: Vec::new() }
-    }
 }
 
 /// The oldest version of TLS that is accepted.
@@ -71,9 +64,8 @@ pub struct Certificates {
 }
 
 struct Configs {
+    keyring: Arc<Keyring>,
     hosts: HashMap<String, Host>,
-    /// The domains by their ASCII names, which clients send (RFC 6066 3).
-    domains: HashMap<String, String>,
     /// For clients that send no name or an unknown one.
     first: Host,
     /// For TLS from the first byte, where the client names its host in the handshake.
@@ -103,8 +95,12 @@ impl Certificates {
     ///
     /// # Errors
     /// See [`TlsError`].
-    pub fn new(hosts: Vec<HostCertificate>, oldest: OldestTls) -> Result<Self, TlsError> {
-        Ok(Self { current: ArcSwap::from_pointee(configs(hosts, oldest)?) })
+    pub fn new(
+        hosts: Vec<HostCertificate>,
+        source: Box<dyn CertificateSource>,
+        oldest: OldestTls,
+    ) -> Result<Self, TlsError> {
+        Ok(Self { current: ArcSwap::from_pointee(configs(hosts, source, oldest)?) })
     }
 
     /// Replaces the certificates for later connections. Open connections keep theirs.
@@ -130,9 +126,12 @@ impl Certificates {
     pub(crate) fn direct(&self) -> Handshake {
         Handshake { configs: self.current.load_full(), host: None }
     }
-}
 
-impl Certificates {
+    /// For other servers.
+    pub(crate) fn keyring(&self) -> Arc<Keyring> {
+        Arc::clone(&self.current.load().keyring)
+    }
+
     /// For HTTP.
     pub(crate) fn web(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.load().web)
@@ -146,8 +145,7 @@ impl Handshake {
 
     /// The results of the handshake that the stream needs.
     pub(crate) fn info(&self, connection: &rustls::ServerConnection) -> TlsInfo {
-        let name = connection.server_name().map(str::to_ascii_lowercase);
-        let sni = name.map(|name| self.configs.domains.get(&name).cloned().unwrap_or(name));
+        let sni = connection.server_name().map(domain_in);
         let named = sni.as_deref().and_then(|domain| self.configs.hosts.get(domain));
         let host = named.or(self.host.as_ref()).unwrap_or(&self.configs.first);
         let client = connection.peer_certificates().and_then(|chain| self.client(chain));
@@ -184,56 +182,36 @@ impl fmt::Debug for Certificates {
     }
 }
 
-/// Finds a certificate by the host's ASCII name in the SNI.
-#[derive(Debug)]
-pub(crate) struct Resolver {
-    keys: Arc<HashMap<String, Arc<CertifiedKey>>>,
-    fallback: Arc<CertifiedKey>,
-}
-
-impl Resolver {
-    /// `keys` has the certificates by domain. `fallback` is for peers that name none of these.
-    pub(crate) fn new(keys: Arc<HashMap<String, Arc<CertifiedKey>>>, fallback: Arc<CertifiedKey>) -> Self {
-        Self { keys, fallback }
-    }
-}
-
-impl ResolvesServerCert for Resolver {
-    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let named = hello.server_name().and_then(|name| self.keys.get(&name.to_ascii_lowercase()));
-        Some(Arc::clone(named.unwrap_or(&self.fallback)))
-    }
-}
-
-fn configs(hosts: Vec<HostCertificate>, oldest: OldestTls) -> Result<Configs, TlsError> {
+fn configs(
+    hosts: Vec<HostCertificate>,
+    source: Box<dyn CertificateSource>,
+    oldest: OldestTls,
+) -> Result<Configs, TlsError> {
     let provider = Arc::new(ring::default_provider());
-    let (mut keys, mut domains) = (HashMap::new(), HashMap::new());
     let mut all_authorities = RootCertStore::empty();
     let mut given = Vec::new();
     for HostCertificate { domain, chain, key, client_authorities, client_crls } in hosts {
         let key = CertifiedKey::from_der(chain, key, &provider);
         let key = Arc::new(key.map_err(|error| TlsError::Certificate(domain.clone(), error))?);
-        // A domain without an ASCII name, such as an IP address, is never requested by a client.
-        let name = idna::domain_to_ascii(&domain).unwrap_or_else(|_| domain.clone());
-        keys.insert(name.clone(), Arc::clone(&key));
-        domains.insert(name, domain.clone());
         all_authorities.roots.extend(client_authorities.roots.iter().cloned());
         given.push((domain, key, client_authorities, client_crls));
     }
-    let keys = Arc::new(keys);
+    let first = given.first().map(|(_, key, ..)| Arc::clone(key)).ok_or(TlsError::None)?;
+    let keys = given.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
+    let keyring = Arc::new(Keyring { given: keys.collect(), first, source });
     let mut hosts = Vec::new();
     for (domain, key, authorities, crls) in given {
         let clients = verifier(authorities, crls, &provider)?;
-        let starttls = config(&keys, &key, clients.clone(), &[], oldest, &provider)?;
+        let starttls = config(&keyring, &key, clients.clone(), &[], oldest, &provider)?;
         let end_point = key.cert.first().and_then(|leaf| tls_server_end_point(leaf));
         hosts.push(Host { domain, key, starttls, end_point, clients });
     }
     let first = hosts.first().cloned().ok_or(TlsError::None)?;
     let clients = verifier(all_authorities, Vec::new(), &provider)?;
-    let direct = config(&keys, &first.key, clients, &[b"xmpp-client"], oldest, &provider)?;
-    let web = config(&keys, &first.key, None, &[b"http/1.1"], oldest, &provider)?;
+    let direct = config(&keyring, &first.key, clients, &[b"xmpp-client"], oldest, &provider)?;
+    let web = config(&keyring, &first.key, None, &[b"http/1.1"], oldest, &provider)?;
     let hosts = hosts.into_iter().map(|host| (host.domain.clone(), host)).collect();
-    Ok(Configs { hosts, domains, first, direct, web })
+    Ok(Configs { keyring, hosts, first, direct, web })
 }
 
 /// Checks certificates of clients. `None` without authorities.
@@ -262,7 +240,7 @@ pub(crate) fn versions(oldest: OldestTls) -> &'static [&'static rustls::Supporte
 }
 
 fn config(
-    keys: &Arc<HashMap<String, Arc<CertifiedKey>>>,
+    keyring: &Arc<Keyring>,
     fallback: &Arc<CertifiedKey>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
     alpn: &[&[u8]],
@@ -276,7 +254,8 @@ fn config(
         None => builder.with_no_client_auth(),
         Some(clients) => builder.with_client_cert_verifier(Arc::new(Asking(clients))),
     };
-    let resolver = Resolver::new(Arc::clone(keys), Arc::clone(fallback));
+    let resolver =
+        Resolver { keyring: Arc::clone(keyring), find: Keyring::of_host, fallback: Arc::clone(fallback) };
     let mut config = builder.with_cert_resolver(Arc::new(resolver));
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
     // RFC 9266 4.2, RFC 7627: without it, an attacker between two connections can make them share their secrets.

@@ -7,7 +7,18 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConnection};
 use stentor_stream::TlsInfo;
 
+use crate::CertificateSource;
 use crate::tls::{Certificates, HostCertificate, OldestTls};
+
+/// A server whose hosts have no services.
+#[derive(Debug)]
+struct Source;
+
+impl CertificateSource for Source {
+    fn host_of(&self, domain: &str) -> Option<Box<str>> {
+        Some(domain.into())
+    }
+}
 
 fn host(domain: &str, name: &str) -> HostCertificate {
     let made = generate_simple_self_signed([name.to_owned()]).unwrap();
@@ -50,7 +61,7 @@ fn connect(certificates: &Certificates, known: &[CertificateDer<'static>], name:
 fn unicode_domain_has_its_own_certificate() {
     let hosts = vec![host("example.org", "example.org"), host("münchen.example", "xn--mnchen-3ya.example")];
     let known: Vec<_> = hosts.iter().flat_map(|host| host.chain.clone()).collect();
-    let certificates = Certificates::new(hosts, OldestTls::V1_2).unwrap();
+    let certificates = Certificates::new(hosts, Box::new(Source), OldestTls::V1_2).unwrap();
     for (name, domain) in [("example.org", "example.org"), ("XN--mnchen-3ya.example", "münchen.example")] {
         assert_eq!(connect(&certificates, &known, name).sni.as_deref(), Some(domain));
     }

@@ -58,7 +58,9 @@ async fn wake_all(shared: &Arc<Shared>, slots: Arc<[Slot]>) {
     let mut asleep = Vec::new();
     // A single server has streams that wait to be resumed there. A cluster has accounts of guests that another member
     // has left behind. They are removed when they are loaded.
-    let has_resting = !shared.hosts().is_clustered || !shared.hosts().guests.is_empty();
+    let hosts = shared.hosts();
+    let has_resting = !hosts.is_clustered || hosts.domains.has_profile(|profile| profile.has_guests);
+    drop(hosts);
     let resting = has_resting.then_some(Having::Resting);
     // Rooms are loaded to ask their occupants whether they are still there.
     for having in resting.into_iter().chain([Having::Online, Having::Occupants, Having::Sending]) {

@@ -8,7 +8,7 @@ use crate::start::{Administration, Shared};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use stentor_engine::{Command, Key};
-use stentor_entities::{Archive, Hosts};
+use stentor_entities::{Archive, Hosts, Profile, Served};
 use stentor_store::{Fault, List};
 use tokio::task::{JoinSet, spawn_local};
 use tokio::time::{sleep, timeout};
@@ -32,8 +32,9 @@ async fn search(administration: &Administration) -> Result<(), Fault> {
     let hosts = administration.hosts();
     let today = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / (24 * 3_600);
     let today = u32::try_from(today).unwrap_or(u32::MAX);
-    for host in hosts.iter().filter(|host| host.has_archive()) {
-        let Archive::Days(days) = host.archive else { continue };
+    let has_limit = |profile: &Profile| profile.keep && matches!(profile.archive, Archive::Days(_));
+    for Served { host, profile, .. } in hosts.domains.hosts_with(has_limit) {
+        let Archive::Days(days) = profile.archive else { continue };
         for domain in [&*host.domain].into_iter().chain(hosts.rooms_of(&host.domain)) {
             let list = List::Before { domain: domain.into(), day: today.saturating_sub(days) };
             expire_all(administration, &hosts, domain, list).await?;

@@ -11,7 +11,7 @@ use stentor_cluster::Ending;
 use stentor_config::Config;
 use stentor_entities::Hosts;
 use stentor_net::federation::Federation;
-use stentor_net::{Addresses, Certificates, Listener, Services};
+use stentor_net::{Addresses, Listener, Services};
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{Figure, Membership, Runtime, StoreCredentials};
 use stentor_store::{Failure, Store};
@@ -68,9 +68,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     runtime.shared().answer_by(operations::answer_members);
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
-    let federation = wiring::start_federation(&config, &runtime, secret.dialback())?;
-    let services = services(&config, &runtime, secret)?;
-    let operator = operator(&config, &runtime, &services);
+    let services = services(&config, &runtime, secret.clone())?;
+    let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
+    let operator = Operator::new(runtime.administration(), Arc::clone(&services.credentials));
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, &runtime, &services)?;
@@ -194,18 +194,15 @@ async fn start_runtime(
 }
 
 fn services(config: &Config, runtime: &Runtime, secret: ServerSecret) -> Result<Arc<Services>, ServeError> {
+    let table = wiring::Table(runtime.administration());
     Ok(Arc::new(Services::new(
-        wiring::stream_settings(config, secret),
-        Certificates::new(wiring::certificates(config)?, wiring::oldest_tls(config))?,
+        wiring::stream_settings(config, &table, secret),
+        wiring::load_certificates(config, &table)?,
         Arc::new(StoreCredentials::new(runtime.shared())),
         Addresses::new(wiring::address_limits(config)),
         wiring::session_limits(config),
         runtime.administration(),
     )))
-}
-
-fn operator(config: &Config, runtime: &Runtime, services: &Services) -> Operator {
-    Operator::new(runtime.administration(), Arc::clone(&services.credentials), domains(config))
 }
 
 fn domains(config: &Config) -> Vec<String> {

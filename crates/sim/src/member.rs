@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{ArbiterState, Driver, Report, ToMember};
 use stentor_engine::{Batch, Command, CommitError, Event, Key, Lanes, MemberId, Planted, Settled, Table};
-use stentor_entities::{Archive, Dispatch, Host, Hosts, Incoming, UserLimits};
+use stentor_entities::{Archive, Dispatch, Host, Hosts, Incoming, Profile, UserLimits};
 use stentor_store::LaneId;
 
 /// The domain that the server serves.
@@ -57,13 +57,14 @@ impl Member {
     /// Starts a member with its first table. All its own slots are open.
     pub(crate) fn start(me: MemberId, table: &Arc<Table>, stage: &mut Stage, planted: Planted) -> Self {
         stage.serving.push(stage.here);
-        let host = Host {
-            domain: DOMAIN.into(),
-            keep: stage.plan.keeps,
-            archive: if stage.plan.has_archives() { Archive::Forever } else { Archive::Off },
-            contacts: Vec::new(),
-            registration: false,
-        };
+        let host = Host::new(
+            DOMAIN,
+            Profile {
+                keep: stage.plan.keeps,
+                archive: if stage.plan.has_archives() { Archive::Forever } else { Archive::Off },
+                ..Profile::default()
+            },
+        );
         let limits = UserLimits {
             offline_messages_max: stage.plan.offline_messages_max,
             online_messages_max: stage.plan.offline_messages_max,

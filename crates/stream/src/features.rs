@@ -23,7 +23,7 @@ pub(crate) fn header(
 ) -> Result<Stage, StreamError> {
     let header = Header::read(root, shared.framing)?;
     let host = Some(&header.to).filter(|to| to.local().is_none() && to.is_bare());
-    let host = host.and_then(|to| shared.settings.host(to.domain())).cloned();
+    let host = host.and_then(|to| shared.settings.host(to.domain()));
     // RFC 6120 4.9.3.6. Also for addresses that can never be a host here, such as IP addresses.
     let host = host.ok_or(StreamCondition::HostUnknown)?;
     shared.lang = header.lang;

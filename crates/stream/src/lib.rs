@@ -51,6 +51,6 @@ mod xep_0484;
 pub use action::{Action, Deadline, Postponed, Progress};
 pub use client::{ClientStream, Entropy};
 pub use rate::RateLimit;
-pub use settings::{Connection, Host, Settings, TlsInfo};
+pub use settings::{Connection, Host, HostSource, Settings, TlsInfo};
 pub use xep_0198::Enabled;
 pub use xep_0484::{ClientLogin, FoundClient};

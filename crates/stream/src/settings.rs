@@ -1,6 +1,7 @@
 //! The settings of a stream, and the facts about its connection.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::Arc;
 
 use stentor_auth::{ChannelBindings, ClientIdentities, ServerSecret};
@@ -11,7 +12,7 @@ use crate::limits;
 /// The settings of all client streams. They are shared. A stream keeps the settings with which it began.
 #[derive(Debug)]
 pub struct Settings {
-    hosts: HashMap<Box<str>, Arc<Host>>,
+    hosts: Box<dyn HostSource>,
     pub(crate) secret: ServerSecret,
     /// The limits after a resource is bound.
     pub bound_limits: Limits,
@@ -23,6 +24,19 @@ pub struct Settings {
     pub idle_seconds: Option<u32>,
     /// The same for clients that have not authenticated.
     pub unbound_idle_seconds: Option<u32>,
+}
+
+/// Finds the hosts that accept clients. They can change while a stream is open.
+pub trait HostSource: fmt::Debug + Send + Sync {
+    /// The host with this prepared domainpart.
+    fn host(&self, domain: &str) -> Option<Arc<Host>>;
+}
+
+/// Hosts that never change.
+impl HostSource for HashMap<String, Arc<Host>> {
+    fn host(&self, domain: &str) -> Option<Arc<Host>> {
+        self.get(domain).cloned()
+    }
 }
 
 /// A virtual host.
@@ -68,9 +82,14 @@ impl Host {
 }
 
 impl Settings {
-    /// Settings with the default limits. `secret` creates the fake salts of accounts that do not exist.
+    /// [`Settings::over`] these hosts.
     pub fn new(secret: ServerSecret, hosts: impl IntoIterator<Item = Host>) -> Self {
-        let hosts = hosts.into_iter().map(|host| (host.domain.clone().into(), Arc::new(host))).collect();
+        let hosts = hosts.into_iter().map(|host| (host.domain.clone(), Arc::new(host)));
+        Self::over(secret, Box::new(hosts.collect::<HashMap<_, _>>()))
+    }
+
+    /// Settings with the default limits. `secret` creates the fake salts of accounts that do not exist.
+    pub fn over(secret: ServerSecret, hosts: Box<dyn HostSource>) -> Self {
         Self {
             hosts,
             secret,
@@ -82,14 +101,14 @@ impl Settings {
         }
     }
 
-    /// The secret from [`Settings::new`].
+    /// The secret from [`Settings::over`].
     pub fn secret(&self) -> &ServerSecret {
         &self.secret
     }
 
     /// A host of this server, by its prepared domainpart.
-    pub fn host(&self, domain: &str) -> Option<&Arc<Host>> {
-        self.hosts.get(domain)
+    pub fn host(&self, domain: &str) -> Option<Arc<Host>> {
+        self.hosts.host(domain)
     }
 }
 

@@ -244,7 +244,8 @@ impl Room {
             // A guest's account ends soon, and would leave the room without an owner.
             _ if stentor_xmpp::is_guest(&person) => Err(Condition::NotAllowed.into()),
             _ => {
-                match (self.hosts.room_creators(self.jid.domain()), self.hosts.entity_of(&person.to_jid())) {
+                let creators = self.hosts.host_of_rooms(self.jid.domain()).map(|host| host.room_creators);
+                match (creators.unwrap_or_default(), self.hosts.entity_of(&person.to_jid())) {
                     (RoomCreators::Anybody, _) | (RoomCreators::Accounts, Some(Key::User(_))) => Ok(()),
                     _ => Err(Condition::NotAllowed.into()),
                 }

@@ -5,7 +5,7 @@ use super::User;
 use super::features::FEATURES;
 use super::iq::Handler;
 use super::timer::Timer;
-use crate::Host;
+use crate::Profile;
 use crate::mail::entry::Way;
 use crate::pubsub::model::item::Item;
 use stentor_engine::{Effects, Now};
@@ -43,7 +43,7 @@ pub struct Feature {
     pub(crate) is_idle: fn(&User) -> bool,
     /// True if the feature is on for a host. The four fields before also apply while it is off, since the account may
     /// have data from the time when it was on.
-    pub(crate) is_on: fn(&Host) -> bool,
+    pub(crate) is_on: fn(&Profile) -> bool,
 }
 
 /// Restores a feature's state from the value of a record.

@@ -43,7 +43,8 @@ impl Hosts {
             }
             Responsible::Server => {
                 // Requests to the upload service are answered by its host.
-                let host = self.uploads.get(to.domain()).and_then(|it| BareJid::new(None, &it.host).ok());
+                let host =
+                    self.uploads(to.domain()).and_then(|(it, _)| BareJid::new(None, &it.host.domain).ok());
                 Key::User(self.spoken_for(&stanza).or(host).unwrap_or_else(|| to.to_bare()))
             }
             Responsible::Nobody => return Arrival::Drop,

@@ -29,7 +29,7 @@ mod timer;
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
-use crate::{Host, Hosts};
+use crate::{Hosts, Profile};
 use account::{Account, Disabled, PasswordChange};
 use components::Components;
 use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
@@ -49,7 +49,7 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
-pub use account::{CREDENTIALS, DISABLED, GUEST, Inviting, invitation_uri};
+pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_uri};
 pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
@@ -86,7 +86,8 @@ pub struct User {
     epoch: Epoch,
     jid: BareJid,
     hosts: Arc<Hosts>,
-    host: Option<Arc<Host>>,
+    /// The settings of its host. `None` if its domain is not served.
+    host: Option<Arc<Profile>>,
     /// `None` if the account does not exist. Then everything is refused.
     account: Option<Account>,
     /// An operator has disabled the account.

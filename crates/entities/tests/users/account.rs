@@ -6,20 +6,14 @@ use stentor_engine::{
     Ask, Command, Effects, Entity, Epoch, Event, FromSession, Key, LogId, MemberId, Now, Rows, Sent,
     SessionKey, ToSession, Write,
 };
-use stentor_entities::{Archive, Host, Hosts, User, UserLimits};
+use stentor_entities::{Host, Hosts, Profile, User, UserLimits};
 use stentor_xmpp::{BareJid, Stanza};
 
 const SESSION: SessionKey = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
 
 /// A user whose account is not in the store: it was never created, or it was removed.
 fn new_user(now: Now) -> User {
-    let host = Host {
-        domain: "example.org".into(),
-        keep: true,
-        archive: Archive::Off,
-        contacts: Vec::new(),
-        registration: false,
-    };
+    let host = Host::new("example.org", Profile::default());
     let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "1", 0));
     let key = Key::User(BareJid::parse("a@example.org").expect("an address"));
     let (mut user, _) = User::new(key, Epoch(1), &hosts);

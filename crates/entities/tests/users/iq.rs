@@ -182,13 +182,8 @@ fn the_server_describes_itself() {
 /// XEP-0115 6.2, 6.3: the stream features name a node. It has the same features as the server.
 #[test]
 fn capabilities_node_has_the_servers_features() {
-    let host = stentor_entities::Host {
-        domain: "a.example".into(),
-        keep: true,
-        archive: stentor_entities::Archive::Off,
-        contacts: vec![("abuse-addresses".to_owned(), vec!["mailto:abuse@a.example".to_owned()])],
-        registration: false,
-    };
+    let contacts = vec![("abuse-addresses".to_owned(), vec!["mailto:abuse@a.example".to_owned()])];
+    let host = stentor_entities::Profile { contacts, ..Default::default() };
     let caps = stentor_entities::server_caps(&host);
     assert_eq!(caps.attribute("hash"), Some("sha-1"));
     let node = format!("{}#{}", caps.attribute("node").unwrap(), caps.attribute("ver").unwrap());

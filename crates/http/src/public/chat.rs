@@ -57,7 +57,7 @@ async fn page(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
         return answer(StatusCode::NOT_FOUND).finish();
     };
     answer(StatusCode::OK)
-        .insert_header((CONTENT_SECURITY_POLICY, policy(domain)))
+        .insert_header((CONTENT_SECURITY_POLICY, policy(&domain)))
         .insert_header((REFERRER_POLICY, "no-referrer"))
         .insert_header((HeaderName::from_static("x-dns-prefetch-control"), "off"))
         .content_type("text/html; charset=utf-8")

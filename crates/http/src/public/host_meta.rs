@@ -30,7 +30,7 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
 fn answer(request: &HttpRequest, site: &Site, write: fn(&Domain) -> (&'static str, String)) -> HttpResponse {
     match site.domain(request.connection_info().host()) {
         Some(domain) => {
-            let (media_type, text) = write(domain);
+            let (media_type, text) = write(&domain);
             // The client opens a WebSocket next, which needs the first request of a connection.
             open(StatusCode::OK).force_close().content_type(media_type).body(text)
         }

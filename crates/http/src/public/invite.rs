@@ -161,7 +161,7 @@ async fn submit(
 }
 
 async fn find(site: &Site, host: &str, token: &str) -> Result<Invited, GuestError> {
-    if !site.domains.iter().any(|domain| domain.name == host) {
+    if site.domains.find(host).is_none_or(|domain| domain.name != host) {
         return Err(GuestError::Invalid);
     }
     site.invitations.find(host, token).await

@@ -18,10 +18,10 @@ mod ws;
 
 pub use bosh::{Answering, BoshRequests};
 pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
-pub use site::{Domain, Site};
+pub use site::{Domain, Domains, Site};
 pub use uploads::{
-    AccessKey, Bucket, BucketError, InCharge, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings,
-    check_bucket,
+    AccessKey, Bucket, BucketError, InCharge, ReadKey, RemovedAccounts, Share, Shares, UploadPlace,
+    UploadSettings, check_bucket,
 };
 
 use std::io;

@@ -1,5 +1,6 @@
 //! The parts of the server that the public port uses.
 
+use std::fmt;
 use std::path::PathBuf;
 
 use super::{BoshRequests, Invitations, UploadSettings};
@@ -7,8 +8,8 @@ use super::{BoshRequests, Invitations, UploadSettings};
 /// The content of the public port.
 #[derive(Debug)]
 pub struct Site {
-    /// The domains of this server. The first one is used for requests with an unknown name.
-    pub domains: Vec<Domain>,
+    /// Finds the domains of this server.
+    pub domains: Box<dyn Domains>,
     /// Answers BOSH requests.
     pub bosh: BoshRequests,
     /// Finds invitations, and creates their accounts.
@@ -17,6 +18,15 @@ pub struct Site {
     pub chat: PathBuf,
     /// The uploaded files of users. `None`: uploads are disabled.
     pub uploads: Option<UploadSettings>,
+}
+
+/// The domains of this server. They can change while it runs.
+pub trait Domains: fmt::Debug + Send + Sync {
+    /// The domain with this name, in any spelling.
+    fn find(&self, name: &str) -> Option<Domain>;
+
+    /// The domain for requests with an unknown name.
+    fn first(&self) -> Option<Domain>;
 }
 
 /// A domain of this server.
@@ -30,10 +40,10 @@ pub struct Domain {
 
 impl Site {
     /// The domain of a request, from its `Host` header. An unknown name gets the first domain.
-    pub(super) fn domain(&self, host: &str) -> Option<&Domain> {
+    pub(super) fn domain(&self, host: &str) -> Option<Domain> {
         let name = host.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
         let name = name.map_or(host, |(name, _)| name);
-        self.domains.iter().find(|domain| domain.name.eq_ignore_ascii_case(name)).or(self.domains.first())
+        self.domains.find(name).or_else(|| self.domains.first())
     }
 }
 

@@ -21,7 +21,8 @@ impl Federation {
     pub async fn inspect(&self, from: &str, domain: &str) -> Inspection {
         let records = self.records(domain, ["_xmpp-server", "_xmpps-server"]).await;
         let tls = self.tls.load();
-        let certificate = judge(tls.chain(domain), &tls.authorities)(domain).err();
+        let own = tls.certificate(domain);
+        let certificate = judge(own.as_ref().map(|own| &*own.cert), &tls.authorities)(domain).err();
         Inspection { records, certificate, attempt: self.attempt(from, domain).await }
     }
 

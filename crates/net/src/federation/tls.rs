@@ -1,8 +1,8 @@
 //! TLS with other servers. Each domain of this server has its own certificate, which it shows whichever side
 //! connected. The peer's certificate never fails the handshake. It is checked afterwards if a proof is needed.
 
-use super::certificate::ascii;
-use crate::tls::{HostCertificate, OldestTls, Resolver, TlsError, versions};
+use crate::keyring::{Keyring, Resolver};
+use crate::tls::{Certificates, OldestTls, TlsError, versions};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
@@ -14,7 +14,6 @@ use rustls::{
     SignatureScheme,
 };
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// The protocol name from XEP-0368 2.
@@ -22,83 +21,63 @@ const ALPN: &[u8] = b"xmpp-server";
 
 /// The TLS settings for streams between servers. They are always replaced as a whole.
 pub struct PeerTls {
-    hosts: HashMap<String, Host>,
-    /// For TLS from the first byte, where the peer names the domain in the handshake.
-    direct: Arc<ServerConfig>,
-    /// The certificate and key of each domain.
-    keys: Arc<HashMap<String, Arc<CertifiedKey>>>,
+    keyring: Arc<Keyring>,
+    /// For TLS from the first byte, where the peer names the domain in the handshake. Other connections get a copy
+    /// with the certificate of their domain.
+    server: Arc<ServerConfig>,
+    /// The same for outgoing connections.
+    client: ClientConfig,
     /// The authorities whose certificates are accepted from other servers.
     pub(super) authorities: Arc<RootCertStore>,
 }
 
-struct Host {
-    server: Arc<ServerConfig>,
-    client: Arc<ClientConfig>,
-    /// The same for TLS from the first byte.
-    direct: Arc<ClientConfig>,
-}
-
 impl PeerTls {
-    /// Uses the certificates of this server's domains, and these trusted authorities. The first certificate is the
-    /// default.
+    /// Uses the certificates of this server's hosts, and these trusted authorities.
     ///
     /// # Errors
     /// See [`TlsError`].
     pub fn new(
-        hosts: Vec<HostCertificate>,
+        certificates: &Certificates,
         authorities: RootCertStore,
         oldest: OldestTls,
     ) -> Result<Self, TlsError> {
-        let provider = Arc::new(ring::default_provider());
-        let mut keys = HashMap::new();
-        let mut first = None;
-        for HostCertificate { domain, chain, key, .. } in hosts {
-            let key = CertifiedKey::from_der(chain, key, &provider);
-            let key = Arc::new(key.map_err(|error| TlsError::Certificate(domain.clone(), error))?);
-            first.get_or_insert_with(|| Arc::clone(&key));
-            if let Some(name) = ascii(&domain) {
-                keys.insert(name, Arc::clone(&key));
-            }
-            keys.insert(domain, key);
-        }
-        let first = first.ok_or(TlsError::None)?;
-        let keys = Arc::new(keys);
-        let server = |fallback: &Arc<CertifiedKey>, alpn: &[&[u8]]| {
-            server_config(Resolver::new(Arc::clone(&keys), Arc::clone(fallback)), alpn, oldest, &provider)
-        };
-        let mut hosts = HashMap::new();
-        for (domain, key) in keys.iter() {
-            let client = client_config(key, oldest, &provider)?;
-            let mut direct = client.clone();
-            direct.alpn_protocols = vec![ALPN.to_vec()];
-            let host = Host { server: server(key, &[])?, client: Arc::new(client), direct: Arc::new(direct) };
-            hosts.insert(domain.clone(), host);
-        }
-        let direct = server(&first, &[ALPN])?;
-        Ok(Self { hosts, direct, keys, authorities: Arc::new(authorities) })
+        let (keyring, provider) = (certificates.keyring(), Arc::new(ring::default_provider()));
+        let server = server_config(resolver(&keyring, Arc::clone(&keyring.first)), oldest, &provider)?;
+        let client = client_config(&keyring.first, oldest, &provider)?;
+        Ok(Self { keyring, server, client, authorities: Arc::new(authorities) })
     }
 
-    /// The certificate chain of a domain of this server.
-    pub(super) fn chain(&self, domain: &str) -> Option<&[CertificateDer<'static>]> {
-        self.keys.get(domain).map(|key| &*key.cert)
+    /// The certificate of a domain of this server.
+    pub(super) fn certificate(&self, domain: &str) -> Option<Arc<CertifiedKey>> {
+        self.keyring.of_domain(domain)
     }
 
     /// For an incoming connection. `domain` is the domain that the peer named before TLS.
     pub(super) fn server(&self, domain: Option<&str>) -> Arc<ServerConfig> {
-        let host = domain.and_then(|domain| self.hosts.get(domain));
-        Arc::clone(host.map_or(&self.direct, |host| &host.server))
+        let Some(key) = domain.and_then(|domain| self.certificate(domain)) else {
+            return Arc::clone(&self.server);
+        };
+        let mut config = ServerConfig::clone(&self.server);
+        config.cert_resolver = Arc::new(resolver(&self.keyring, key));
+        config.alpn_protocols.clear();
+        Arc::new(config)
     }
 
     /// For an outgoing connection in the name of a domain of this server.
     pub(super) fn client(&self, domain: &str, is_direct: bool) -> Option<Arc<ClientConfig>> {
-        let host = self.hosts.get(domain)?;
-        Some(Arc::clone(if is_direct { &host.direct } else { &host.client }))
+        let mut config = self.client.clone();
+        config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(self.certificate(domain)?));
+        config.alpn_protocols.extend(is_direct.then(|| ALPN.to_vec()));
+        Some(Arc::new(config))
     }
+}
+
+fn resolver(keyring: &Arc<Keyring>, fallback: Arc<CertifiedKey>) -> Resolver {
+    Resolver { keyring: Arc::clone(keyring), find: Keyring::of_domain, fallback }
 }
 
 fn server_config(
     resolver: Resolver,
-    alpn: &[&[u8]],
     oldest: OldestTls,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
@@ -108,7 +87,7 @@ fn server_config(
     let mut config = builder
         .with_client_cert_verifier(Arc::new(Noted(Arc::clone(provider))))
         .with_cert_resolver(Arc::new(resolver));
-    config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
+    config.alpn_protocols = vec![ALPN.to_vec()];
     // Each connection shows its certificate. Connections between servers are few, and last long.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use stentor_engine::LogId;
 use stentor_engine::{Batch, Command, CommitError, Key, Query, Reply, Rows};
-use stentor_entities::{Archive, Host, Hosts, UserLimits};
+use stentor_entities::{Archive, Host, Hosts, Profile, UserLimits};
 use stentor_runtime::limits::{ENTITY_IDLE, VACANT_MAX};
 use stentor_runtime::{Derive, Membership, Runtime};
 use stentor_store::{Backend, Failure, Fault, MemoryBackend, OwnedRow, Owner, Reader, Refusal, Row, Store};
@@ -46,8 +46,7 @@ async fn runtime(fails_at: u32) -> Runtime {
 }
 
 async fn over(backend: Box<dyn Backend>, archive: Archive) -> Runtime {
-    let host =
-        Host { domain: "a.example".into(), keep: true, archive, contacts: Vec::new(), registration: false };
+    let host = Host::new("a.example", Profile { archive, ..Profile::default() });
     let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "0", 0));
     let store = Store::over(backend);
     let store = store.expect("the threads start");

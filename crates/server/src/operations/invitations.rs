@@ -1,11 +1,10 @@
 //! Invitations (XEP-0401). Operators create them.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use stentor_config::{Config, HostConfig, Registration};
+use stentor_config::{Config, Registration};
 use stentor_engine::{Command, Key, Reply};
-use stentor_entities::{Inviting, invitation_uri as uri};
+use stentor_entities::invitation_uri as uri;
 use stentor_runtime::Administration;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
@@ -107,15 +106,4 @@ async fn free_name(
         }
         _ => Err(refused(ControlErrorKind::Fault, "the server could not carry it out; its log says why")),
     }
-}
-
-/// For each host's domain: the rules for invitations by its users.
-pub(crate) fn invitation_settings(config: &Config) -> BTreeMap<Box<str>, Inviting> {
-    let inviting = |host: &HostConfig| {
-        let with_account = host.users_invite && host.registration != Registration::Off;
-        let page = || format!("{}/invite/{}", config.web.url(&host.domain), host.domain).into();
-        let inviting = Inviting { with_account, pages: (!config.web.listen.is_empty()).then(page) };
-        (host.domain.as_str().into(), inviting)
-    };
-    config.hosts.iter().map(inviting).collect()
 }

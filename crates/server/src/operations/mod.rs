@@ -18,7 +18,6 @@ mod users;
 
 pub(crate) use handler::Desk;
 pub(crate) use invitation_page::invitation_pages;
-pub(crate) use invitations::invitation_settings;
 pub(crate) use members::answer_members;
 pub(crate) use qr::qr_lines;
 pub(crate) use server::{Connections, Phase, Server};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use stentor_config::{Config, HostConfig};
 use stentor_engine::{Command, Key, Reply};
+use stentor_entities::Hosts;
 use stentor_net::federation::{Federation, Inspection};
 use stentor_runtime::Administration;
 use stentor_xml::{Element, ElementBuilder, Node};
@@ -14,7 +14,7 @@ use crate::control::{
     ControlError, ControlErrorKind, ControlResponse, NameReport, PeerAction, PeerDetails, PeerLinkEntry,
 };
 use crate::limits::{PEER_CONNECT_CHECK, PEER_CONNECT_TIME};
-use crate::wiring::{self, peer_connections, reach_report};
+use crate::wiring::{peer_connections, reach_report};
 
 /// Sends a request to the domain's entity, on whichever member it is.
 async fn ask(
@@ -46,9 +46,8 @@ fn link(link: Node<'_>) -> Option<PeerLinkEntry> {
 }
 
 /// Refuses a domain that this server itself serves. Components have connections.
-pub(crate) fn refuse_own(config: &Config, domain: &str) -> Result<(), ControlError> {
-    let domains = |host: &HostConfig| [Some(host.domain.clone()), host.rooms_at(), host.pubsub_at()];
-    if config.hosts.iter().flat_map(domains).flatten().all(|own| own != domain) {
+pub(crate) fn refuse_own(hosts: &Hosts, domain: &str) -> Result<(), ControlError> {
+    if !hosts.serves(domain) {
         return Ok(());
     }
     let message = format!("{domain} is served here, so there is no connection to it");
@@ -114,14 +113,16 @@ pub(crate) async fn find(
 }
 
 /// The names of a served domain that other servers look up, each with whether it is optional.
-pub(crate) fn names(config: &Config, domain: &str) -> Result<Vec<(String, bool)>, ControlError> {
-    let Some(host) = config.hosts.iter().find(|host| host.domain == domain) else {
+pub(crate) fn names(hosts: &Hosts, domain: &str) -> Result<Vec<(String, bool)>, ControlError> {
+    if hosts.get(domain).is_none() {
         let message =
             format!("{domain} is not served here; `stentor s2s check` tries to reach other domains");
         return Err(ControlError::new(ControlErrorKind::NotFound, message));
-    };
-    let components = wiring::federated_components(config).filter(|(_, of)| *of == domain);
-    let components = components.map(|(component, _)| (component.to_owned(), false));
-    let services = host.rooms_at().into_iter().chain(host.pubsub_at()).map(|name| (name, true));
+    }
+    let is_federated = |name: &&str| hosts.components.get(name).is_some_and(|it| it.is_federated);
+    let components =
+        hosts.components.of_host(domain).filter(is_federated).map(|name| (name.to_owned(), false));
+    let services = hosts.rooms_of(domain).into_iter().chain(hosts.nodes_of(domain));
+    let services = services.map(|name| (name.to_owned(), true));
     Ok([(domain.to_owned(), false)].into_iter().chain(services).chain(components).collect())
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use stentor_config::{Config, Diff};
 use stentor_entities::Hosts;
+use stentor_net::Services;
 use stentor_net::federation::Federation;
-use stentor_net::{Certificates, Services};
 use stentor_runtime::Derive;
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_store::Store;
@@ -105,13 +105,13 @@ impl Server {
         let mut config = self.config.lock().unwrap_or_else(PoisonError::into_inner);
         let changes = Config::diff(&config, &loaded.config);
         let next = config.reloaded(&loaded.config);
-        let certificates = wiring::certificates(&next).map_err(|error| refused(error.to_string()))?;
-        let certificates = Certificates::new(certificates, wiring::oldest_tls(&next));
+        let table = wiring::Table(self.connections.services.administration.clone());
+        let certificates = wiring::load_certificates(&next, &table);
         let certificates = certificates.map_err(|error| refused(error.to_string()))?;
         let secret = self.connections.services.settings.load().secret().clone();
         let slots = SlotKey::derive(&secret.derive("uploads"));
         let hosts = wiring::hosts(&next, &slots).map_err(|error| refused(error.to_string()))?;
-        let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next));
+        let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
         let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
         if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
             wiring::renew_member(handle, config).map_err(|error| refused(error.to_string()))?;
@@ -122,9 +122,13 @@ impl Server {
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {
             federation.tls.store(Arc::new(tls));
-            federation.replace_settings(wiring::federation_settings(&next, secret.dialback()));
+            federation.replace_settings(wiring::federation_settings(
+                &next,
+                Arc::new(table.clone()),
+                secret.dialback(),
+            ));
         }
-        services.settings.store(Arc::new(wiring::stream_settings(&next, secret)));
+        services.settings.store(Arc::new(wiring::stream_settings(&next, &table, secret)));
         services.limits.store(Arc::new(wiring::session_limits(&next)));
         services.addresses.set_limits(wiring::address_limits(&next));
         let derive = wiring::derive(&next);
@@ -164,6 +168,10 @@ impl Server {
 
     fn config(&self) -> MutexGuard<'_, Config> {
         self.config.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn hosts(&self) -> Arc<Hosts> {
+        self.connections.services.administration.hosts()
     }
 
     fn first_host(&self) -> String {
@@ -236,13 +244,13 @@ impl ControlHandler for Server {
                     Ok(ControlResponse::Reached(report))
                 }
                 ControlRequest::Peer { domain, action } => {
-                    s2s::refuse_own(&self.config(), &domain)?;
+                    s2s::refuse_own(&self.hosts(), &domain)?;
                     let administration = &self.connections.services.administration;
                     let from = self.first_host();
                     s2s::act(self.federation()?, administration, &from, &domain, action).await
                 }
                 ControlRequest::DnsCheck { domain } => {
-                    let names = s2s::names(&self.config(), &domain)?;
+                    let names = s2s::names(&self.hosts(), &domain)?;
                     s2s::find(self.federation()?, &domain, names).await
                 }
                 ControlRequest::Reload => self.reload().await.map(ControlResponse::Reloaded),

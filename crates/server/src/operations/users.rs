@@ -28,17 +28,11 @@ fn error(kind: ControlErrorKind, message: impl Into<String>) -> ControlError {
 pub(crate) struct Operator {
     administration: Administration,
     credentials: Arc<dyn Credentials>,
-    domains: Vec<String>,
 }
 
 impl Operator {
-    /// An operator for the accounts of these domains.
-    pub(crate) fn new(
-        administration: Administration,
-        credentials: Arc<dyn Credentials>,
-        domains: Vec<String>,
-    ) -> Self {
-        Self { administration, credentials, domains }
+    pub(crate) fn new(administration: Administration, credentials: Arc<dyn Credentials>) -> Self {
+        Self { administration, credentials }
     }
 
     async fn ask(&self, jid: &BareJid, command: Command) -> Result<Reply, ControlError> {
@@ -71,10 +65,12 @@ impl Operator {
 
     /// Refuses a request about a domain that is not served.
     pub(crate) fn expect_served(&self, domain: &str) -> Result<(), ControlError> {
-        if self.domains.iter().any(|served| served == domain) {
+        let hosts = self.administration.hosts();
+        if hosts.get(domain).is_some() {
             return Ok(());
         }
-        let message = format!("{domain} is not served here; served are: {}", self.domains.join(", "));
+        let served: Vec<_> = hosts.domains.listed().map(|served| &*served.host.domain).collect();
+        let message = format!("{domain} is not served here; served are: {}", served.join(", "));
         Err(error(ControlErrorKind::NotFound, message))
     }
 

@@ -8,7 +8,7 @@ use stentor_http::Metric;
 use stentor_net::Certificates;
 
 use super::error::ServeError;
-use super::{federation, settings};
+use super::{Table, federation, load_certificates, settings};
 use crate::operations::Connections;
 
 /// Loads renewed certificates, and warns of others.
@@ -25,8 +25,11 @@ pub(crate) fn check_certificates(config: &Config, connections: &Connections) {
 
 fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> {
     let Connections { services, federation } = connections;
-    let Some(renewed) = renewed(config, &services.certificates)? else { return Ok(false) };
-    let peers = federation.as_ref().map(|_| federation::peer_tls(config)).transpose()?;
+    if !is_renewed(config, &services.certificates)? {
+        return Ok(false);
+    }
+    let renewed = load_certificates(config, &Table(services.administration.clone()))?;
+    let peers = federation.as_ref().map(|_| federation::peer_tls(config, &renewed)).transpose()?;
     services.certificates.replace(renewed);
     if let Some((federation, tls)) = federation.as_ref().zip(peers) {
         federation.tls.store(tls.into());
@@ -34,16 +37,13 @@ fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> 
     Ok(true)
 }
 
-/// The certificates in the files, if one differs from that in use.
-fn renewed(config: &Config, used: &Certificates) -> Result<Option<Certificates>, ServeError> {
+/// True if a certificate in the files differs from that in use.
+fn is_renewed(config: &Config, used: &Certificates) -> Result<bool, ServeError> {
     let used = used.shown();
     let found = settings::certificates(config)?;
     let is_used =
         |domain: &str, leaf: Option<&_>| used.iter().any(|(of, it)| of == domain && Some(it) == leaf);
-    if found.iter().all(|found| is_used(&found.domain, found.chain.first())) {
-        return Ok(None);
-    }
-    Ok(Some(Certificates::new(found, settings::oldest_tls(config))?))
+    Ok(!found.iter().all(|found| is_used(&found.domain, found.chain.first())))
 }
 
 fn warnings(config: &Config, used: &Certificates) -> Vec<String> {
@@ -71,6 +71,15 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
     use std::path::Path;
 
+    #[derive(Debug)]
+    struct NoServices;
+
+    impl stentor_net::CertificateSource for NoServices {
+        fn host_of(&self, _: &str) -> Option<Box<str>> {
+            None
+        }
+    }
+
     #[test]
     fn renewed_certificate_is_found() {
         let folder = tempfile::tempdir().expect("a folder");
@@ -88,15 +97,19 @@ mod tests {
         let text = "[[host]]\ndomain = 'example.org'\ncertificate = 'a.crt'\nkey = 'a.key'\n";
         let config = Config::parse(&folder.path().join("s.toml"), text, &[]).expect("valid").config;
         write(2001);
-        let used = settings::certificates(&config).expect("readable");
-        let used = Certificates::new(used, settings::oldest_tls(&config)).expect("usable");
-        assert!(renewed(&config, &used).expect("readable").is_none());
+        let load = || {
+            let found = settings::certificates(&config).expect("readable");
+            Certificates::new(found, Box::new(NoServices), settings::oldest_tls(&config)).expect("usable")
+        };
+        let used = load();
+        assert!(!is_renewed(&config, &used).expect("readable"));
         let is_over = |used: &Certificates| metric(used).samples.iter().all(|(_, seconds)| *seconds < 0.0);
         assert!(is_over(&used) && warnings(&config, &used).concat().contains("a.crt expired on"));
         write(4_000);
-        let next = renewed(&config, &used).expect("readable").expect("a new one");
+        assert!(is_renewed(&config, &used).expect("readable"));
+        let next = load();
         assert!(!is_over(&next) && warnings(&config, &next).is_empty());
         std::fs::remove_file(Path::new(&config.hosts.first().expect("one").key)).expect("removed");
-        assert!(renewed(&config, &next).is_err());
+        assert!(is_renewed(&config, &next).is_err());
     }
 }

@@ -49,13 +49,6 @@ pub(crate) fn delegations(config: &Config) -> Delegations {
     config.components.delegated.iter().flat_map(of_component).collect()
 }
 
-/// The components that other servers can reach, each with its host.
-pub(crate) fn federated_components(config: &Config) -> impl Iterator<Item = (&str, &str)> {
-    let components = &config.components;
-    let federated = components.federated.iter();
-    federated.map(|domain| (domain.as_str(), config.host_of_component(domain)))
-}
-
 /// Accepts connections from components.
 pub(crate) fn accept_components(
     ports: Vec<Bound>,

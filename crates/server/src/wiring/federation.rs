@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use rustls::RootCertStore;
 use stentor_auth::DialbackSecret;
-use stentor_config::{Config, FederationConfig, HostConfig, Proof};
+use stentor_config::{Config, FederationConfig, Proof};
 use stentor_http::{Kind, Metric};
 use stentor_net::federation::{
     Attempt, Dialling, Federation, FederationSettings, PeerConnection, PeerTls, Target,
 };
-use stentor_net::{AddressLimits, Addresses};
+use stentor_net::{AddressLimits, Addresses, Certificates};
 use stentor_runtime::Runtime;
-use stentor_stream::server::{PeerRule, PeerRules, ReceivingSettings};
+use stentor_stream::server::{OwnDomains, PeerRule, PeerRules, ReceivingSettings};
 use stentor_xml::Limits;
 
-use super::components;
 use super::error::{ServeError, Unusable, unusable};
-use super::settings::{certificates, chain, oldest_tls};
+use super::served::Table;
+use super::settings::{chain, oldest_tls};
 use crate::control::{PeerEntry, ReachReport, TriedEntry};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 
@@ -29,6 +29,7 @@ const PORT: u16 = 5269;
 pub(crate) fn start_federation(
     config: &Config,
     runtime: &Runtime,
+    certificates: &Certificates,
     secret: DialbackSecret,
 ) -> Result<Option<Arc<Federation>>, ServeError> {
     if !config.federation.enabled {
@@ -36,8 +37,8 @@ pub(crate) fn start_federation(
     }
     let addresses = Addresses::new(AddressLimits::default());
     let federation = Federation::new(
-        federation_settings(config, secret),
-        peer_tls(config)?,
+        federation_settings(config, Arc::new(Table(runtime.administration())), secret),
+        peer_tls(config, certificates)?,
         addresses,
         runtime.administration(),
     );
@@ -47,13 +48,14 @@ pub(crate) fn start_federation(
 }
 
 /// The settings that can change at a reload.
-pub(crate) fn federation_settings(config: &Config, secret: DialbackSecret) -> FederationSettings {
+pub(crate) fn federation_settings(
+    config: &Config,
+    hosts: Arc<dyn OwnDomains>,
+    secret: DialbackSecret,
+) -> FederationSettings {
     let federation = &config.federation;
-    let domains = |host: &HostConfig| [Some(host.domain.clone()), host.rooms_at(), host.pubsub_at()];
-    let domains = config.hosts.iter().flat_map(domains);
-    let components = components::federated_components(config).map(|(domain, _)| domain.to_owned());
     let streams = ReceivingSettings {
-        hosts: domains.flatten().chain(components).map(Into::into).collect(),
+        hosts,
         rules: rules(federation),
         secret,
         proved_limits: Limits::SERVER,
@@ -97,19 +99,8 @@ fn target(server: &str) -> Target {
 }
 
 /// This server's certificates, and the authorities for those of others.
-pub(crate) fn peer_tls(config: &Config) -> Result<PeerTls, ServeError> {
-    let mut hosts = certificates(config)?;
-    let services = config.hosts.iter().zip(&hosts).flat_map(|(host, shown)| {
-        [host.rooms_at(), host.pubsub_at()].into_iter().flatten().map(|domain| shown.of(domain))
-    });
-    let services: Vec<_> = services.collect();
-    let shown_by = |host: &str| hosts.iter().find(|shown| shown.domain == host);
-    let components = components::federated_components(config);
-    let components: Vec<_> =
-        components.filter_map(|(domain, host)| Some(shown_by(host)?.of(domain.to_owned()))).collect();
-    hosts.extend(services);
-    hosts.extend(components);
-    Ok(PeerTls::new(hosts, authorities(&config.federation)?, oldest_tls(config))?)
+pub(crate) fn peer_tls(config: &Config, certificates: &Certificates) -> Result<PeerTls, ServeError> {
+    Ok(PeerTls::new(certificates, authorities(&config.federation)?, oldest_tls(config))?)
 }
 
 fn authorities(federation: &FederationConfig) -> Result<RootCertStore, Unusable> {
@@ -194,7 +185,11 @@ mod tests {
             let text =
                 format!("[federation]\nprivate_addresses = {is_allowed}\n[[host]]\ndomain = 'example.org'\n");
             let config = Config::parse(Path::new("s.toml"), &text, &[]).expect("no mistakes").config;
-            let settings = federation_settings(&config, DialbackSecret::new(&[0; 32]));
+            let settings = federation_settings(
+                &config,
+                Arc::new(std::collections::BTreeSet::new()),
+                DialbackSecret::new(&[0; 32]),
+            );
             assert_eq!(settings.private_addresses, is_allowed);
         }
     }

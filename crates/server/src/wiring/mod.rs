@@ -6,9 +6,11 @@ mod components;
 mod error;
 mod federation;
 mod http;
+mod keys;
 mod metrics;
 mod ports;
 mod secret;
+mod served;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -17,16 +19,16 @@ mod web;
 
 pub(crate) use certificates::check_certificates;
 pub(crate) use cluster::{Ground, begin_anew, database, drain_member, ground, leave_cluster, renew_member};
-pub(crate) use components::{accept_components, federated_components};
+pub(crate) use components::accept_components;
 pub(crate) use error::ServeError;
 pub(crate) use federation::{
     check_peer, federation_settings, peer_connections, peer_tls, reach_report, start_federation,
 };
 pub(crate) use http::{Http, Running};
+pub(crate) use keys::load_certificates;
 pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
 pub(crate) use secret::{replace_secret, secret_in};
-pub(crate) use settings::{
-    address_limits, certificates, derive, hosts, oldest_tls, session_limits, stream_settings,
-};
+pub(crate) use served::Table;
+pub(crate) use settings::{address_limits, derive, hosts, session_limits, stream_settings};
 pub(crate) use uploads::upload_status;
 pub(crate) use web::{accept_web, bind_web_ports};

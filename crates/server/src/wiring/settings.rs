@@ -11,9 +11,11 @@ use stentor_auth::{Credential, Family, Hash, Iterations, Salts, ServerSecret};
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{
     CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, Mechanism, Registration, TlsVersion,
-    in_order,
+    UploadConfig, in_order,
 };
-use stentor_entities::{Archive, CallServer, CallServers, Hosts, NodeLimits, UserLimits};
+use stentor_entities::{
+    Archive, CallServer, CallServers, Host, Hosts, NodeLimits, Profile, UploadLimits, UserLimits, Web,
+};
 use stentor_net::{AddressLimits, HostCertificate, OldestTls, SessionLimits};
 use stentor_runtime::Derive;
 use stentor_upload::SlotKey;
@@ -23,6 +25,7 @@ use zeroize::Zeroizing;
 
 use super::error::{Unusable, unusable};
 use super::secret::random_secret;
+use super::served::{StreamHosts, Table};
 use crate::process;
 
 /// The settings of the entities.
@@ -46,29 +49,19 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
     let mut hosts = Hosts::new(entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
     hosts.is_clustered = config.cluster.is_some();
     hosts.planted = stentor_runtime::planted_bug();
-    for host in config.hosts.iter().filter(|host| !host.rooms || host.rooms_domain.is_some()) {
-        hosts.set_rooms(&host.domain, host.rooms_domain.as_deref().filter(|_| host.rooms));
-    }
-    for host in &config.hosts {
-        hosts.set_nodes(&host.domain, host.pubsub_at().as_deref());
-        hosts.creators.insert(host.domain.as_str().into(), host.room_creators);
-        if host.anonymous {
-            hosts.guests.insert(host.domain.as_str().into());
-        }
-    }
     hosts.nodes = NodeLimits {
         nodes_per_account_max: config.limits.nodes_per_account_max.try_into().unwrap_or(u32::MAX),
         items_per_minute_max: config.limits.items_per_minute_max.try_into().unwrap_or(u32::MAX),
     };
     hosts.seed = random_secret().map_err(|error| unusable(Path::new("random bytes"), error))?;
-    hosts.uploads = super::uploads::services(config, slots);
+    let web = || Web { url: config.web.url(Web::DOMAIN).into(), key: slots.clone() };
+    hosts.web = (!config.web.listen.is_empty()).then(web);
     hosts.federation = config.federation.enabled.then(|| stentor_entities::Federation {
         wait_milliseconds_max: config.federation.wait_seconds_max.saturating_mul(1_000),
         takes_strangers: config.federation.strangers,
     });
     hosts.components = super::components::known(config).into_iter().collect();
     hosts.delegations = super::components::delegations(config);
-    hosts.invitations = crate::operations::invitation_settings(config);
     hosts.calls = call_servers(config)?;
     Ok(hosts)
 }
@@ -85,9 +78,16 @@ pub(crate) fn call_servers(config: &Config) -> Result<CallServers, Unusable> {
     Ok(CallServers { servers: config.calls.servers.iter().map(server).collect(), secret })
 }
 
-fn entity_host(host: &HostConfig) -> stentor_entities::Host {
-    stentor_entities::Host {
-        domain: host.domain.as_str().into(),
+fn entity_host(settings: &HostConfig) -> Host {
+    let mut host = Host::new(&settings.domain, profile(settings));
+    host.rooms = settings.rooms_at().map_or(host.rooms, Into::into);
+    host.nodes = settings.pubsub_at().map_or(host.nodes, Into::into);
+    host
+}
+
+fn profile(host: &HostConfig) -> Profile {
+    let UploadConfig { file_bytes_max, account_bytes_max, keep_days } = host.upload;
+    Profile {
         keep: host.keep,
         archive: match host.archive_days {
             _ if !host.archive => Archive::Off,
@@ -96,6 +96,12 @@ fn entity_host(host: &HostConfig) -> stentor_entities::Host {
         },
         contacts: contacts(&host.contact),
         registration: host.registration == Registration::Open,
+        users_invite: host.users_invite && host.registration != Registration::Off,
+        has_guests: host.anonymous,
+        has_rooms: host.rooms,
+        room_creators: host.room_creators,
+        has_nodes: host.pubsub,
+        uploads: UploadLimits { file_bytes_max, account_bytes_max, keep_days },
     }
 }
 
@@ -114,9 +120,13 @@ fn contacts(contact: &ContactConfig) -> Vec<(String, Vec<String>)> {
 }
 
 /// The settings of client streams.
-pub(crate) fn stream_settings(config: &Config, secret: ServerSecret) -> stentor_stream::Settings {
-    let hosts = config.hosts.iter().map(|host| stream_host(config, host));
-    let mut settings = stentor_stream::Settings::new(secret, hosts);
+pub(crate) fn stream_settings(
+    config: &Config,
+    table: &Table,
+    secret: ServerSecret,
+) -> stentor_stream::Settings {
+    let hosts = Box::new(StreamHosts::new(table.clone(), config.clone()));
+    let mut settings = stentor_stream::Settings::over(secret, hosts);
     let limits = &config.limits;
     settings.bound_limits = Limits {
         stanza_bytes_max: limits.stanza_bytes_max.try_into().unwrap_or(u32::MAX),
@@ -137,7 +147,8 @@ pub(crate) fn stream_settings(config: &Config, secret: ServerSecret) -> stentor_
     settings
 }
 
-fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::Host {
+/// The settings of one host for client streams.
+pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::Host {
     let mut stream = stentor_stream::Host::new(host.domain.as_str());
     stream.authentication = stentor_auth::Settings {
         families: config.auth.mechanisms.iter().filter_map(|mechanism| family(*mechanism, host)).collect(),
@@ -161,7 +172,7 @@ fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::Host {
     // XEP-0115: a client that knows the hash does not ask for the features. Those of components can change.
     let has_delegated = |component: &String| config.host_of_component(component) == host.domain;
     if !config.components.delegated.keys().any(has_delegated) {
-        stream.features.push(stentor_entities::server_caps(&entity_host(host)));
+        stream.features.push(stentor_entities::server_caps(&profile(host)));
     }
     stream
 }

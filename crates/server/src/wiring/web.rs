@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stentor_config::{Config, PublicPort, WebConfig};
-use stentor_http::{BoshRequests, Connection, Domain, PublicServer, Site, Visit};
+use stentor_http::{BoshRequests, Connection, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web, WebLimits};
 use stentor_runtime::{AnswerRelayed, Runtime};
 use stentor_upload::SlotKey;
@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 
 use super::error::ServeError;
 use super::ports::{Bound, is_without_ipv6, listen_hint};
+use super::served::Table;
 use super::settings::count;
 use super::uploads;
 use crate::limits::{BOSH_SESSIONS_MIN, HTTP_CONNECTIONS_MIN, STREAMS_PER_HTTP_CONNECTION};
@@ -122,9 +123,8 @@ fn site(
     bosh: BoshRequests,
     services: &Arc<Services>,
 ) -> Result<Site, ServeError> {
-    let domain = |name: &str| Domain { name: name.to_owned(), url: config.web.url(name) };
     Ok(Site {
-        domains: config.hosts.iter().map(|host| domain(&host.domain)).collect(),
+        domains: Box::new(Table(services.administration.clone())),
         bosh,
         invitations: operations::invitation_pages(services, config),
         chat: chat_folder(config),

@@ -26,7 +26,7 @@ mod xep_0288_bidi;
 
 pub use dialback::DialbackVerdict;
 pub use initiating::{InitiatingAction, InitiatingStream, Purpose};
-pub use receiving::{Judge, ReceivingAction, ReceivingSettings, ReceivingStream};
+pub use receiving::{Judge, OwnDomains, ReceivingAction, ReceivingSettings, ReceivingStream};
 pub use refusal::Refusal;
 pub use rules::{PeerRule, PeerRules};
 pub use xep_0114_components::{ComponentAction, ComponentStream, KnownComponent, KnownComponents};

@@ -22,11 +22,31 @@ use crate::xep_0198;
 /// Checks whether the certificate of a connection proves a domain. The error is the reason in plain English.
 pub type Judge = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
 
+/// The domains of this server that other servers can reach. They can change while a stream is open.
+pub trait OwnDomains: fmt::Debug + Send + Sync {
+    /// True if this prepared domain is one of them.
+    fn contains(&self, domain: &str) -> bool;
+
+    /// The domain that answers a stream header without `to`.
+    fn first(&self) -> Option<Box<str>>;
+}
+
+/// Domains that never change.
+impl OwnDomains for BTreeSet<Box<str>> {
+    fn contains(&self, domain: &str) -> bool {
+        self.get(domain).is_some()
+    }
+
+    fn first(&self) -> Option<Box<str>> {
+        self.iter().next().cloned()
+    }
+}
+
 /// The settings for streams from other servers. They are shared. A stream keeps the settings with which it began.
 #[derive(Clone, Debug)]
 pub struct ReceivingSettings {
-    /// The domains of this server, prepared.
-    pub hosts: BTreeSet<Box<str>>,
+    /// The domains of this server.
+    pub hosts: Arc<dyn OwnDomains>,
     /// The proofs that each domain must give.
     pub rules: PeerRules,
     /// Makes and checks the dialback keys of this server.
@@ -326,7 +346,7 @@ impl Shared {
         if header.to.as_ref().is_some_and(|to| !self.settings.hosts.contains(to)) {
             return Err(StreamCondition::HostUnknown.into());
         }
-        let host = header.to.clone().or_else(|| self.settings.hosts.first().cloned());
+        let host = header.to.clone().or_else(|| self.settings.hosts.first());
         self.open(host.as_deref(), header.from.as_deref(), out);
         if !header.has_version {
             let text = "Streams before XMPP 1.0 have no TLS.";

@@ -22,5 +22,5 @@ pub use xep_0175_guests::GUEST;
 pub(crate) use xep_0175_guests::{FEATURE as GUESTS, LEFT};
 pub(crate) use xep_0401_invitations::FEATURE as INVITATIONS;
 pub(crate) use xep_0401_invite_command::INVITE;
-pub use xep_0401_invite_command::{Inviting, invitation_uri};
+pub use xep_0401_invite_command::invitation_uri;
 pub(crate) use xep_0484_clients::FEATURE as CLIENTS;

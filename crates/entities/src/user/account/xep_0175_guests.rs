@@ -36,7 +36,7 @@ fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError
 impl User {
     /// Creates the account of a guest whose session wants a resource, if the host accepts guests.
     pub(crate) fn receives_guest(&mut self, now: Now, effects: &mut Effects) -> bool {
-        if !is_guest(&self.jid) || !self.hosts.guests.contains(self.jid.domain()) {
+        if !is_guest(&self.jid) || !self.host.as_ref().is_some_and(|host| host.has_guests) {
             return false;
         }
         effects.put(RESTING, LEFT, "{}");

@@ -44,7 +44,7 @@ fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
 fn answer_user(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     let is_host = user.jid.local().is_none() && request.origin.client().is_none();
     let is_its_account = request.from.domain() == user.jid.domain() && request.from.local().is_some();
-    let is_allowed = user.hosts.invitations.get(user.jid.domain()).is_some_and(|it| it.with_account);
+    let is_allowed = user.host.as_ref().is_some_and(|host| host.users_invite);
     if !(is_host && is_its_account && is_allowed && request.payload.name() == "invite") {
         return Err(Condition::ServiceUnavailable.into());
     }

@@ -24,16 +24,6 @@ const GOOD_FOR: u64 = 7 * 24 * 3_600 * 1_000;
 /// The type of the form with the invitation.
 const INVITATION: &str = "urn:xmpp:invite#invitation";
 
-/// A host's rules for invitations by its users.
-#[derive(Clone, Debug, Default)]
-pub struct Inviting {
-    /// True if the guests can create an account.
-    pub with_account: bool,
-    /// The beginning of the addresses of invitation pages: `https://example.org:5443/invite/example.org`. `None` if
-    /// there are no pages.
-    pub pages: Option<Box<str>>,
-}
-
 /// The address that opens an invitation in an app (XEP-0401 4.1, 4.4). If `name` is set, the guest gets the account
 /// `name` at the host. Otherwise, the guest becomes a contact of `contact`, and can also create an account at the
 /// host if `with_account` is set. RFC 5122 2.2: names are percent-encoded.
@@ -61,12 +51,12 @@ fn invite(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
     let (host, contact) = (user.jid.to_domain(), user.jid.clone());
     let uri =
         |with_account| invitation_uri(host.as_str(), &token, None, Some(contact.as_str()), with_account);
-    let inviting = user.hosts.invitations.get(host.as_str()).filter(|it| it.with_account).cloned();
-    let Some(inviting) = inviting else {
+    if !user.host.as_ref().is_some_and(|host| host.users_invite) {
         let form = shown(&uri(false), None, ends);
         return Ok(Reply::With(completed(user, request, &form)));
-    };
-    let page = inviting.pages.as_ref().map(|pages| format!("{pages}/{token}"));
+    }
+    let page =
+        user.hosts.web.as_ref().map(|web| format!("{}/invite/{host}/{token}", web.url_of(host.as_str())));
     let form = shown(&uri(true), page.as_deref(), ends);
     let answer = completed(user, request, &form);
     // The host's entity stores invitations that include an account. It also answers the client, with this answer or

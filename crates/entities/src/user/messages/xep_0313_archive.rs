@@ -15,7 +15,7 @@ use crate::user::feature::{Asked, Feature, Handling, Passing};
 use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::sessions::Source;
 use crate::user::timer::Timer;
-use crate::{Archive, Host};
+use crate::{Archive, Profile};
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Rows};
 use stentor_xmpp::{Condition, Jid, Stanza, ns};
 
@@ -28,7 +28,7 @@ pub(crate) const FEATURE: Feature = Feature {
         is_archived: user.is_archived(passing, stanza),
         ..Handling::default()
     }),
-    is_on: Host::has_archive,
+    is_on: Profile::has_archive,
     records: &[(IDS, |user, record| user.ids = Ids::recover(record))],
     on_timer: |user, _, timer, effects| {
         if timer == Timer::Retention {
@@ -141,7 +141,7 @@ impl User {
 
     /// True if the account has an archive.
     pub(crate) fn has_archive(&self) -> bool {
-        self.host.as_deref().is_some_and(Host::has_archive)
+        self.host.as_deref().is_some_and(Profile::has_archive)
     }
 
     /// 6.1.1: whether a message is archived. This holds for messages with content, and for errors to the account's

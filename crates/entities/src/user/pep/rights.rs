@@ -153,7 +153,8 @@ impl User {
 
     /// The account is about to be removed, and does not know the services at which it has rights.
     pub(crate) fn assume_all_services(&mut self) {
-        self.pep.rights.get_or_insert_default().services.extend(self.hosts.node_services().map(Into::into));
+        let services = self.hosts.domains.listed().filter_map(|it| self.hosts.nodes_of(&it.host.domain));
+        self.pep.rights.get_or_insert_default().services.extend(services.map(Into::into));
     }
 
     /// The account was removed. Notifies all that may have given it a right.

@@ -8,7 +8,7 @@ use crate::user::components::Place;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
 use crate::xep_0115_caps::{Form, Identity, Info, server_node};
-use crate::{Host, specifications};
+use crate::{Profile, specifications};
 use stentor_engine::Effects;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, IqType, ns};
@@ -41,8 +41,8 @@ impl User {
             self.check_trusted(request)?;
         }
         let is_of_host = |feature: &&Feature| {
-            let host = self.host.as_deref().filter(|host| (feature.is_on)(host));
-            host.is_some_and(|host| !self.hosts.has_delegated(&host.domain, feature))
+            self.host.as_deref().is_some_and(feature.is_on)
+                && !self.hosts.has_delegated(self.jid.domain(), feature)
         };
         let of_host: Vec<_> = specifications::all().filter(is_of_host).collect();
         let others = of_host.iter().flat_map(|feature| feature.account_identities).copied();
@@ -76,7 +76,7 @@ impl User {
         let query = ElementBuilder::new("query", ns::DISCO_ITEMS);
         let services = self.hosts.services(request.to_domain);
         let query = services.fold(query, |query, (domain, name)| {
-            query.open("item", ns::DISCO_ITEMS).attr("jid", domain).attr("name", name).close()
+            query.open("item", ns::DISCO_ITEMS).attr("jid", &domain).attr("name", name).close()
         });
         Ok(Reply::With(query.build()))
     }
@@ -88,9 +88,9 @@ impl User {
             return answer;
         }
         let host = self.hosts.get(request.to_domain).ok_or(Condition::ItemNotFound)?;
-        let is_delegated = |feature: &Feature| self.hosts.has_delegated(&host.domain, feature);
+        let is_delegated = |feature: &Feature| self.hosts.has_delegated(request.to_domain, feature);
         // The stream features have no hash if the features of components belong to the answer.
-        let has_hash = self.hosts.delegations_of(&host.domain).next().is_none();
+        let has_hash = self.hosts.delegations_of(request.to_domain).next().is_none();
         let node = has_hash.then(|| server_node(host));
         let info = info(request, server_info(host, is_delegated), node)?;
         self.ask_components(request, Place::Server, info, effects)
@@ -104,7 +104,7 @@ impl User {
 }
 
 /// The identities, features and contact addresses of a host, without the specifications that are delegated.
-pub(crate) fn server_info(host: &Host, is_delegated: impl Fn(&Feature) -> bool) -> Info<'_> {
+pub(crate) fn server_info(host: &Profile, is_delegated: impl Fn(&Feature) -> bool) -> Info<'_> {
     let mut identities = vec![Identity { category: "server", kind: "im", lang: "", name: "Stentor" }];
     let of_host = specifications::all().filter(|feature| (feature.is_on)(host) && !is_delegated(feature));
     let of_host: Vec<_> = of_host.collect();

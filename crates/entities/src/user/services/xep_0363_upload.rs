@@ -7,10 +7,10 @@ use crate::user::account::{CREDENTIALS, REMOVED};
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
-use crate::{Hosts, stored};
+use crate::{Hosts, Served, Web, stored};
 use std::sync::Arc;
 use stentor_engine::{Key, Query, Rows, Write, WriteSet};
-use stentor_upload::{Slot, SlotKey, escaped};
+use stentor_upload::{Slot, escaped};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Condition, StanzaError, ns};
 
@@ -28,33 +28,22 @@ pub(crate) const FEATURE: Feature = Feature {
 /// since its end has the type of the file.
 const NAME_BYTES_MAX: usize = 255;
 
-/// The upload service of a host.
-#[derive(Clone, Debug)]
-pub struct Uploads {
-    /// The host's domain. The service has another one.
-    pub host: Box<str>,
-    /// The key that signs slots.
-    pub key: SlotKey,
-    /// The common prefix of the addresses of files: `https://example.org:5443/upload`.
-    pub url: Box<str>,
-    /// The largest file.
-    pub bytes_max: u64,
-}
-
 impl Hosts {
+    /// The host whose upload service has this domain, and the port with the files.
+    pub(crate) fn uploads(&self, domain: &str) -> Option<(Served<'_>, &Web)> {
+        self.domains.uploads(domain).zip(self.web.as_ref())
+    }
+
     /// True if an upload service has this domain.
     pub(crate) fn has_uploads(&self, domain: &str) -> bool {
-        self.uploads.contains_key(domain)
+        self.uploads(domain).is_some()
     }
 }
 
 /// The files of an account go with it. The proof is the record that its host keeps of each removed name, so the files
 /// are found even if the process dies. A missing account proves nothing: the store may be empty before a restore.
-impl crate::OfHost for Uploads {
-    fn host(&self) -> &str {
-        &self.host
-    }
-}
+#[derive(Debug)]
+pub struct Uploads;
 
 impl Uploads {
     /// The accounts whose removal a write set records.
@@ -96,7 +85,8 @@ fn about(user: &User, request: &Request<'_>) -> Answer {
     if request.payload.attribute("node").is_some() {
         return Err(Condition::ItemNotFound.into());
     }
-    let uploads = user.hosts.uploads.get(request.to_domain).ok_or(Condition::ItemNotFound)?;
+    let (served, _) = user.hosts.uploads(request.to_domain).ok_or(Condition::ItemNotFound)?;
+    let bytes_max = served.profile.uploads.file_bytes_max;
     let query = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
     let query = query.attr("category", "store").attr("type", "file").attr("name", "HTTP File Upload").close();
     let features = [ns::DISCO_INFO, ns::DISCO_ITEMS, ns::UPLOAD];
@@ -107,7 +97,7 @@ fn about(user: &User, request: &Request<'_>) -> Answer {
     let query = query.attr("var", "FORM_TYPE").attr("type", "hidden").open("value", ns::DATA_FORMS);
     let query =
         query.text(ns::UPLOAD).close().close().open("field", ns::DATA_FORMS).attr("var", "max-file-size");
-    Ok(Reply::With(query.open("value", ns::DATA_FORMS).text(&uploads.bytes_max.to_string()).build()))
+    Ok(Reply::With(query.open("value", ns::DATA_FORMS).text(&bytes_max.to_string()).build()))
 }
 
 fn items(request: &Request<'_>) -> Answer {
@@ -119,10 +109,10 @@ fn items(request: &Request<'_>) -> Answer {
 fn slot(user: &mut User, request: &Request<'_>) -> Answer {
     only_get(request)?;
     let hosts = Arc::clone(&user.hosts);
-    let uploads = hosts.uploads.get(request.to_domain).ok_or(Condition::ItemNotFound)?;
-    let is_component =
-        || hosts.components.get(request.from.domain()).is_some_and(|it| it.host == uploads.host);
-    if request.from.domain() != &*uploads.host && !is_component() {
+    let (served, web) = hosts.uploads(request.to_domain).ok_or(Condition::ItemNotFound)?;
+    let (host, bytes_max) = (&*served.host.domain, served.profile.uploads.file_bytes_max);
+    let is_component = || hosts.components.get(request.from.domain()).is_some_and(|it| *it.host == *host);
+    if request.from.domain() != host && !is_component() {
         return Err(Condition::Forbidden.into());
     }
     let asked = &request.payload;
@@ -132,8 +122,8 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
         let text = "A file needs a name, and a size of at least one byte.";
         return Err(StanzaError::new(Condition::BadRequest).with_text(text));
     };
-    if bytes > uploads.bytes_max {
-        return Err(too_large(uploads.bytes_max));
+    if bytes > bytes_max {
+        return Err(too_large(bytes_max));
     }
     if !hosts.upload_space.admit(bytes, 0) {
         // 6: a temporary error, as for a quota.
@@ -150,7 +140,7 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
     };
     let slot =
         Slot { account: request.from.to_bare().as_str().to_owned(), bytes, given: request.now.unix, number };
-    let url = format!("{}/{}/{name}", uploads.url, slot.name(&uploads.key));
+    let url = format!("{}/upload/{}/{name}", web.url_of(host), slot.name(&web.key));
     let put = format!("{url}?slot={}", slot.ticket());
     let slot = ElementBuilder::new("slot", ns::UPLOAD).open("put", ns::UPLOAD).attr("url", &put).close();
     Ok(Reply::With(slot.open("get", ns::UPLOAD).attr("url", &url).build()))

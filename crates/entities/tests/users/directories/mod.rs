@@ -11,7 +11,7 @@ use stentor_engine::{
     Batch, Collection, Epoch, Event, Expect, Key, Now, Output, Query, Reply, Rows, Sent, Shell, Write,
     WriteSet,
 };
-use stentor_entities::{Archive, Host, Hosts, Resident, UserLimits};
+use stentor_entities::{Host, Hosts, Profile, Resident, UserLimits};
 use stentor_store::{Memory, Row};
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -56,9 +56,7 @@ fn all_after<'a>(text: &'a str, start: &str, end: char) -> Vec<&'a str> {
 
 impl Bench {
     fn new() -> Self {
-        let domain = "a.example".into();
-        let host =
-            Host { domain, keep: true, archive: Archive::Off, contacts: Vec::new(), registration: false };
+        let host = Host::new("a.example", Profile::default());
         Self {
             hosts: Arc::new(Hosts::new(vec![host], UserLimits::default(), "1", 0)),
             memory: Memory::new(),

@@ -93,11 +93,7 @@ fn removal_loads_only_the_services_with_rights() {
         [(false, false, true, 1), (true, false, true, 2), (true, false, false, 2), (true, true, true, 103)];
     for (has_right, is_old, existed, loaded) in cases {
         let mut scene = Scene::new();
-        for number in 0..100 {
-            scene
-                .hosts_mut()
-                .set_nodes(&format!("{number}.example"), Some(&format!("pubsub.{number}.example")));
-        }
+        scene.adds_hosts((0..100).map(|number| format!("{number}.example")));
         scene.come_online(if existed { &[HAMLET, FRANCISCO] } else { &[HAMLET] });
         creates_at(&mut scene, SERVICE, &[("access_model", "whitelist")]);
         if has_right {

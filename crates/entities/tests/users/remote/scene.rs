@@ -5,7 +5,7 @@ use stentor_engine::{
     Effects, Entity, Epoch, Event, Forward, ForwardName, Key, LogId, Lost, Now, Outcome, PeerLink, PeerNews,
     PeerOrder, Retirement, Sent, ToSession,
 };
-use stentor_entities::{Archive, Component, Federation, Host, Hosts, RemoteDomain, Rights, UserLimits};
+use stentor_entities::{Component, Federation, Host, Hosts, Profile, RemoteDomain, Rights, UserLimits};
 use stentor_xmpp::{BareJid, Condition, Kind, Stanza, StanzaError};
 
 /// Milliseconds that messages wait for a connection in these tests.
@@ -26,13 +26,7 @@ impl Scene {
 
     /// The domain of another server or of a component.
     pub(crate) fn of(domain: &str) -> Self {
-        let host = |domain: &str| Host {
-            domain: domain.into(),
-            keep: true,
-            archive: Archive::Off,
-            contacts: Vec::new(),
-            registration: false,
-        };
+        let host = |domain: &str| Host::new(domain, Profile::default());
         let hosts = vec![host("capulet.example"), host("verona.example")];
         let mut hosts = Hosts::new(hosts, UserLimits::default(), "0", 0);
         hosts.federation = Some(Federation { wait_milliseconds_max: LIVES, takes_strangers: true });

@@ -10,7 +10,7 @@ use stentor_engine::{
     Ask, Batch, Command, Epoch, Event, Forward, FromSession, Key, MemberId, Now, Output, Query, Rows, Sent,
     SessionKey, Shell, StreamId, ToSession, Write,
 };
-use stentor_entities::{Archive, Host, Hosts, User, UserLimits};
+use stentor_entities::{Host, Hosts, Profile, User, UserLimits};
 use stentor_store::Memory;
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
 
@@ -56,12 +56,16 @@ thread_local! {
 }
 
 fn hosts(is_clustered: bool) -> Arc<Hosts> {
-    let host = |domain: &str, keep| Host {
-        domain: domain.into(),
-        keep,
-        archive: Archive::Off,
-        contacts: vec![("abuse-addresses".to_owned(), vec!["mailto:abuse@a.example".to_owned()])],
-        registration: false,
+    let host = |domain: &str, keep| {
+        Host::new(
+            domain,
+            Profile {
+                keep,
+
+                contacts: vec![("abuse-addresses".to_owned(), vec!["mailto:abuse@a.example".to_owned()])],
+                ..Profile::default()
+            },
+        )
     };
     let served = vec![host("a.example", true), host("b.example", true), host("memory.example", false)];
     // The limits are so low that a few stanzas reach them.

@@ -167,7 +167,7 @@ fn rooms_are_created_by_whom_the_operator_allows() {
         (RoomCreators::Anybody, true, true),
     ] {
         let mut scene = crate::Scene::federated(&[]);
-        scene.hosts_mut().creators.insert("a.example".into(), creators);
+        scene.changes_profile(|profile| profile.room_creators = creators);
         scene.come_online(&[A]);
         let is_created = |got: &str| {
             assert!(got.contains("code='201'") || got.contains("<not-allowed"), "{creators:?}: {got}");

@@ -2,7 +2,8 @@
 
 use super::START;
 use stentor_entities::{
-    Archive, CallServer, CallServers, Host, Hosts, Inviting, NodeLimits, Uploads, UserLimits,
+    Archive, CallServer, CallServers, Domains, Host, Hosts, NodeLimits, Profile, UploadLimits, UserLimits,
+    Web,
 };
 use stentor_upload::SlotKey;
 
@@ -13,22 +14,15 @@ pub(super) fn hosts(limits: UserLimits, archive: Archive) -> Hosts {
         "b.example" => "xmpp:abuse@b.example",
         _ => "mailto:abuse@a.example",
     };
-    let host = |domain: &str, keep| Host {
-        domain: domain.into(),
-        keep,
-        archive,
-        contacts: vec![("abuse-addresses".to_owned(), vec![abuse(domain).to_owned()])],
-        registration: false,
+    let host = |domain: &str, keep, file_bytes_max| {
+        let contacts = vec![("abuse-addresses".to_owned(), vec![abuse(domain).to_owned()])];
+        let uploads = UploadLimits { file_bytes_max, ..UploadLimits::default() };
+        Host::new(domain, Profile { keep, archive, contacts, uploads, ..Profile::default() })
     };
-    let hosts = vec![host("a.example", true), host("b.example", true), host("memory.example", false)];
+    let hosts =
+        vec![host("a.example", true, 0), host("b.example", true, 0), host("memory.example", false, 1_000)];
     let mut hosts = Hosts::new(hosts, limits, "1.2.3", START - 3_600_000);
-    let uploads = Uploads {
-        host: "memory.example".into(),
-        key: SlotKey::derive(b"secret"),
-        url: "https://memory.example/upload".into(),
-        bytes_max: 1_000,
-    };
-    hosts.uploads.insert("upload.memory.example".into(), uploads);
+    hosts.web = Some(Web { url: "https://{domain}".into(), key: SlotKey::derive(b"secret") });
     let server = |kind: &str| CallServer {
         kind: kind.into(),
         host: "turn.a.example".into(),
@@ -41,16 +35,39 @@ pub(super) fn hosts(limits: UserLimits, archive: Archive) -> Hosts {
 }
 
 impl super::Scene {
+    /// Changes the settings of `a.example`, for entities that are loaded later.
+    pub(crate) fn changes_profile(&mut self, change: impl Fn(&mut Profile)) {
+        let hosts = self.hosts.domains.listed().map(|served| {
+            let mut profile = Profile::clone(served.profile);
+            if *served.host.domain == *"a.example" {
+                change(&mut profile);
+            }
+            Host::new(&served.host.domain, profile)
+        });
+        self.hosts_mut().domains = Domains::new(hosts.collect());
+    }
+
+    /// Serves further hosts, for entities that are loaded later.
+    pub(crate) fn adds_hosts(&mut self, domains: impl Iterator<Item = String>) {
+        let hosts = self.hosts.domains.listed().map(|served| served.host.clone());
+        let further = domains.map(|domain| Host::new(&domain, Profile::default()));
+        self.hosts_mut().domains = Domains::new(hosts.chain(further).collect());
+    }
+
     /// Allows guests on `a.example`.
     pub(crate) fn lets_in_guests(&mut self) {
-        std::sync::Arc::make_mut(&mut self.hosts).guests.insert("a.example".into());
+        self.changes_profile(|profile| profile.has_guests = true);
+        self.reconfigures();
     }
 
     /// Allows the guests of users of `a.example` to create an account.
     pub(crate) fn lets_users_invite(&mut self) {
-        let inviting =
-            Inviting { with_account: true, pages: Some("https://a.example/invite/a.example".into()) };
-        std::sync::Arc::make_mut(&mut self.hosts).invitations.insert("a.example".into(), inviting);
+        self.changes_profile(|profile| profile.users_invite = true);
+        self.reconfigures();
+    }
+
+    /// Gives the current settings to the entities that are loaded.
+    pub(crate) fn reconfigures(&mut self) {
         for shell in self.shells.values_mut() {
             shell.reconfigure(&self.hosts);
         }

@@ -25,8 +25,8 @@ impl Scene {
     pub(crate) fn expires(&mut self) -> Vec<String> {
         let today = u32::try_from(self.now.unix / 86_400_000).unwrap();
         let mut lists = vec![List::Due(today)];
-        for host in self.hosts.iter() {
-            let Archive::Days(days) = host.archive else { continue };
+        for stentor_entities::Served { host, profile, .. } in self.hosts.domains.listed() {
+            let Archive::Days(days) = profile.archive else { continue };
             let domains = [&*host.domain].into_iter().chain(self.hosts.rooms_of(&host.domain));
             lists.extend(domains.map(|domain| List::Before { domain: domain.into(), day: today - days }));
         }

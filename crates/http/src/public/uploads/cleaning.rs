@@ -80,8 +80,8 @@ impl Uploads {
         if is_census_due {
             self.take_census().await?;
         }
-        for (domain, share) in &self.shares {
-            self.expire(domain, hours::hour(now().saturating_sub(share.keep))).await?;
+        for domain in self.shares.domains() {
+            self.expire(&domain, hours::hour(now().saturating_sub(self.share(&domain).keep))).await?;
         }
         self.storage.tidy(is_census_due).await
     }

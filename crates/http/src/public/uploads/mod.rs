@@ -13,7 +13,7 @@ mod storage;
 mod usage;
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -23,7 +23,9 @@ use stentor_upload::{Slot, SlotKey, Space};
 use tokio::sync::{Notify, mpsc};
 
 pub use s3::BucketError;
-pub use settings::{InCharge, ReadKey, RemovedAccounts, Share, UploadPlace, UploadSettings, check_bucket};
+pub use settings::{
+    InCharge, ReadKey, RemovedAccounts, Share, Shares, UploadPlace, UploadSettings, check_bucket,
+};
 pub use signing::{AccessKey, Bucket};
 pub(super) use storage::Refusal;
 
@@ -39,7 +41,7 @@ use usage::Usage;
 pub(super) struct Uploads {
     key: SlotKey,
     storage: Box<dyn Storage>,
-    shares: BTreeMap<String, Share>,
+    shares: Arc<dyn Shares>,
     removed: RemovedAccounts,
     in_charge: InCharge,
     space: Arc<Space>,
@@ -137,10 +139,7 @@ impl Uploads {
     /// The limits for the files of an account. If its domain is not served any more, the account cannot upload new
     /// files.
     fn share(&self, account: &str) -> Share {
-        self.shares
-            .get(hours::domain(account))
-            .copied()
-            .unwrap_or(Share { bytes_max: 0, keep: UNSERVED_TIME })
+        self.shares.of(hours::domain(account)).unwrap_or(Share { bytes_max: 0, keep: UNSERVED_TIME })
     }
 }
 

@@ -1,6 +1,5 @@
 //! The settings for uploads, and what they need from the rest of the server.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +20,7 @@ pub struct UploadSettings {
     /// The key that signs upload slots.
     pub key: SlotKey,
     /// The limits for the accounts of each domain.
-    pub domains: BTreeMap<String, Share>,
+    pub domains: Arc<dyn Shares>,
     /// The size of all files together, in bytes. `None`: no limit.
     pub bytes_max: Option<u64>,
     /// The bytes that stay free on the disk of a folder. `None`: as many as suit the size of the disk.
@@ -97,6 +96,15 @@ impl UploadPlace {
 /// The server refused, or did not answer in time.
 pub fn check_bucket(bucket: Bucket) -> Result<(), BucketError> {
     System::new().block_on(async { S3::new(bucket).check().await })
+}
+
+/// Finds the limits for the accounts of each domain. Domains can change while the server runs.
+pub trait Shares: fmt::Debug + Send + Sync {
+    /// The limits of a domain. `None` if it is not served.
+    fn of(&self, domain: &str) -> Option<Share>;
+
+    /// The domains whose files expire.
+    fn domains(&self) -> Vec<String>;
 }
 
 /// The limits for the files of an account.

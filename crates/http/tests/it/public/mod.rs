@@ -34,13 +34,41 @@ fn settings(place: UploadPlace, keep: Duration) -> UploadSettings {
     UploadSettings {
         place,
         key: key(),
-        domains: [("example.org".to_owned(), Share { bytes_max: 1_000, keep })].into(),
+        domains: Arc::new(OneShare(Some(Share { bytes_max: 1_000, keep }))),
         bytes_max: None,
         reserve_bytes: Some(0),
         space: Arc::default(),
         removed: RemovedAccounts(Arc::new(|_| Box::pin(async { None }))),
         in_charge: InCharge(Arc::new(|| Box::pin(async { true }))),
         read_key: None,
+    }
+}
+
+/// The share of `example.org`, if that is served.
+#[derive(Debug)]
+struct OneShare(Option<Share>);
+
+impl stentor_http::Shares for OneShare {
+    fn of(&self, domain: &str) -> Option<Share> {
+        self.0.filter(|_| domain == "example.org")
+    }
+
+    fn domains(&self) -> Vec<String> {
+        self.0.iter().map(|_| "example.org".to_owned()).collect()
+    }
+}
+
+#[derive(Debug)]
+struct TwoDomains;
+
+impl stentor_http::Domains for TwoDomains {
+    fn find(&self, name: &str) -> Option<Domain> {
+        let name = ["example.org", "example.net"].into_iter().find(|it| it.eq_ignore_ascii_case(name))?;
+        Some(Domain { name: name.to_owned(), url: format!("https://{name}:5443") })
+    }
+
+    fn first(&self) -> Option<Domain> {
+        self.find("example.org")
     }
 }
 
@@ -53,9 +81,8 @@ impl Web {
 
     fn with_uploads(folder: tempfile::TempDir, settings: UploadSettings) -> Self {
         settings.place.prepare().expect("a folder");
-        let domain = |name: &str| Domain { name: name.to_owned(), url: format!("https://{name}:5443") };
         let site = Site {
-            domains: ["example.org", "example.net"].map(domain).to_vec(),
+            domains: Box::new(TwoDomains),
             bosh: BoshRequests(Box::new(|_, body| {
                 Box::pin(async { String::from_utf8(body).expect("text") })
             })),

@@ -165,8 +165,11 @@ fn files_of_all_members_count_for_the_limit() {
         let (first, path) = slot(1, 6);
         assert_eq!(on(place, HOUR).put(&path, b"hello!"), "http/1.1 201 created");
         // A host that is left out of the configuration by mistake keeps its files, too.
-        let limited =
-            UploadSettings { bytes_max: Some(10), domains: [].into(), ..settings(place.clone(), HOUR) };
+        let limited = UploadSettings {
+            bytes_max: Some(10),
+            domains: Arc::new(super::OneShare(None)),
+            ..settings(place.clone(), HOUR)
+        };
         let (space, web) = (Arc::clone(&limited.space), with(limited));
         wait_for("the files are counted", || space.used() == 6);
         assert_eq!(space.free(), Some(4));

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use stentor_cluster::GossipKeys;
 use stentor_engine::{Command, Key, MemberId, RegisterReply, RegisterRequest, Reply, Slot, Table};
-use stentor_entities::{Archive, Host, Hosts, UserLimits};
+use stentor_entities::{Host, Hosts, Profile, UserLimits};
 use stentor_runtime::cluster::{Cluster, ClusterConfig, ClusterHandle, ClusterStatus, Endpoint, JoinError};
 use stentor_runtime::{Administration, Runtime};
 use stentor_store::{LaneId, MemoryBackend, Register, Shared, Store};
@@ -105,13 +105,7 @@ impl World {
         let id = joined.member();
         let backend = self.store.backend.backend(LaneId { member: id, lane: 0 }).expect("a lane");
         let store = Store::over(backend).expect("the threads start");
-        let host = Host {
-            domain: "a.example".into(),
-            keep: true,
-            archive: Archive::Off,
-            contacts: Vec::new(),
-            registration: false,
-        };
+        let host = Host::new("a.example", Profile::default());
         let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "0", 0));
         let runtime = Runtime::start(3, joined.membership(), hosts, store, Arc::new(|_| None)).await;
         let runtime = runtime.expect("it starts");

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use stentor_engine::{MemberId, MemberInfo, Slot, Table, TableChange, ToSession};
-use stentor_entities::{Archive, Federation, Host, Hosts, UserLimits};
+use stentor_entities::{Federation, Host, Hosts, Profile, UserLimits};
 use stentor_runtime::{Membership, Peers, Report, Runtime, Shared, ToMember};
 use stentor_store::{MemoryBackend, Store};
 use tokio::sync::mpsc;
@@ -93,13 +93,7 @@ pub(crate) fn change(table: &Table, moves: Vec<(Slot, MemberId)>) -> Arc<Table> 
 
 /// Two members. Member A owns all slots.
 pub(crate) async fn pair() -> Pair {
-    let host = Host {
-        domain: "a.example".into(),
-        keep: true,
-        archive: Archive::Off,
-        contacts: Vec::new(),
-        registration: false,
-    };
+    let host = Host::new("a.example", Profile::default());
     let mut hosts = Hosts::new(vec![host], UserLimits::default(), "0", 0);
     hosts.is_clustered = true;
     hosts.federation = Some(Federation { wait_milliseconds_max: 60_000, takes_strangers: true });

@@ -18,7 +18,9 @@ pub(crate) fn secret() -> DialbackSecret {
 
 pub(crate) fn settings(rule: PeerRule) -> Arc<ReceivingSettings> {
     Arc::new(ReceivingSettings {
-        hosts: [RECEIVING.into(), "rooms.montague.example".into()].into(),
+        hosts: Arc::new(std::collections::BTreeSet::from(
+            [RECEIVING, "rooms.montague.example"].map(Box::<str>::from),
+        )),
         rules: PeerRules { others: rule, ..PeerRules::default() },
         secret: secret(),
         proved_limits: Limits::SERVER,

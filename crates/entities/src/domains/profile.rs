@@ -1,0 +1,87 @@
+//! The settings of a host, without its names.
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct Profile {
+    /// True if a message is on disk before it is acknowledged. If not, messages are only in memory, as in other
+    /// servers, and only those for people who are offline are stored.
+    pub keep: bool,
+    /// The archive setting: if clients can read old messages, and how long those are kept.
+    pub archive: Archive,
+    /// Contact addresses for abuse, support and so on (XEP-0157): each field with its addresses.
+    pub contacts: Vec<(String, Vec<String>)>,
+    /// True if accounts may be made in-band (XEP-0077).
+    pub registration: bool,
+    /// True if people whom a user invites can create an account (XEP-0401).
+    pub users_invite: bool,
+    /// True if the host accepts guests, who have no account (XEP-0175).
+    pub has_guests: bool,
+    /// True if the host has a room service.
+    pub has_rooms: bool,
+    /// The people who may create a room by entering it.
+    pub room_creators: RoomCreators,
+    /// True if the host has a publish-subscribe service.
+    pub has_nodes: bool,
+    /// The limits for uploaded files (XEP-0363).
+    pub uploads: UploadLimits,
+}
+
+/// A host that stores messages, and has rooms and nodes. Everything else is off.
+impl Default for Profile {
+    fn default() -> Self {
+        Self {
+            keep: true,
+            archive: Archive::Off,
+            contacts: Vec::new(),
+            registration: false,
+            users_invite: false,
+            has_guests: false,
+            has_rooms: true,
+            room_creators: RoomCreators::default(),
+            has_nodes: true,
+            uploads: UploadLimits::default(),
+        }
+    }
+}
+
+impl Profile {
+    /// True if messages are archived. This needs `keep`.
+    pub fn has_archive(&self) -> bool {
+        self.keep && self.archive != Archive::Off
+    }
+}
+
+/// The treatment of a message after all recipients have it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Archive {
+    /// It is removed.
+    #[default]
+    Off,
+    /// It stays for this many days.
+    Days(u32),
+    /// It stays.
+    Forever,
+}
+
+/// The people who may create a room by entering it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RoomCreators {
+    /// Nobody. The operator creates rooms.
+    Operator,
+    /// People with an account on this server.
+    #[default]
+    Accounts,
+    /// Also people from other servers.
+    Anybody,
+}
+
+/// The limits for the uploads of one account.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct UploadLimits {
+    /// The largest file. Zero: the host has no upload service.
+    pub file_bytes_max: u64,
+    /// The size of all its files.
+    pub account_bytes_max: u64,
+    /// Days after which a file is deleted.
+    pub keep_days: u64,
+}
