@@ -42,7 +42,10 @@ pub(super) fn check(host: &HostConfig, name: &str, table: Option<&Node>, now: Sy
     let certificates = check.certified(&host.certificate, &host.key);
     if let Some(leaf) = certificates.first() {
         check.dates(&host.certificate, leaf, now);
-        check.domain(&host.certificate, leaf, &host.domain);
+        // A profile has no domain.
+        if !host.domain.is_empty() {
+            check.domain(&host.certificate, leaf, &host.domain);
+        }
         check.issuers(&host.certificate, &certificates);
     }
     if let Some(path) = &host.client_authorities {
@@ -58,6 +61,11 @@ pub(super) fn check(host: &HostConfig, name: &str, table: Option<&Node>, now: Sy
         check.note(Severity::Warning, "client_crls", what, "");
     }
     check.mistakes
+}
+
+/// The problems with the certificate of a stored domain, in words.
+pub fn certificate_problems(host: &HostConfig, now: SystemTime) -> Vec<String> {
+    check(host, "profile", None, now).into_iter().map(|mistake| mistake.what).collect()
 }
 
 /// The kind of content that a file has.

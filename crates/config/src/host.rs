@@ -100,7 +100,7 @@ impl Default for HostConfig {
 
 impl Component for HostConfig {
     const SETTINGS: &'static [Setting<Self>] = &[
-        restart("domain", &At(|host: &mut Self| &mut host.domain, DomainName)),
+        live("domain", &At(|host: &mut Self| &mut host.domain, DomainName)),
         live("certificate", &At(|host: &mut Self| &mut host.certificate, File)),
         live("key", &At(|host: &mut Self| &mut host.key, File)),
         live("client_authorities", &At(|host: &mut Self| &mut host.client_authorities, Optional(File))),
@@ -162,6 +162,16 @@ impl HostConfig {
     pub fn pubsub_at(&self) -> Option<String> {
         let domain = || self.pubsub_domain.clone().unwrap_or_else(|| format!("pubsub.{}", self.domain));
         self.pubsub.then(domain)
+    }
+
+    /// Reports an archive without stored messages, if `written` asks for one.
+    pub(super) fn check_archive(&self, written: &Node, reader: &mut Reader) {
+        if let Some(archive) = written.get("archive").filter(|_| self.archive && !self.keep) {
+            let what = "is true, but messages are not stored, since keep is false".to_owned();
+            reader.within("archive", |reader| {
+                reader.mistake(&archive.place, what, "false, or true with keep = true".to_owned())
+            });
+        }
     }
 
     /// Sets the default file names for the domain, unless `written` has these settings. One with a mistake stays as
@@ -238,14 +248,7 @@ impl Rule<Vec<HostConfig>> for Hosts {
             if !reader.is_partial {
                 host.name_files(item);
             }
-            if let Some(archive) = item.get("archive").filter(|_| host.archive && !host.keep) {
-                let what = "is true, but messages are not stored, since keep is false".to_owned();
-                reader.within(&index.to_string(), |reader| {
-                    reader.within("archive", |reader| {
-                        reader.mistake(&archive.place, what, "false, or true with keep = true".to_owned())
-                    });
-                });
-            }
+            reader.within(&index.to_string(), |reader| host.check_archive(item, reader));
             if hosts.iter().any(|other| other.domain == host.domain) && !host.domain.is_empty() {
                 let place = item.get("domain").map_or(&item.place, |domain| &domain.place);
                 let what = format!("{} is there twice", host.domain);
@@ -277,22 +280,24 @@ impl Rule<Vec<HostConfig>> for Hosts {
             let name = join(path, &host.domain);
             match new.iter_mut().find(|other| other.domain == host.domain) {
                 Some(other) => Section.compare(&name, Reload::Restart, host, other, diff),
-                None => diff.needs_restart.push(change(name, "served", "not served")),
+                None => diff.applied.push(change(name, "served", "not served")),
             }
         }
         for host in new {
             if !old.iter().any(|other| other.domain == host.domain) {
-                diff.needs_restart.push(change(join(path, &host.domain), "not served", "served"));
+                diff.applied.push(change(join(path, &host.domain), "not served", "served"));
             }
         }
     }
 
     fn apply(&self, _: Reload, running: &mut Vec<HostConfig>, new: &mut Vec<HostConfig>) {
-        for host in running {
-            if let Some(other) = new.iter_mut().find(|other| other.domain == host.domain) {
-                Section.apply(Reload::Restart, host, other);
+        for host in new.iter_mut() {
+            if let Some(kept) = running.iter_mut().find(|other| other.domain == host.domain) {
+                Section.apply(Reload::Restart, kept, host);
+                host.clone_from(kept);
             }
         }
+        running.clone_from(new);
     }
 
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
@@ -300,7 +305,7 @@ impl Rule<Vec<HostConfig>> for Hosts {
     }
 }
 
-fn change(setting: String, old: &str, new: &str) -> Change {
+pub(super) fn change(setting: String, old: &str, new: &str) -> Change {
     Change { setting, old: old.to_owned(), new: new.to_owned() }
 }
 

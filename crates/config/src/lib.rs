@@ -29,6 +29,7 @@ mod log;
 mod mend;
 mod misnamed;
 mod mistake;
+mod profile;
 mod rule;
 mod runtime;
 mod s3;
@@ -49,6 +50,7 @@ use std::time::SystemTime;
 
 pub use auth::{AuthConfig, Mechanism};
 pub use calls::{CallServerConfig, CallsConfig};
+pub use certificate::certificate_problems;
 pub use chain::in_order;
 pub use cluster::{
     ClusterConfig, GossipKeyBytes, GossipKeysError, MEMBER_DOMAIN, difference, is_label, is_of_authority,
@@ -66,6 +68,7 @@ pub use listeners::Listener;
 pub use log::{LogConfig, LogFormat};
 pub use misnamed::MISNAMED_PREFIX;
 pub use mistake::{Mistake, Mistakes, Place, Severity};
+pub use profile::{DEFAULT_PROFILE, ProfileConfig};
 pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use setting::{Change, Diff, Listed, Reload};
@@ -121,6 +124,8 @@ pub struct Config {
     pub calls: CallsConfig,
     /// The domains served, at least one.
     pub hosts: Vec<HostConfig>,
+    /// The settings of stored domains. [`DEFAULT_PROFILE`] is among them.
+    pub profiles: Vec<ProfileConfig>,
 }
 
 impl Default for Config {
@@ -144,6 +149,7 @@ impl Default for Config {
             components: ComponentsConfig::default(),
             calls: CallsConfig::default(),
             hosts: Vec::new(),
+            profiles: Vec::new(),
         }
     }
 }
@@ -168,6 +174,7 @@ impl Component for Config {
         live("components", &At(|config: &mut Self| &mut config.components, Section)),
         live("calls", &At(|config: &mut Self| &mut config.calls, Section)),
         live("host", &At(|config: &mut Self| &mut config.hosts, host::Hosts)),
+        live("profile", &At(|config: &mut Self| &mut config.profiles, profile::Profiles)),
     ];
     const REQUIRED: &'static [&'static str] = &["host"];
 }
@@ -211,6 +218,11 @@ impl Config {
         for (index, host) in config.hosts.iter().enumerate() {
             let node = root.get("host").and_then(|hosts| hosts.item(index));
             mistakes.extend(certificate::check(host, &format!("host.{index}"), node, now));
+        }
+        for (index, profile) in config.profiles.iter().enumerate().filter(|(_, it)| it.has_one_certificate())
+        {
+            let node = root.get("profile").and_then(|profiles| profiles.item(index));
+            mistakes.extend(certificate::check(&profile.settings, &format!("profile.{index}"), node, now));
         }
         mistakes.extend(cluster::check_files(&config, &root, now));
         mistakes.extend(secrets::check(&config, &root));
@@ -265,15 +277,25 @@ impl Config {
 
     /// Returns what a reload does with the differences between the configuration in force and a new one.
     pub fn diff(running: &Self, new: &Self) -> Diff {
-        let mut diff = Diff::default();
-        Section.compare("", Reload::Live, &mut running.clone(), &mut new.clone(), &mut diff);
-        diff
+        let compare = |old: &Self| {
+            let mut diff = Diff::default();
+            Section.compare("", Reload::Live, &mut old.clone(), &mut new.clone(), &mut diff);
+            diff
+        };
+        Diff {
+            applied: compare(running).applied,
+            needs_restart: compare(&running.reloaded(new)).needs_restart,
+        }
     }
 
     /// The configuration after a reload: this one, with the settings of `new` that can change at run time.
     pub fn reloaded(&self, new: &Self) -> Self {
         let mut config = self.clone();
         Section.apply(Reload::Live, &mut config, &mut new.clone());
+        if !self.has_uploads() {
+            // The server has started without a place for files.
+            config.host_settings().for_each(|host| host.upload.file_bytes_max = 0);
+        }
         config
     }
 
@@ -282,6 +304,11 @@ impl Config {
         let mut list = Vec::new();
         Rule::<Self>::list(&Section, "", Reload::Live, &mut list);
         list
+    }
+
+    /// The settings of all hosts and profiles.
+    fn host_settings(&mut self) -> impl Iterator<Item = &mut HostConfig> {
+        self.hosts.iter_mut().chain(self.profiles.iter_mut().map(|profile| &mut profile.settings))
     }
 
     /// Makes paths independent of the current folder. `data` and the files of hosts are relative to `base`, the
@@ -307,7 +334,7 @@ impl Config {
         }
         self.components.secrets.values_mut().for_each(|path| *path = base.join(&path));
         self.federation.authorities.iter_mut().for_each(|path| *path = base.join(&path));
-        for host in &mut self.hosts {
+        for host in self.host_settings() {
             for path in [&mut host.certificate, &mut host.key] {
                 // An empty path was reported already. It must not become the folder.
                 if !path.as_os_str().is_empty() {
@@ -336,6 +363,7 @@ fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, V
     tree::overlay(&mut root, environment, &mut reader.mistakes);
     misnamed::check(environment, &mut reader.mistakes);
     let mut config: Config = reader.component(&root, &Place::Whole);
+    config.add_default_profile();
     config.resolve(path.parent().unwrap_or(Path::new("")));
     check_socket(&config, &root, &mut reader);
     if !reader.is_partial {

@@ -9,8 +9,11 @@ pub const PEM_BYTES_MAX: u64 = 1 << 20;
 /// Revocation lists of one host: one for each authority, and some more for the authorities below them.
 pub const CRLS_MAX: usize = 16;
 
-/// Hosts of one server. Each needs memory for a certificate.
+/// Hosts in the file. Each start and each reload reads all their certificates. Further domains are stored.
 pub const HOSTS_MAX: usize = 1_000;
+
+/// Profiles in the file. They are kinds of domains, such as the plans that a provider offers.
+pub const PROFILES_MAX: usize = 100;
 
 /// Domains in each list of the configuration about other servers.
 pub const DOMAIN_RULES_MAX: usize = 10_000;

@@ -18,9 +18,9 @@ fn parse(text: &str, environment: &[(&str, &str)]) -> Result<Config, String> {
 
 /// The default configuration with the hosts of `config`, as read from the same folder.
 fn default_with_hosts_of(config: &Config) -> Config {
-    let mut expected = Config::default();
+    let mut expected = Config { hosts: config.hosts.clone(), ..Config::default() };
+    expected.add_default_profile();
     expected.resolve(Path::new("/etc"));
-    expected.hosts = config.hosts.clone();
     // These have no defaults, but the example shows some values.
     expected.web.public_url.clone_from(&config.web.public_url);
     expected.web.disk_reserve_bytes = config.web.disk_reserve_bytes;
@@ -130,7 +130,8 @@ fn each_mistake_names_place_and_allowed_values() {
         "HOST\n[listn]\nc2s = []\n",
         &[
             "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, auth, store, \
-         cluster, runtime, limits, stream_management, log, control, http, web, s3, federation, components, calls, host",
+         cluster, runtime, limits, stream_management, log, control, http, web, s3, federation, components, calls, host, \
+         profile",
         ],
     );
     check("log = 3\nHOST\n", &["/etc/s.toml:1:7: log: is a number; allowed: a table"]);
@@ -362,15 +363,15 @@ fn reload_reports_settings_that_need_a_restart() {
     };
     assert_eq!(
         names(&diff.applied),
-        ["limits.depth_max: 64 -> 20", "host.example.org.certificate: /etc/a.crt -> /etc/b.crt",]
+        [
+            "limits.depth_max: 64 -> 20",
+            "host.example.org.certificate: /etc/a.crt -> /etc/b.crt",
+            "host.example.net: not served -> served"
+        ]
     );
     assert_eq!(
         names(&diff.needs_restart),
-        [
-            "listen.c2s: [0.0.0.0:5222, [::]:5222] -> [127.0.0.1:5222]",
-            "host.example.org.keep: true -> false",
-            "host.example.net: not served -> served",
-        ]
+        ["listen.c2s: [0.0.0.0:5222, [::]:5222] -> [127.0.0.1:5222]", "host.example.org.keep: true -> false",]
     );
 
     let running = old.reloaded(&new);

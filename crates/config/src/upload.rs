@@ -37,3 +37,11 @@ pub(super) fn uploads_at(config: &Config, host: &HostConfig) -> Option<String> {
     let has_uploads = host.upload.file_bytes_max > 0 && !config.web.listen.is_empty();
     has_uploads.then(|| format!("upload.{}", host.domain))
 }
+
+impl Config {
+    /// True if a host or a profile allows uploads.
+    pub fn has_uploads(&self) -> bool {
+        let profiles = self.profiles.iter().map(|profile| &profile.settings);
+        self.hosts.iter().chain(profiles).any(|host| host.upload.file_bytes_max > 0)
+    }
+}

@@ -44,6 +44,11 @@ impl<T: OfHost> ByHost<T> {
         self.services.contains_key(domain)
     }
 
+    /// The domains of all services.
+    pub fn all(&self) -> impl Iterator<Item = &str> {
+        self.services.keys().map(AsRef::as_ref)
+    }
+
     /// True if no host has such a service.
     pub fn is_empty(&self) -> bool {
         self.services.is_empty()

@@ -166,10 +166,11 @@ impl Hosts {
         }
     }
 
-    /// These settings, with the data of `before` that belongs to the process: its start time, its secrets, the known
-    /// capabilities of clients, the addresses of subscribers, and the space for uploads.
+    /// These settings, with the data of `before` that belongs to the process: its stored domains, its start time, its
+    /// secrets, the known capabilities of clients, the addresses of subscribers, and the space for uploads.
     pub fn instead_of(self, before: &Self) -> Self {
         Self {
+            domains: self.domains.instead_of(&before.domains),
             started: before.started,
             seed: before.seed,
             known_hashes: Arc::clone(&before.known_hashes),

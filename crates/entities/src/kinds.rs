@@ -1,6 +1,7 @@
 //! The kinds of entity, and how each is created. The runtime and the simulator hold entities as [`Resident`]s,
 //! without knowing their kinds.
 
+use crate::catalog::{self, Catalog};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
         Key::User(_) => of::<User>(key, epoch, hosts),
         Key::Room(_) => of::<Room>(key, epoch, hosts),
         Key::Node(_) => of::<ServiceNode>(key, epoch, hosts),
+        Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Catalog>(key, epoch, hosts),
         Key::Service(ref domain) if hosts.has_nodes(domain.domain()) => of::<NodeService>(key, epoch, hosts),
         Key::Service(_) => of::<RoomService>(key, epoch, hosts),
         Key::Domain(_) => of::<RemoteDomain>(key, epoch, hosts),

@@ -33,7 +33,10 @@ pub use address_book::Responsible;
 pub use archived::{Archived, log_from};
 pub use by_host::{ByHost, OfHost};
 pub use component::{Access, Component, Delegation, Delegations, Rights, Watched};
-pub use domains::{Archive, Domains, Host, Profile, Role, RoomCreators, Served, UploadLimits};
+pub use domains::{
+    Archive, DomainRecord, Domains, Host, OPERATOR, Profile, RemovalStep, Role, RoomCreators, Served, State,
+    UploadLimits, catalog, erasure,
+};
 pub use host::{Federation, Hosts, NodeLimits, UserLimits, Web};
 pub use incoming::{Dispatch, Incoming};
 pub use kinds::Resident;

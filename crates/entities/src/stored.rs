@@ -28,6 +28,11 @@ pub(crate) fn read<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
     serde_json::from_slice(value).ok()
 }
 
+/// Decodes a JSON value that no entity has loaded, and that has not passed [`screen`].
+pub(crate) fn checked<T: DeserializeOwned>(value: &[u8]) -> Result<T, Flaw> {
+    flaw_of_record(value).map_or_else(|| read(value).ok_or(Flaw::Damaged), Err)
+}
+
 /// Reports each value that cannot be read, and replaces answers that have one of a newer version.
 pub(crate) fn screen(answers: &mut [Rows], effects: &mut Effects) {
     for answer in answers {

@@ -10,6 +10,10 @@ use std::sync::Arc;
 pub trait CertificateSource: fmt::Debug + Send + Sync {
     /// The host whose certificate a domain shows to other servers: the domain itself, or the host of a service.
     fn host_of(&self, domain: &str) -> Option<Box<str>>;
+
+    /// The certificate of a host that was not given to [`Certificates::new`](crate::Certificates::new). It is called
+    /// in each handshake, so it must be quick.
+    fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>>;
 }
 
 /// See the module.
@@ -25,7 +29,7 @@ pub(crate) struct Keyring {
 impl Keyring {
     /// The certificate of a host.
     pub(crate) fn of_host(&self, host: &str) -> Option<Arc<CertifiedKey>> {
-        self.given.get(host).cloned()
+        self.given.get(host).cloned().or_else(|| self.source.certificate_of(host))
     }
 
     /// The certificate that a host, or one of its services, shows to other servers.

@@ -72,6 +72,30 @@ struct Configs {
     direct: Arc<ServerConfig>,
     /// For browsers, which are not asked for a certificate.
     web: Arc<ServerConfig>,
+    /// For STARTTLS with a host that was not given. Each connection gets a copy with the certificate of its host.
+    further: Arc<ServerConfig>,
+}
+
+impl Configs {
+    /// A host that has a certificate. One that was not given has no authorities for its clients.
+    fn host(&self, domain: &str) -> Option<Host> {
+        if let Some(host) = self.hosts.get(domain) {
+            return Some(host.clone());
+        }
+        let key = self.keyring.of_host(domain)?;
+        let mut starttls = ServerConfig::clone(&self.further);
+        starttls.cert_resolver = resolver(&self.keyring, &key);
+        let end_point = key.cert.first().and_then(|leaf| tls_server_end_point(leaf));
+        Some(Host { domain: domain.to_owned(), key, starttls: Arc::new(starttls), end_point, clients: None })
+    }
+}
+
+fn resolver(keyring: &Arc<Keyring>, fallback: &Arc<CertifiedKey>) -> Arc<Resolver> {
+    Arc::new(Resolver {
+        keyring: Arc::clone(keyring),
+        find: Keyring::of_host,
+        fallback: Arc::clone(fallback),
+    })
 }
 
 #[derive(Clone)]
@@ -108,7 +132,7 @@ impl Certificates {
         self.current.store(others.current.into_inner());
     }
 
-    /// Each host's domain and certificate.
+    /// The domain and the certificate of each host that was given.
     pub fn shown(&self) -> Vec<(String, CertificateDer<'static>)> {
         let configs = self.current.load();
         let hosts = configs.hosts.values();
@@ -118,7 +142,7 @@ impl Certificates {
     /// For STARTTLS on a stream to this host.
     pub(crate) fn starttls(&self, host: &str) -> Handshake {
         let configs = self.current.load_full();
-        let host = configs.hosts.get(host).unwrap_or(&configs.first).clone();
+        let host = configs.host(host).unwrap_or_else(|| configs.first.clone());
         Handshake { configs, host: Some(host) }
     }
 
@@ -146,8 +170,8 @@ impl Handshake {
     /// The results of the handshake that the stream needs.
     pub(crate) fn info(&self, connection: &rustls::ServerConnection) -> TlsInfo {
         let sni = connection.server_name().map(domain_in);
-        let named = sni.as_deref().and_then(|domain| self.configs.hosts.get(domain));
-        let host = named.or(self.host.as_ref()).unwrap_or(&self.configs.first);
+        let named = sni.as_deref().and_then(|domain| self.configs.host(domain));
+        let host = named.as_ref().or(self.host.as_ref()).unwrap_or(&self.configs.first);
         let client = connection.peer_certificates().and_then(|chain| self.client(chain));
         TlsInfo { bindings: bindings(connection, host), client, sni }
     }
@@ -211,7 +235,8 @@ fn configs(
     let direct = config(&keyring, &first.key, clients, &[b"xmpp-client"], oldest, &provider)?;
     let web = config(&keyring, &first.key, None, &[b"http/1.1"], oldest, &provider)?;
     let hosts = hosts.into_iter().map(|host| (host.domain.clone(), host)).collect();
-    Ok(Configs { keyring, hosts, first, direct, web })
+    let further = config(&keyring, &first.key, None, &[], oldest, &provider)?;
+    Ok(Configs { keyring, hosts, first, direct, web, further })
 }
 
 /// Checks certificates of clients. `None` without authorities.
@@ -254,9 +279,7 @@ fn config(
         None => builder.with_no_client_auth(),
         Some(clients) => builder.with_client_cert_verifier(Arc::new(Asking(clients))),
     };
-    let resolver =
-        Resolver { keyring: Arc::clone(keyring), find: Keyring::of_host, fallback: Arc::clone(fallback) };
-    let mut config = builder.with_cert_resolver(Arc::new(resolver));
+    let mut config = builder.with_cert_resolver(resolver(keyring, fallback));
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
     // RFC 9266 4.2, RFC 7627: without it, an attacker between two connections can make them share their secrets.
     config.require_ems = true;

@@ -18,6 +18,10 @@ impl CertificateSource for Source {
     fn host_of(&self, domain: &str) -> Option<Box<str>> {
         Some(domain.into())
     }
+
+    fn certificate_of(&self, _: &str) -> Option<Arc<rustls::sign::CertifiedKey>> {
+        None
+    }
 }
 
 fn host(domain: &str, name: &str) -> HostCertificate {

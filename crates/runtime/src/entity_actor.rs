@@ -35,12 +35,15 @@ pub(crate) struct EntityActor {
     keeper: Keeper<Resident>,
     /// Counts this entity among those without an account, until it is dropped.
     vacancy: Option<Rc<()>>,
+    /// The generation of the settings that the entity has.
+    generation: u32,
 }
 
 impl EntityActor {
     /// Starts the actor on this arbiter, and loads the entity.
     pub(crate) fn spawn(key: Key, epoch: Epoch, shared: Arc<Shared>, gate: Arc<Gate>) -> Addr<Self> {
-        Self { shared, keeper: Keeper::new(key, epoch, gate), vacancy: None }.start()
+        let generation = shared.settings.generation();
+        Self { shared, keeper: Keeper::new(key, epoch, gate), vacancy: None, generation }.start()
     }
 
     fn carry_out(&self, outputs: Vec<Output>) {
@@ -103,8 +106,12 @@ impl Handler<Post> for EntityActor {
     fn handle(&mut self, Post(mail, _work): Post, context: &mut Self::Context) {
         let mut outputs = Vec::new();
         let hosts = || self.shared.hosts();
-        if let Some(trouble) = self.keeper.take(mail, local::now, hosts, &mut outputs) {
-            self.report(trouble);
+        let generation = self.shared.settings.generation();
+        let is_outdated = std::mem::replace(&mut self.generation, generation) != generation;
+        for mail in is_outdated.then_some(Mail::Reconfigure).into_iter().chain([mail]) {
+            if let Some(trouble) = self.keeper.take(mail, local::now, hosts, &mut outputs) {
+                self.report(trouble);
+            }
         }
         self.carry_out(outputs);
         let next = self.keeper.next(|| {

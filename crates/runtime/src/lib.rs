@@ -29,6 +29,7 @@ mod relayed;
 mod removals;
 mod retention;
 mod router;
+mod settings;
 mod socket;
 mod start;
 mod timers;
@@ -43,7 +44,6 @@ pub use local::{
 pub use members::Peers;
 pub use metrics::Figure;
 pub use planted::planted_bug;
-pub use questions::Answer;
 pub use rarely::Rarely;
 pub use relayed::{AnswerRelayed, NotRelayed};
 pub use removals::OnRemoval;

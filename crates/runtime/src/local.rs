@@ -244,11 +244,6 @@ impl Local {
         self.entities.tell(|| Mail::Settle);
     }
 
-    /// Makes every entity use the current settings.
-    pub(crate) fn reconfigure(&self) {
-        self.entities.tell(|| Mail::Reconfigure);
-    }
-
     /// A permit to stay in memory, for an entity without an account. `None` once the limit is reached.
     pub(crate) fn vacancy(&self) -> Option<Rc<()>> {
         (Rc::strong_count(&self.vacant) <= VACANT_MAX).then(|| Rc::clone(&self.vacant))

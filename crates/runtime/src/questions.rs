@@ -18,7 +18,8 @@ use stentor_xmpp::BareJid;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// Answers a question of another member. The answer is empty if there is none.
-pub type Answer = fn(Administration, Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>>;
+type Answer = Box<dyn Fn(Administration, Bytes) -> Answered + Send + Sync>;
+type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
 
 /// The function that answers, and the number of answers under way.
 pub(crate) struct Answering {
@@ -134,9 +135,9 @@ impl Shared {
     }
 
     /// Sets the function that answers questions of other members. Until then all answers are empty.
-    pub fn answer_by(&self, answer: Answer) {
+    pub fn answer_by(&self, answer: impl Fn(Administration, Bytes) -> Answered + Send + Sync + 'static) {
         // Only the first call counts.
-        let _ = self.answering.answer.set(answer);
+        let _ = self.answering.answer.set(Box::new(answer));
     }
 }
 

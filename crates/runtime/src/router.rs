@@ -34,11 +34,6 @@ pub(crate) struct Parcels(pub Vec<Parcel>);
 #[rtype(result = "()")]
 pub(crate) struct Install(pub Arc<Shared>);
 
-/// The settings have changed, and every entity must use them.
-#[derive(Clone, Copy, Message)]
-#[rtype(result = "()")]
-pub(crate) struct Reconfigure;
-
 /// Asks for the number of entities, of sessions, and of clients.
 #[derive(Message)]
 #[rtype(result = "(usize, usize, usize)")]
@@ -112,14 +107,6 @@ impl Handler<Wind> for Router {
             Wind::Down => local.end_sessions(),
             Wind::Up => local.settle(),
         });
-    }
-}
-
-impl Handler<Reconfigure> for Router {
-    type Result = ();
-
-    fn handle(&mut self, _: Reconfigure, _: &mut Self::Context) {
-        local::with(|local| local.reconfigure());
     }
 }
 

@@ -8,7 +8,8 @@ use crate::metrics::{Figure, Figures};
 use crate::preload::{self, Waking};
 use crate::questions::Answering;
 use crate::relayed::Relayed;
-use crate::router::{Count, Install, Parcel, Parcels, Reconfigure, Router, RouterAddress, Wind};
+use crate::router::{Count, Install, Parcel, Parcels, Router, RouterAddress, Wind};
+use crate::settings::Settings;
 use actix::{Actor, Arbiter, ArbiterHandle};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -31,9 +32,8 @@ pub struct Shared {
     /// The threads. Each has a counter, and the number of its [`Arc`]s is the thread's load.
     arbiters: Vec<(ArbiterHandle, Arc<AtomicUsize>)>,
     pub(crate) store: Store,
-    /// The settings, which are always replaced as a whole.
-    hosts: ArcSwap<Hosts>,
-    derive: ArcSwap<Derive>,
+    pub(crate) settings: Settings,
+    pub(crate) derive: ArcSwap<Derive>,
     deriving: Semaphore,
     /// Why the store accepts no more writes, once it has failed.
     failure: watch::Sender<Option<Failure>>,
@@ -79,7 +79,7 @@ impl Shared {
 
     /// The settings of the hosts.
     pub(crate) fn hosts(&self) -> Arc<Hosts> {
-        self.hosts.load_full()
+        self.settings.hosts()
     }
 
     /// Sends a message to an arbiter, from any thread.
@@ -182,18 +182,6 @@ impl Administration {
     #[must_use]
     pub fn hosts(&self) -> Arc<Hosts> {
         self.shared.hosts()
-    }
-
-    /// Replaces the settings. Entities that are loaded later use them at once. All others use them by the time this
-    /// returns.
-    pub async fn reconfigure(&self, hosts: Hosts, derive: Derive) {
-        let hosts = hosts.instead_of(&self.shared.hosts());
-        self.shared.hosts.store(Arc::new(hosts));
-        self.shared.derive.store(Arc::new(derive));
-        for router in &self.shared.routers {
-            // Later events are behind this message in the entity's mailbox.
-            let _ = router.0.send(Reconfigure).await;
-        }
     }
 
     /// The number of entities and sessions on all arbiters. Components and other servers have sessions too. The third
@@ -303,7 +291,7 @@ impl Runtime {
             routers,
             arbiters,
             store,
-            hosts: ArcSwap::new(hosts),
+            settings: Settings::new(hosts),
             derive: ArcSwap::from_pointee(derive),
             deriving: Semaphore::new(hashing_max()),
             failure: watch::Sender::new(None),

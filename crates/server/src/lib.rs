@@ -2,6 +2,7 @@
 
 pub mod cli;
 pub mod control;
+mod domains;
 pub mod fuzz;
 pub mod limits;
 mod operations;

@@ -101,6 +101,12 @@ pub const LEASE_CHECK: Duration = Duration::from_millis(200);
 /// The time between two checks whether certificates expire soon, or were renewed.
 pub const CERTIFICATES_CHECK: Duration = Duration::from_secs(24 * 3_600);
 
+/// How long the certificate of a stored domain is used before its files are read again.
+pub const CERTIFICATE_KEPT: Duration = Duration::from_secs(3_600);
+
+/// The same if they could not be used.
+pub const CERTIFICATE_MISSED: Duration = Duration::from_secs(10);
+
 /// How long the store may take to answer a question about readiness. A server with slower logins is not ready, and
 /// the answer must not be delayed any longer.
 pub const READY_TIME: Duration = Duration::from_secs(2);
@@ -110,3 +116,39 @@ pub const PEER_CONNECT_CHECK: Duration = Duration::from_millis(200);
 
 /// The time limit for such a connection. An attempt ends after a minute in any case.
 pub const PEER_CONNECT_TIME: Duration = Duration::from_secs(65);
+
+/// Stored domains of one server. Each takes some hundred bytes of every member's memory.
+pub const STORED_DOMAINS_MAX: usize = 1_000_000;
+
+/// Domains in one request, and in one change of the catalog. A domain has at most 1,023 bytes.
+pub const DOMAINS_AT_ONCE_MAX: usize = 50;
+
+const _: () = assert!(DOMAINS_AT_ONCE_MAX * 1_100 < CONTROL_REQUEST_BYTES_MAX);
+
+/// Records of the catalog of domains that are read at once.
+pub const CATALOG_PAGE: u32 = 1_000;
+
+/// The same for its changes.
+pub const CATALOG_CHANGES_PAGE: u32 = 20;
+
+/// The time limit for storing a change of domains, and again for all members to learn of it. It is longer than the
+/// others need to remove a dead member.
+pub const DOMAIN_CHANGE_TIME: Duration = Duration::from_secs(12);
+
+/// The pause before such a change is tried again, or a member is asked again.
+pub const DOMAIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause before a member continues a change of domains that had to wait.
+pub const DOMAIN_WORK_PAUSE: Duration = Duration::from_secs(5);
+
+/// Accounts, rooms, nodes or records of a removed domain that are listed at once.
+pub const ERASED_PAGE: u32 = 128;
+
+/// Entities of a removed domain that erase themselves at the same time.
+pub const ERASING_MAX: usize = 32;
+
+/// The first pause in which such an entity sends its mail. It doubles with each attempt.
+pub const ERASING_PAUSE: Duration = Duration::from_millis(10);
+
+/// Attempts for an entity in one pass. They take up to 2.5 seconds.
+pub const ERASING_ATTEMPTS_MAX: u32 = 8;

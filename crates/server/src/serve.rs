@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
-use stentor_config::Config;
+use stentor_config::{Config, settings_digest};
 use stentor_entities::Hosts;
 use stentor_net::federation::Federation;
 use stentor_net::{Addresses, Listener, Services};
@@ -23,6 +23,7 @@ use tokio::task::JoinHandle;
 
 use crate::cli::ConfigSource;
 use crate::control::ControlServer;
+use crate::domains::{Keeper, Member};
 use crate::limits::{CERTIFICATES_CHECK, LEAVE_TIME};
 use crate::operations::{self, Connections, Desk, Operator, Phase, Server};
 use crate::process::{self, LogControl, Parts, State};
@@ -50,8 +51,12 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let control = tokio::spawn(socket.run(Arc::clone(&desk), async move {
         let _ = desk_closed.await;
     }));
-    let ground = tokio::select! {
-        ground = wiring::ground(&config) => ground?,
+    let opening = async {
+        let ground = wiring::ground(&config).await?;
+        wiring::read_catalog(&ground.store).await.map(|catalog| (ground, catalog))
+    };
+    let (ground, catalog) = tokio::select! {
+        opened = opening => opened?,
         // Joining takes as long as the store does not answer.
         () = told_to_end(&mut signals, &phase) => {
             sender.send_replace(Phase::Ending);
@@ -64,13 +69,16 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     };
     let Ground { store, membership, joined, secret } = ground;
     let slots = SlotKey::derive(&secret.derive("uploads"));
-    let hosts = Arc::new(wiring::hosts(&config, &slots)?);
+    let member = joined.as_ref().map(Member::of);
+    let hosts = Arc::new(wiring::hosts_with(&config, &slots, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
-    runtime.shared().answer_by(operations::answer_members);
+    let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
+    runtime.shared().answer_by(operations::answer_members(Arc::clone(&keeper)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     let services = services(&config, &runtime, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
-    let operator = Operator::new(runtime.administration(), Arc::clone(&services.credentials));
+    let operator =
+        Operator::new(runtime.administration(), Arc::clone(&services.credentials), Arc::clone(&keeper));
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, &runtime, &services)?;
@@ -79,6 +87,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
+    accepting.push(tokio::spawn(keeper.run()));
     let connections = Connections { services: Arc::clone(&services), federation: federation.clone() };
     let server = Arc::new(Server::new(config, source, logs, operator, connections, cluster.clone(), sender));
     desk.open(Arc::clone(&server));

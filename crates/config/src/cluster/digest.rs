@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use crate::Config;
+use crate::{Config, DEFAULT_PROFILE};
 
 /// The first eight bytes, as a big-endian number, of SHA-256 over these lines in UTF-8, each ended by a line feed:
 ///
@@ -10,10 +10,12 @@ use crate::Config;
 /// stentor settings 1
 /// cluster ID
 /// host DOMAIN keep true
+/// profile NAME keep true
 /// ```
 ///
-/// There is a line for each host, sorted by the bytes of their domains. It has `false` if `keep` is off. The number
-/// is the same on every platform. A member whose number differs from that of the running members is refused.
+/// There is a line for each host and each profile, sorted by their bytes. It has `false` if `keep` is off. The default
+/// profile has a line only then. The number is the same on every platform. A member whose number differs from that
+/// of the running members is refused.
 ///
 /// Limits are not included, so they can be changed member by member. The owner of an account applies its own limits,
 /// and every member accepts what another one has accepted.
@@ -40,7 +42,7 @@ pub fn difference(config: &Config, theirs: u64) -> String {
             );
         }
     }
-    "the others have a host that this member does not have, or several settings differ".to_owned()
+    "the others have a host that this member does not have, or profiles or several settings differ".to_owned()
 }
 
 /// Domains, and whether messages are kept.
@@ -52,6 +54,8 @@ fn digest(config: &Config, hosts: &[(&str, bool)]) -> u64 {
     let id = config.cluster.as_ref().map_or("", |cluster| &cluster.id);
     let mut lines: Vec<String> =
         hosts.iter().map(|(domain, keep)| format!("host {domain} keep {keep}\n")).collect();
+    let profiles = config.profiles.iter().filter(|it| it.name != DEFAULT_PROFILE || !it.settings.keep);
+    lines.extend(profiles.map(|it| format!("profile {} keep {}\n", it.name, it.settings.keep)));
     lines.sort();
     let text = format!("stentor settings 1\ncluster {id}\n{}", lines.concat());
     let digest: [u8; 32] = Sha256::digest(text).into();

@@ -1,12 +1,19 @@
 //! The domains that this server serves. All parts of the server find them in one table, [`Domains`].
 //!
 //! A *host* is a domain with accounts. It has further domains for its rooms, nodes and uploads. Its settings are a
-//! [`Profile`].
+//! [`Profile`]. A host is *listed* in the configuration, or it is *stored* in the [`catalog`], and names a profile of
+//! the configuration. `docs/decisions/0028-domains.md` gives the reasons.
 
+mod access;
+pub mod catalog;
+pub mod erasure;
 mod host;
 mod profile;
+mod record;
 mod table;
 
-pub use host::Host;
+pub(crate) use access::closed_error;
+pub use host::{Host, OPERATOR};
 pub use profile::{Archive, Profile, RoomCreators, UploadLimits};
+pub use record::{DomainRecord, RemovalStep, State};
 pub use table::{Domains, Role, Served};

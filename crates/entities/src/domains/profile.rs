@@ -68,10 +68,10 @@ pub enum Archive {
 pub enum RoomCreators {
     /// Nobody. The operator creates rooms.
     Operator,
-    /// People with an account on this server.
+    /// People with an account at a host of the same tenant.
     #[default]
     Accounts,
-    /// Also people from other servers.
+    /// Also people from other tenants and other servers.
     Anybody,
 }
 

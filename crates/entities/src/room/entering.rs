@@ -246,7 +246,12 @@ impl Room {
             _ => {
                 let creators = self.hosts.host_of_rooms(self.jid.domain()).map(|host| host.room_creators);
                 match (creators.unwrap_or_default(), self.hosts.entity_of(&person.to_jid())) {
-                    (RoomCreators::Anybody, _) | (RoomCreators::Accounts, Some(Key::User(_))) => Ok(()),
+                    (RoomCreators::Anybody, _) => Ok(()),
+                    (RoomCreators::Accounts, Some(Key::User(_)))
+                        if !self.hosts.are_apart(person.domain(), self.jid.domain()) =>
+                    {
+                        Ok(())
+                    }
                     _ => Err(Condition::NotAllowed.into()),
                 }
             }

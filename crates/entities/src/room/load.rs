@@ -329,6 +329,9 @@ impl Room {
                 self.mail.delivered(&delivery, effects)
             }),
             Command::Settle => Reply::Done,
+            Command::Request(it) if crate::erasure::is_request(&it) => {
+                self.erase_with_host(now, &it, effects)
+            }
             Command::Request(stanza) => {
                 let found = stanza.child("found", ns::STENTOR_ROOMS);
                 let owner = found.and_then(|found| BareJid::parse(found.attribute("owner")?).ok());

@@ -17,6 +17,7 @@ mod administration;
 mod affiliations;
 mod catch_up;
 mod changes;
+mod closing;
 mod config;
 mod crowd;
 mod directory;
@@ -276,6 +277,7 @@ impl Entity for Room {
             }
             _ => {}
         }
+        self.empty_if_closed(now, effects);
         self.settle_crowd(effects);
         self.note_changes(now, effects);
         self.count_people(now, effects);
@@ -343,6 +345,9 @@ impl Room {
     }
 
     fn relayed(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+        if self.hosts.turn_away(self.jid.domain(), &stanza, effects) {
+            return;
+        }
         if !stanza.is_error() {
             self.hear(stanza.from(), effects);
         }

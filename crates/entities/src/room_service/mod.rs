@@ -9,16 +9,16 @@ mod xep_0433_search;
 
 pub(crate) use listing::Listing;
 
-use crate::Hosts;
 use crate::directory::{self, BATCH, BUILD_TIMER, Index, LISTED, Reports, Requests};
 use crate::mail::Mail;
+use crate::{Hosts, erasure};
 use requests::Request;
 use std::sync::Arc;
 use stentor_engine::{
     Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply, Retirement,
-    Rows,
+    Rows, Write,
 };
-use stentor_xmpp::{BareJid, Condition};
+use stentor_xmpp::{BareJid, Condition, Stanza};
 
 /// See the module.
 #[derive(Debug)]
@@ -79,6 +79,10 @@ impl Entity for RoomService {
                 effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
+            Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
+                let reply = self.erase(&request, effects);
+                effects.reply(ask, reply);
+            }
             Event::Command(ask, Command::Request(stanza)) => self.list_all(ask, stanza, effects),
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
             _ => {}
@@ -106,6 +110,11 @@ impl Entity for RoomService {
         self.reports.is_empty() && self.requests.len() == 0
     }
 
+    /// If its domain is added later, the address may need an entity of another kind.
+    fn is_vacant(&self) -> bool {
+        !self.hosts.has_rooms(self.service.domain())
+    }
+
     fn planted(&self) -> Planted {
         self.hosts.planted
     }
@@ -122,6 +131,18 @@ impl RoomService {
                 effects,
             ),
         }
+    }
+
+    /// Handles a request of [`erasure`].
+    fn erase(&mut self, request: &Stanza, effects: &mut Effects) -> Reply {
+        if !self.is_idle() {
+            return Reply::Exists;
+        }
+        erasure::answer(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
+            effects.write(Write::Erase);
+            (self.index, self.mail) = (Index::recover(&[], &[]), self.mail.anew());
+            Reply::Done
+        })
     }
 
     /// Begins the next batch, and the requests whose turn has come.

@@ -71,6 +71,9 @@ impl Request {
 impl RoomService {
     /// Handles a stanza from a person.
     pub(super) fn relayed(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        if self.hosts.turn_away(self.service.domain(), stanza, effects) {
+            return;
+        }
         let is_request = stanza.kind() == Kind::Iq && stanza.iq_type() == IqType::Get;
         let answer = match stanza.payload().filter(|_| is_request) {
             Some(payload) => self.answer(&payload),
@@ -79,9 +82,10 @@ impl RoomService {
         };
         match answer {
             Ok(Answer::Now(payload)) => self.reply(stanza, None, Ok(payload), effects),
-            Ok(Answer::Later(job)) => {
-                self.enqueue(Request { stanza: stanza.clone(), ask: None, job }, effects)
-            }
+            Ok(Answer::Later(job)) => match self.hosts.check_directory(self.service.domain(), stanza) {
+                Ok(()) => self.enqueue(Request { stanza: stanza.clone(), ask: None, job }, effects),
+                Err(condition) => self.reply(stanza, None, Err(condition.into()), effects),
+            },
             Err(error) => self.reply(stanza, None, Err(error), effects),
         }
     }

@@ -115,18 +115,20 @@ impl User {
     }
 
     /// Stores an error for a message that another server had already accepted. It stays like the errors that this
-    /// server makes, until a client has received it. This can be another client than the sender. An error that answers
-    /// no such message goes on like any other stanza.
+    /// server makes, until a client has received it. This can be another client than the sender. The same holds for a
+    /// message that a removed domain returns. Any other error goes on like other stanzas.
     ///
     /// The other server cannot be asked to wait for room. So the error is stored even without room, but then only with
     /// its condition. Such errors are few: each answers one message, and the sender is held back meanwhile.
     pub(crate) fn keep_late_error(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
-        let Received { now, stanza: error, .. } = received;
+        let Received { now, stanza: error, is_kept } = received;
         if !error.is_error() {
             return Step::Continue;
         }
         self.mail.refused_later(error);
-        if !self.keeps_sent() || !self.mail.match_error(error) {
+        let is_returned =
+            is_kept && error.from().is_some_and(|from| self.hosts.is_being_removed(from.domain()));
+        if !self.keeps_sent() || !(is_returned || self.mail.match_error(error)) {
             return Step::Continue;
         }
         self.mail.record_refusal(now, error, effects);
@@ -144,13 +146,15 @@ impl User {
         Step::Continue
     }
 
-    /// True for a stranger on another server, if this server does not accept their messages. Contacts are no strangers.
+    /// True for a stranger on another server or of another tenant, if this server does not accept their messages. Contacts are no strangers.
     /// The same holds for addresses to which a client has sent presence, such as rooms.
     pub(crate) fn is_unwanted_stranger(&self, from: &Jid) -> bool {
         let takes_strangers =
             self.hosts.federation.as_ref().is_none_or(|federation| federation.takes_strangers);
-        let is_local =
-            || self.hosts.serves(from.domain()) || self.hosts.components.contains_key(from.domain());
+        let is_local = || match self.hosts.serves(from.domain()) {
+            true => !self.hosts.are_apart(from.domain(), self.jid.domain()),
+            false => self.hosts.components.contains_key(from.domain()),
+        };
         if takes_strangers || is_local() {
             return false;
         }

@@ -203,6 +203,17 @@ impl User {
         self.take_turns(now, effects);
     }
 
+    /// Reads from the store for a request of the server itself, and continues with the answers.
+    pub(crate) fn read_for_server(
+        &mut self,
+        request: &Stanza,
+        queries: Vec<Query>,
+        next: Next,
+        effects: &mut Effects,
+    ) {
+        self.answer_request(Origin::Server, request, false, Ok(Reply::Ask(queries, next)), effects);
+    }
+
     /// Handles the requests that are answered in turn, until one waits for the store.
     fn take_turns(&mut self, now: Now, effects: &mut Effects) {
         while !self.waiting.is_turn_taken

@@ -49,6 +49,7 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
+pub(crate) use account::REMOVED;
 pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_uri};
 pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
 pub use feature::Feature;
@@ -88,6 +89,8 @@ pub struct User {
     hosts: Arc<Hosts>,
     /// The settings of its host. `None` if its domain is not served.
     host: Option<Arc<Profile>>,
+    /// True if its host is closed, or is not served.
+    is_closed: bool,
     /// `None` if the account does not exist. Then everything is refused.
     account: Option<Account>,
     /// An operator has disabled the account.
@@ -149,6 +152,7 @@ impl Entity for User {
         let host = hosts.get(jid.domain()).cloned();
         let mail = Mail::new(key.clone(), hosts.planted);
         let user = Self {
+            is_closed: hosts.is_closed(jid.domain()),
             key,
             epoch,
             jid,
@@ -207,6 +211,7 @@ impl Entity for User {
             self.take_back_lost(now, effects);
             self.take(now, event, effects);
         }
+        self.end_closed(now, effects);
         self.answer_rooms(effects);
         self.tell_nodes(now, effects);
         self.bounce_refused(now, effects);
@@ -222,6 +227,7 @@ impl Entity for User {
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
         self.host = hosts.get(self.jid.domain()).cloned();
+        self.is_closed = hosts.is_closed(self.jid.domain());
         self.hosts = Arc::clone(hosts);
     }
 

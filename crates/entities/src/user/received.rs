@@ -70,6 +70,8 @@ const STEPS: &[(Option<Kind>, Take)] = &[
     (MESSAGE, User::take_node_message),
     (MESSAGE, User::keep_late_error),
     (MESSAGE, User::keep_notification),
+    // Behind the mail of rooms and nodes, which a domain needs when it is opened again.
+    (ANY, User::refuse_closed),
     (PRESENCE, User::take_presence_overflow),
     (IQ, User::count_node_answer),
     (IQ, User::refuse_misdirected),

@@ -19,6 +19,7 @@ mod counting;
 mod delegation;
 mod delivery;
 mod directories;
+mod domains;
 mod errors;
 mod guests;
 mod incoming;

@@ -9,6 +9,7 @@ use super::limits::{PARTING_LOOK_MS, PARTING_MS, WARNING_MS};
 use super::links::{self, Channel, Target, Tls, server_name};
 use super::peers::Ways;
 use super::register::Asking;
+use super::versions::Versions;
 use super::{Input, Published};
 use crate::start::Shared;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +44,7 @@ pub(super) struct Core {
     pub(super) ways: Arc<Ways>,
     pub(super) published: Arc<Published>,
     register: Asking,
+    versions: Versions,
     joining: Option<oneshot::Sender<JoinedBy>>,
     pub(super) shared: Option<Arc<Shared>>,
     pub(super) waiting: Vec<Order>,
@@ -100,6 +102,7 @@ impl Core {
             ways,
             published,
             register,
+            versions: Versions::default(),
             joining: Some(joining),
             shared: None,
             waiting: Vec::new(),
@@ -125,7 +128,17 @@ impl Core {
     /// Handles an input from another thread.
     pub(super) fn take(&mut self, now: u64, input: Input) {
         match input {
-            Input::Answered(question, reply) => self.steward.answered(now, question, reply),
+            Input::Answered(question, reply) => {
+                self.versions.answered(&reply);
+                self.steward.answered(now, question, reply);
+            }
+            Input::Version(caller) => {
+                self.versions.wait(caller);
+                if let Some(me) = self.me {
+                    // The steward reads the leases at once.
+                    self.steward.hint(now, Hint::Suspected(me));
+                }
+            }
             Input::Report(Report::Quiet(slot)) => self.steward.quiet(now, slot),
             Input::Report(Report::HandedOver { arbiter, version }) => {
                 self.handed_over(now, arbiter, version);
@@ -200,6 +213,7 @@ impl Core {
     fn carry_out(&mut self, action: Action) {
         match action {
             Action::Ask(request) => {
+                self.versions.ask(&request);
                 // The register's threads do not end before this one.
                 let _ = self.register.to(&request).send(request);
             }

@@ -32,6 +32,8 @@ pub(super) enum Input {
     Keys(GossipKeys),
     Tls(Box<Tls>),
     Status(oneshot::Sender<ClusterStatus>),
+    /// Asks the store for the version of its table.
+    Version(oneshot::Sender<u64>),
 }
 
 /// The news from the cluster's thread, for all that subscribe.
@@ -86,6 +88,25 @@ impl ClusterHandle {
     /// The routing table that this member uses.
     pub fn table(&self) -> Arc<Table> {
         Arc::clone(&self.published.table.borrow())
+    }
+
+    /// A table that has every member that joined before this call. It waits for the store. `None` after the end of the
+    /// membership.
+    pub async fn fresh_table(&self) -> Option<Arc<Table>> {
+        let (answer, answered) = oneshot::channel();
+        self.inputs.send(Input::Version(answer)).ok()?;
+        let table = async {
+            let version = answered.await.ok()?;
+            self.tables()
+                .wait_for(|table| table.version() >= version)
+                .await
+                .ok()
+                .map(|table| Arc::clone(&table))
+        };
+        tokio::select! {
+            table = table => table,
+            _ = self.published.ended() => None,
+        }
     }
 
     /// The current table, and each later one.

@@ -23,6 +23,7 @@ mod links;
 mod peers;
 mod register;
 mod status;
+mod versions;
 
 pub use config::{ClusterConfig, Endpoint};
 pub use handle::{ClusterHandle, Joined};

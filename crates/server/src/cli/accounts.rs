@@ -165,6 +165,8 @@ fn show_status(status: &ServerStatus) -> Vec<String> {
         format!("since:     {}", duration(status.uptime_seconds)),
         format!("hosts:     {}", status.hosts.join(", ")),
     ];
+    let stored = status.stored_domains;
+    lines.extend((stored > 0).then(|| format!("domains:   {stored} more, see `stentor domain list`")));
     lines.extend(status.sessions.map(|sessions| format!("sessions:  {sessions}")));
     lines.extend(status.uploads.map(|uploads| {
         let megabytes = |bytes: u64| format!("{:.1} MB", bytes as f64 / 1e6);

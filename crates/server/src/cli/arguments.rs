@@ -8,6 +8,7 @@ use stentor_xmpp::{BareJid, Jid};
 
 use super::archives::ArchiveCommand;
 use super::devices::ClientCommand;
+use super::domains::DomainCommand;
 use super::invite::InviteArguments;
 use super::proxy::Proxy;
 use super::rooms::RoomCommand;
@@ -69,6 +70,9 @@ pub enum Command {
         #[command(subcommand)]
         what: Option<CheckCommand>,
     },
+    /// Add, list, close and remove domains
+    #[command(subcommand)]
+    Domain(DomainCommand),
     /// Create, change and list accounts
     #[command(subcommand)]
     User(UserCommand),

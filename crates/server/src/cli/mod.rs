@@ -7,6 +7,7 @@ mod backup;
 mod check;
 mod cluster;
 mod devices;
+mod domains;
 mod files;
 mod init;
 mod invite;
@@ -91,6 +92,7 @@ fn run(arguments: Arguments, output: &Output) -> Result<(), Failure> {
         Command::Check { what: Some(CheckCommand::Dns { domain }) } => {
             s2s::check_dns(&mut connect(&source, output)?, domain, output)
         }
+        Command::Domain(command) => domains::run(command, &mut connect(&source, output)?, output),
         Command::User(user) => run_user(user, &source, output),
         Command::Session(session) => run_session(session, &source, output),
         Command::Archive(archive) => archives::run(archive, &mut connect(&source, output)?, output),

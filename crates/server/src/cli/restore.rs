@@ -172,7 +172,7 @@ fn not_imported(error: ImportError, path: &Path, place: &str, is_partly_there: b
     Failure::new(kind, message)
 }
 
-/// Domains with accounts in the store that have no host in the configuration, and the number of accounts of each.
+/// Domains with accounts in the store that are neither hosts of the configuration nor stored, and the number of accounts of each.
 fn not_served(config: &Config) -> Result<BTreeMap<String, u64>, Failure> {
     let store = open(config)?;
     let mut domains = BTreeMap::new();
@@ -190,6 +190,12 @@ fn not_served(config: &Config) -> Result<BTreeMap<String, u64>, Failure> {
             break;
         }
         last = page.into_iter().next_back();
+    }
+    let stored = actix_rt::System::new().block_on(crate::domains::read_all(&store));
+    for record in stored.map_err(|error| unavailable(&error))?.domains {
+        if record.state != stentor_entities::State::Removed {
+            domains.remove(&record.domain);
+        }
     }
     store.close();
     Ok(domains)

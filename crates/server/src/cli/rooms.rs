@@ -97,7 +97,10 @@ pub(super) fn run(command: RoomCommand, client: &mut ControlClient, output: &Out
 fn list(client: &mut ControlClient, host: Option<String>, output: &Output) -> Result<(), Failure> {
     let hosts = match (host, client.ask(&ControlRequest::Status)?) {
         (Some(host), _) => vec![host],
-        (None, ControlResponse::Status(status)) => status.hosts,
+        (None, ControlResponse::Status(status)) if status.stored_domains == 0 => status.hosts,
+        (None, ControlResponse::Status(_)) => {
+            super::domains::all(client)?.into_iter().map(|it| it.domain).collect()
+        }
         (None, other) => return Err(unexpected(&other)),
     };
     let mut rooms: Vec<RoomEntry> = Vec::new();

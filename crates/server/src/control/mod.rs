@@ -7,6 +7,7 @@ mod archives;
 mod client;
 mod cluster;
 mod devices;
+mod domains;
 mod error;
 mod federation;
 mod invitations;
@@ -22,6 +23,7 @@ pub use archives::{ArchiveEntry, ArchivePage};
 pub use client::{ClientError, ControlClient};
 pub use cluster::{ClusterReport, Liveness, Location, MemberEntry, SlotEntry};
 pub use devices::{DeviceAction, DeviceEntry, DisabledEntry, PushEntry};
+pub use domains::{DomainAction, DomainEntry, DomainOrder, DomainPage};
 pub use error::{ControlError, ControlErrorKind};
 pub use federation::{
     NameReport, PeerAction, PeerDetails, PeerEntry, PeerLinkEntry, ReachReport, TriedEntry,

@@ -11,6 +11,7 @@ use super::addresses::{address, optional_address};
 use super::archives::ArchivePage;
 use super::cluster::{ClusterReport, Location, SlotEntry};
 use super::devices::{DeviceAction, DeviceEntry, DisabledEntry, PushEntry};
+use super::domains::{DomainAction, DomainOrder, DomainPage};
 use super::federation::{NameReport, PeerAction, PeerDetails, PeerEntry, ReachReport};
 use super::invitations::{InvitationDetails, InvitationOrder};
 use super::password::Password;
@@ -23,6 +24,21 @@ use crate::limits::{CONTROL_LONG, CONTROL_SHORT};
 pub enum ControlRequest {
     /// Show the state of the server.
     Status,
+    /// Store domains, and serve them.
+    DomainAdd(DomainOrder),
+    /// A page of the domains.
+    DomainList {
+        /// Only stored domains after this one: the last one of the previous page.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after: Option<String>,
+    },
+    /// A request about a stored domain.
+    Domain {
+        /// Its name.
+        domain: String,
+        /// The action.
+        action: DomainAction,
+    },
     /// Create an account.
     UserAdd {
         /// Its address, with a localpart.
@@ -198,6 +214,8 @@ impl ControlRequest {
         match self {
             Self::Backup { .. }
             | Self::Shutdown { .. }
+            | Self::DomainAdd(_)
+            | Self::Domain { .. }
             | Self::UserRemove { .. }
             | Self::ArchiveDelete { .. }
             | Self::PeerCheck { .. }
@@ -210,6 +228,7 @@ impl ControlRequest {
             | Self::UserDisable { .. }
             | Self::UserEnable { .. }
             | Self::UserBefriend { .. }
+            | Self::DomainList { .. }
             | Self::UserList { .. }
             | Self::UserShow { .. }
             | Self::SessionList { .. }
@@ -237,6 +256,10 @@ pub enum ControlResponse {
     Done,
     /// To `Status`.
     Status(ServerStatus),
+    /// To `DomainAdd`: warnings about their certificates.
+    DomainsAdded(Vec<String>),
+    /// To `DomainList`.
+    Domains(DomainPage),
     /// To `UserList`.
     Users(UserPage),
     /// To `UserShow`.
@@ -288,9 +311,12 @@ pub struct ServerStatus {
     pub process: u32,
     /// Seconds since its start.
     pub uptime_seconds: u64,
-    /// The domains served.
+    /// The domains of the hosts in the configuration.
     pub hosts: Vec<String>,
-    /// The other domains of this server: those of rooms, nodes and components.
+    /// The number of stored domains.
+    #[serde(default)]
+    pub stored_domains: u64,
+    /// The other domains in the configuration: those of rooms, nodes and components.
     #[serde(default)]
     pub services: Vec<String>,
     /// True if the server is about to stop.

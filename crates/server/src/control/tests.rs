@@ -182,6 +182,7 @@ fn too_large_answer_becomes_an_error() {
         process: 1,
         uptime_seconds: 1,
         hosts: Vec::new(),
+        stored_domains: 0,
         services: Vec::new(),
         is_draining: false,
         sessions: None,

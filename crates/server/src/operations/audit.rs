@@ -1,7 +1,9 @@
 //! A line in the log for each command by which an operator changes something, or reads private data. It has no
 //! password, no token, and no value of a room's setting.
 
-use crate::control::{ControlError, ControlRequest, ControlResponse, DeviceAction, PeerAction, RoomAction};
+use crate::control::{
+    ControlError, ControlRequest, ControlResponse, DeviceAction, DomainAction, PeerAction, RoomAction,
+};
 
 /// A command for the log.
 #[derive(Debug)]
@@ -18,6 +20,15 @@ impl Audited {
     pub(super) fn of(request: &ControlRequest) -> Option<Self> {
         use ControlRequest as R;
         let (command, account, detail) = match request {
+            R::DomainAdd(order) => ("domain add", None, Some(order.domains.join(", "))),
+            R::Domain { domain, action } => {
+                let command = match action {
+                    DomainAction::Close => "domain close",
+                    DomainAction::Open => "domain open",
+                    DomainAction::Remove { .. } => "domain remove",
+                };
+                (command, None, Some(domain.clone()))
+            }
             R::UserAdd { jid, .. } => ("user add", Some(jid.to_string()), None),
             R::UserPasswd { jid, .. } => ("user passwd", Some(jid.to_string()), None),
             R::UserDisable { jid, .. } => ("user disable", Some(jid.to_string()), None),

@@ -4,13 +4,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use stentor_config::{Config, Registration};
 use stentor_engine::{Command, Key, Reply};
-use stentor_entities::invitation_uri as uri;
+use stentor_entities::{Hosts, invitation_uri as uri};
 use stentor_runtime::Administration;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
 use super::devices::ask;
+use super::domains::expect_open;
 use crate::control::{ControlError, ControlErrorKind, ControlResponse, InvitationDetails, InvitationOrder};
+use crate::wiring::host_settings;
 
 /// The settings of the host to which an invitation leads.
 pub(crate) struct Venue {
@@ -25,14 +27,16 @@ fn refused(kind: ControlErrorKind, message: impl Into<String>) -> ControlError {
 }
 
 /// The host to which an invitation leads: the one that is named, that of the contact, or the first.
-pub(crate) fn venue(config: &Config, order: &InvitationOrder) -> Result<Venue, ControlError> {
-    let of_contact = order.contact.as_ref().map(|contact| contact.domain().to_owned());
-    let wanted = order.host.clone().or(of_contact);
-    let host = config.hosts.iter().find(|host| wanted.as_ref().is_none_or(|wanted| *wanted == host.domain));
-    let Some(host) = host else {
-        let message = format!("{} is not served here", wanted.unwrap_or_default());
-        return Err(refused(ControlErrorKind::NotFound, message));
+pub(crate) fn venue(config: &Config, hosts: &Hosts, order: &InvitationOrder) -> Result<Venue, ControlError> {
+    let of_contact = order.contact.as_ref().map(BareJid::domain);
+    let first = config.hosts.first().map(|host| host.domain.as_str());
+    let wanted = order.host.as_deref().or(of_contact).or(first).unwrap_or_default();
+    let served = hosts.domains.host(wanted).map(|served| served.host);
+    let Some((served, host)) = served.and_then(|served| Some((served, host_settings(config, served)?)))
+    else {
+        return Err(refused(ControlErrorKind::NotFound, format!("{wanted} is not served here")));
     };
+    expect_open(served)?;
     if host.registration == Registration::Off && order.contact.is_none() {
         let message = format!(
             "nobody can create accounts on {}: write registration = \"invited\" below its domain, and run \

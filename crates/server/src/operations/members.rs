@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,7 @@ use stentor_runtime::Administration;
 use stentor_xmpp::BareJid;
 
 use crate::control::{ControlError, ControlErrorKind};
+use crate::domains::Keeper;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
 
 /// A question. A member of an older version does not answer one that it does not know.
@@ -21,13 +23,23 @@ enum Question {
     Loaded { after: Option<String>, limit: usize },
     /// See [`count_here`]; the answer is a list of numbers and nulls.
     Sessions { accounts: Vec<String> },
+    /// See [`Keeper::answer_member`].
+    Domains,
 }
 
-/// Answers another member.
-pub(crate) fn answer_members(
-    administration: Administration,
-    question: Bytes,
-) -> Pin<Box<dyn Future<Output = Bytes> + Send>> {
+type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
+
+/// The question that makes a member apply the changes of domains.
+pub(crate) fn domains_question() -> Bytes {
+    serde_json::to_vec(&Question::Domains).unwrap_or_default().into()
+}
+
+/// The function that answers other members.
+pub(crate) fn answer_members(keeper: Arc<Keeper>) -> impl Fn(Administration, Bytes) -> Answered {
+    move |administration, question| answer(administration, Arc::clone(&keeper), question)
+}
+
+fn answer(administration: Administration, keeper: Arc<Keeper>, question: Bytes) -> Answered {
     Box::pin(async move {
         let answer = match serde_json::from_slice(&question) {
             Ok(Question::Loaded { after, limit }) => {
@@ -40,6 +52,7 @@ pub(crate) fn answer_members(
                 let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
                 serde_json::to_vec(&count_here(&administration, &accounts.unwrap_or_default()).await)
             }
+            Ok(Question::Domains) => return keeper.answer_member().await,
             Err(_) => return Bytes::new(),
         };
         answer.unwrap_or_default().into()

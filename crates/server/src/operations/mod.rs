@@ -5,6 +5,7 @@ mod archives;
 mod audit;
 mod cluster;
 mod devices;
+mod domains;
 mod handler;
 mod invitation_page;
 mod invitations;
@@ -18,7 +19,7 @@ mod users;
 
 pub(crate) use handler::Desk;
 pub(crate) use invitation_page::invitation_pages;
-pub(crate) use members::answer_members;
+pub(crate) use members::{answer_members, domains_question};
 pub(crate) use qr::qr_lines;
 pub(crate) use server::{Connections, Phase, Server};
 pub(crate) use store::write_backup;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use stentor_config::{Config, Diff};
+use stentor_config::{Config, Diff, settings_digest};
 use stentor_entities::Hosts;
 use stentor_net::Services;
 use stentor_net::federation::Federation;
@@ -20,6 +20,7 @@ use crate::control::{
     ControlError, ControlErrorKind, ControlFuture, ControlHandler, ControlRequest, ControlResponse,
     ReloadReport, ServerStatus,
 };
+use crate::domains::check_configuration;
 use crate::process::{self, LogControl, State};
 use crate::wiring;
 
@@ -81,8 +82,12 @@ impl Server {
     pub(crate) async fn reload(&self) -> Result<ReloadReport, ControlError> {
         process::notify(State::Reloading);
         let reloaded = match self.read_again() {
-            Ok((report, hosts, derive)) => {
-                self.connections.services.administration.reconfigure(hosts, derive).await;
+            Ok((mut report, hosts, derive)) => {
+                let digest = settings_digest(&self.config());
+                if let Some(warning) = self.operator.keeper.reload(hosts, derive, digest).await {
+                    tracing::warn!(warning, "the reload waits for other members");
+                    report.warnings.push(warning);
+                }
                 Ok(report)
             }
             Err(error) => {
@@ -111,6 +116,8 @@ impl Server {
         let secret = self.connections.services.settings.load().secret().clone();
         let slots = SlotKey::derive(&secret.derive("uploads"));
         let hosts = wiring::hosts(&next, &slots).map_err(|error| refused(error.to_string()))?;
+        check_configuration(&hosts, &hosts.domains.clone().instead_of(&self.hosts().domains))
+            .map_err(refused)?;
         let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
         let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
         if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
@@ -200,6 +207,7 @@ impl Server {
             process: std::process::id(),
             uptime_seconds: self.started.elapsed().as_secs(),
             hosts: config.hosts.iter().map(|host| host.domain.clone()).collect(),
+            stored_domains: self.hosts().domains.stored_count() as u64,
             services: services(&config),
             is_draining: *self.phase.borrow() != Phase::Running,
             sessions: Some(sessions),
@@ -224,6 +232,12 @@ impl ControlHandler for Server {
         Box::pin(async move {
             match request {
                 ControlRequest::Status => Ok(ControlResponse::Status(self.status().await)),
+                ControlRequest::DomainAdd(order) => {
+                    let profile = self.config().profile(&order.profile).cloned();
+                    self.operator.add_domains(order, profile).await
+                }
+                ControlRequest::DomainList { after } => Ok(self.operator.domains(after.as_deref())),
+                ControlRequest::Domain { domain, action } => self.operator.domain(&domain, action).await,
                 ControlRequest::ClusterStatus => cluster::report(self.cluster()?).await,
                 ControlRequest::ClusterLocate { jid } => {
                     let cluster = self.cluster()?;
@@ -281,7 +295,7 @@ impl ControlHandler for Server {
                 ControlRequest::Invite(order) => {
                     let venue = {
                         let config = self.config.lock().unwrap_or_else(PoisonError::into_inner);
-                        invitations::venue(&config, &order)?
+                        invitations::venue(&config, &self.hosts(), &order)?
                     };
                     invitations::make(&self.connections.services.administration, venue, order).await
                 }

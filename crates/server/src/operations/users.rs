@@ -11,11 +11,12 @@ use stentor_runtime::Administration;
 use stentor_runtime::limits::ASK_TIME;
 use stentor_xmpp::{BareJid, FullJid, Jid};
 
-use super::{archives, devices, members, rooms};
+use super::{archives, devices, domains, members, rooms};
 use crate::control::{
     BackupReport, ControlError, ControlErrorKind, ControlResponse, DeviceAction, Password, RoomAction,
     RoomPage, SessionEntry, SessionPage, UserDetails, UserPage,
 };
+use crate::domains::Keeper;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
 
 type Answer = Result<ControlResponse, ControlError>;
@@ -26,13 +27,18 @@ fn error(kind: ControlErrorKind, message: impl Into<String>) -> ControlError {
 
 /// Carries out requests about accounts, sessions and the store.
 pub(crate) struct Operator {
-    administration: Administration,
+    pub(super) administration: Administration,
     credentials: Arc<dyn Credentials>,
+    pub(super) keeper: Arc<Keeper>,
 }
 
 impl Operator {
-    pub(crate) fn new(administration: Administration, credentials: Arc<dyn Credentials>) -> Self {
-        Self { administration, credentials }
+    pub(crate) fn new(
+        administration: Administration,
+        credentials: Arc<dyn Credentials>,
+        keeper: Arc<Keeper>,
+    ) -> Self {
+        Self { administration, credentials, keeper }
     }
 
     async fn ask(&self, jid: &BareJid, command: Command) -> Result<Reply, ControlError> {
@@ -69,9 +75,18 @@ impl Operator {
         if hosts.get(domain).is_some() {
             return Ok(());
         }
-        let served: Vec<_> = hosts.domains.listed().map(|served| &*served.host.domain).collect();
-        let message = format!("{domain} is not served here; served are: {}", served.join(", "));
+        let message =
+            format!("{domain} is not served here; `stentor domain list` shows the domains that are");
         Err(error(ControlErrorKind::NotFound, message))
+    }
+
+    /// Refuses to create something at a served domain whose host is not open.
+    fn expect_open(&self, domain: &str) -> Result<(), ControlError> {
+        self.administration
+            .hosts()
+            .domains
+            .find(domain)
+            .map_or(Ok(()), |served| domains::expect_open(served.host))
     }
 
     /// The key of the entity for this account or room.
@@ -86,6 +101,7 @@ impl Operator {
     /// Creates an account.
     pub(crate) async fn add(&self, jid: BareJid, password: Password) -> Answer {
         self.expect_served(jid.domain())?;
+        self.expect_open(jid.domain())?;
         // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
         if let Some(Err(why)) = jid.local().map(stentor_xmpp::prepare_localpart) {
             return Err(error(ControlErrorKind::Refused, format!("{jid}: {why}")));
@@ -331,6 +347,9 @@ impl Operator {
         if !self.administration.hosts().has_rooms(room.domain()) {
             let message = format!("{} is no room service of this server", room.domain());
             return Err(error(ControlErrorKind::NotFound, message));
+        }
+        if matches!(action, RoomAction::Create { .. }) {
+            self.expect_open(room.domain())?;
         }
         rooms::act(&self.administration, room, action).await
     }

@@ -78,6 +78,10 @@ mod tests {
         fn host_of(&self, _: &str) -> Option<Box<str>> {
             None
         }
+
+        fn certificate_of(&self, _: &str) -> Option<std::sync::Arc<rustls::sign::CertifiedKey>> {
+            None
+        }
     }
 
     #[test]

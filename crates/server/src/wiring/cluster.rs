@@ -69,10 +69,14 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
         let store = blocking(move || Ok::<_, ServeError>(Store::over(postgres.alone()?)?)).await??;
         return Ok(Ground::new(store, secret, None));
     };
-    let joining = cluster(config, member)?;
+    let (postgres, salt) = blocking(move || crate::domains::salt(&postgres).map(|salt| (postgres, salt)))
+        .await?
+        .map_err(ServeError::Lane)?;
+    let mut joining = cluster(config, member)?;
+    joining.settings ^= salt;
     tracing::info!(name = member.name, cluster = member.id, "joining");
     let joined = Cluster::join(joining, Box::new(postgres.clone())).await;
-    let joined = joined.map_err(|error| refused(error, config))?;
+    let joined = joined.map_err(|error| refused(error, config, salt))?;
     tracing::info!(member = joined.member().0, "joined");
     let lane = LaneId { member: joined.member(), lane: 0 };
     let store = blocking(move || {
@@ -200,11 +204,11 @@ pub(crate) fn join_hint(error: &JoinError) -> String {
 }
 
 /// The error of a member that could not join. If a setting differs, it names the setting.
-fn refused(error: JoinError, config: &Config) -> ServeError {
+fn refused(error: JoinError, config: &Config, salt: u64) -> ServeError {
     let JoinError::Ended(EndingError(Ending::SettingsDiffer { theirs, .. })) = error else {
         return error.into();
     };
-    ServeError::Differs(error, difference(config, theirs))
+    ServeError::Differs(error, difference(config, theirs ^ salt))
 }
 
 /// Replaces this process by one with the same program, arguments and environment. It joins as another incarnation, so
@@ -244,7 +248,7 @@ mod tests {
         };
         let theirs = settings_digest(&config("true"));
         let ending = Ending::SettingsDiffer { name: "b".into(), other: "a".into(), theirs };
-        let told = refused(JoinError::Ended(EndingError(ending)), &config("false")).to_string();
+        let told = refused(JoinError::Ended(EndingError(ending)), &config("false"), 0).to_string();
         let expected = "cluster: the settings that all members must share differ between \"b\" and the member \"a\": \
                         `keep` of the host a.example is false on this member, and true on the others. All members \
                         need the same hosts and `keep`; to compare members, run `stentor check` on each";

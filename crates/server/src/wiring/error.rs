@@ -44,6 +44,9 @@ pub(crate) enum ServeError {
          on each"
     )]
     Differs(JoinError, String),
+    /// The stored domains cannot be read, or the configuration does not fit them.
+    #[error("domains: {0}")]
+    Domains(String),
     /// The cluster has removed this member.
     #[error("cluster: {0}")]
     NoMember(Ending),
@@ -97,6 +100,7 @@ impl ServeError {
             Self::Store(_) | Self::Postgres(_) | Self::Lane(_) => ControlErrorKind::Unavailable,
             Self::Join(_)
             | Self::Differs(..)
+            | Self::Domains(_)
             | Self::NoMember(_)
             | Self::Anew(_)
             | Self::Unusable(_)

@@ -1,25 +1,81 @@
-//! Tells TLS which certificate a domain shows.
+//! Tells TLS which certificate a domain shows. Those of listed hosts are read at the start and at each reload. That of
+//! a stored domain is read from the files of its profile, when a handshake first needs it.
 
-use stentor_config::Config;
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Instant, SystemTime};
+
+use rustls::crypto::ring;
+use rustls::sign::CertifiedKey;
+use stentor_config::{Config, ProfileConfig, expiry};
 use stentor_net::{CertificateSource, Certificates};
 
-use super::error::ServeError;
+use super::error::{ServeError, Unusable, unusable};
 use super::served::Table;
-use super::settings::{certificates, oldest_tls};
+use super::settings::{certificates, identity, oldest_tls};
+use crate::limits::{CERTIFICATE_KEPT, CERTIFICATE_MISSED};
 
 /// Reads the certificates of the hosts in the configuration.
 pub(crate) fn load_certificates(config: &Config, table: &Table) -> Result<Certificates, ServeError> {
-    let source = Box::new(Keys { table: table.clone() });
-    Ok(Certificates::new(certificates(config)?, source, oldest_tls(config))?)
+    let source = Keys { table: table.clone(), profiles: config.profiles.clone(), read: Mutex::default() };
+    Ok(Certificates::new(certificates(config)?, Box::new(source), oldest_tls(config))?)
 }
+
+/// The file of a certificate, and that of its key.
+type Files = (PathBuf, PathBuf);
 
 #[derive(Debug)]
 struct Keys {
     table: Table,
+    profiles: Vec<ProfileConfig>,
+    /// Domains with the same files share an entry.
+    read: Mutex<HashMap<Files, Read>>,
+}
+
+#[derive(Clone, Debug)]
+struct Read {
+    /// The last certificate that could be used.
+    key: Option<Arc<CertifiedKey>>,
+    /// When the files are read again.
+    until: Instant,
+}
+
+impl Keys {
+    fn read(&self) -> MutexGuard<'_, HashMap<Files, Read>> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl CertificateSource for Keys {
     fn host_of(&self, domain: &str) -> Option<Box<str>> {
         self.table.reachable_host(domain)
     }
+
+    fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        let hosts = self.table.hosts();
+        let profile = hosts.domains.stored_host(host)?.profile_name()?;
+        let files = self.profiles.iter().find(|it| it.name == profile)?.files(host);
+        let (before, now) = (self.read().get(&files).cloned(), Instant::now());
+        if let Some(read) = before.as_ref().filter(|read| now < read.until) {
+            return read.key.clone();
+        }
+        let read = match certified(&files.0, &files.1) {
+            Ok(key) => Read { key: Some(Arc::new(key)), until: now + CERTIFICATE_KEPT },
+            Err(error) => {
+                tracing::warn!(domain = host, %error, "could not load the certificate of a domain");
+                Read { key: before.and_then(|read| read.key), until: now + CERTIFICATE_MISSED }
+            }
+        };
+        self.read().insert(files, read.clone());
+        read.key
+    }
+}
+
+fn certified(certificate: &Path, key: &Path) -> Result<CertifiedKey, Unusable> {
+    let (chain, private) = identity(certificate, key)?;
+    if let Some(warning) = chain.first().and_then(|leaf| expiry(certificate, leaf, SystemTime::now())?.1) {
+        tracing::warn!(%warning, "certificate");
+    }
+    CertifiedKey::from_der(chain, private, &ring::default_provider()).map_err(|error| unusable(key, error))
 }

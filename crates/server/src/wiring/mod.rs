@@ -1,5 +1,6 @@
 //! Builds the parts of the server from the configuration, and connects them.
 
+mod catalog;
 mod certificates;
 mod cluster;
 mod components;
@@ -17,6 +18,7 @@ mod tests;
 mod uploads;
 mod web;
 
+pub(crate) use catalog::{hosts_with, read_catalog};
 pub(crate) use certificates::check_certificates;
 pub(crate) use cluster::{Ground, begin_anew, database, drain_member, ground, leave_cluster, renew_member};
 pub(crate) use components::accept_components;
@@ -28,7 +30,7 @@ pub(crate) use http::{Http, Running};
 pub(crate) use keys::load_certificates;
 pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
 pub(crate) use secret::{replace_secret, secret_in};
-pub(crate) use served::Table;
+pub(crate) use served::{Table, host_settings};
 pub(crate) use settings::{address_limits, derive, hosts, session_limits, stream_settings};
 pub(crate) use uploads::upload_status;
 pub(crate) use web::{accept_web, bind_web_ports};

@@ -5,12 +5,13 @@ use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use stentor_config::Config;
-use stentor_entities::{Hosts, Served};
+use stentor_config::{Config, HostConfig};
+use stentor_entities::{Host, Hosts, RemovalStep, Served, State};
 use stentor_http::{Domain, Domains, Share, Shares};
 use stentor_runtime::Administration;
 use stentor_stream::HostSource;
 use stentor_stream::server::OwnDomains;
+use stentor_xmpp::prepare_domainpart;
 
 use super::settings::stream_host;
 
@@ -40,7 +41,11 @@ impl fmt::Debug for Table {
 
 impl OwnDomains for Table {
     fn contains(&self, domain: &str) -> bool {
-        self.reachable_host(domain).is_some()
+        // A closed domain still gets answers to what it sends, and refuses the rest by errors. The last step of a
+        // removal could not send these any more.
+        let is_away =
+            |it: Served<'_>| matches!(it.host.state, State::Adding | State::Removing(RemovalStep::Services));
+        !self.hosts().domains.find(domain).is_some_and(is_away) && self.reachable_host(domain).is_some()
     }
 
     fn first(&self) -> Option<Box<str>> {
@@ -51,7 +56,8 @@ impl OwnDomains for Table {
 impl Domains for Table {
     fn find(&self, name: &str) -> Option<Domain> {
         let hosts = self.hosts();
-        web_domain(&hosts, hosts.domains.host(&name.to_ascii_lowercase())?)
+        let served = hosts.domains.host(&prepare_domainpart(name).ok()?)?;
+        web_domain(&hosts, served).filter(|_| served.host.state == State::Open)
     }
 
     fn first(&self) -> Option<Domain> {
@@ -89,12 +95,27 @@ fn share(hosts: &Hosts, domain: &str) -> Option<Share> {
     Some(Share { bytes_max: limits.account_bytes_max, keep })
 }
 
-/// The hosts for client streams. The settings of each are built at its first use, and last until the next reload.
+/// All settings of a host: its own section, or its profile.
+pub(crate) fn host_settings(config: &Config, host: &Host) -> Option<HostConfig> {
+    match host.profile_name() {
+        Some(name) => Some(config.profile(name)?.host(&host.domain)),
+        None => config.hosts.iter().find(|listed| *listed.domain == *host.domain).cloned(),
+    }
+}
+
+/// The open hosts, for client streams. The settings of each are built at its first use, and last until the next reload.
 #[derive(Debug)]
 pub(super) struct StreamHosts {
     table: Table,
     config: Config,
-    built: RwLock<HashMap<Box<str>, Arc<stentor_stream::Host>>>,
+    built: RwLock<HashMap<Box<str>, Built>>,
+}
+
+#[derive(Debug)]
+struct Built {
+    /// A domain can be removed, and added with another profile.
+    profile: Option<Box<str>>,
+    host: Arc<stentor_stream::Host>,
 }
 
 impl StreamHosts {
@@ -105,13 +126,17 @@ impl StreamHosts {
 
 impl HostSource for StreamHosts {
     fn host(&self, domain: &str) -> Option<Arc<stentor_stream::Host>> {
-        self.table.hosts().domains.host(domain)?;
-        if let Some(host) = self.built.read().unwrap_or_else(PoisonError::into_inner).get(domain) {
-            return Some(Arc::clone(host));
+        let hosts = self.table.hosts();
+        let served = hosts.domains.host(domain).filter(|served| served.host.state == State::Open)?;
+        let profile = served.host.profile_name();
+        if let Some(built) = self.built.read().unwrap_or_else(PoisonError::into_inner).get(domain)
+            && built.profile.as_deref() == profile
+        {
+            return Some(Arc::clone(&built.host));
         }
-        let settings = self.config.hosts.iter().find(|host| host.domain == domain)?;
-        let host = Arc::new(stream_host(&self.config, settings));
-        self.built.write().unwrap_or_else(PoisonError::into_inner).insert(domain.into(), Arc::clone(&host));
+        let host = Arc::new(stream_host(&self.config, &host_settings(&self.config, served.host)?));
+        let built = Built { profile: profile.map(Into::into), host: Arc::clone(&host) };
+        self.built.write().unwrap_or_else(PoisonError::into_inner).insert(domain.into(), built);
         Some(host)
     }
 }

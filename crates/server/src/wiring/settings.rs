@@ -47,6 +47,9 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
     let entity_hosts = config.hosts.iter().map(entity_host);
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     let mut hosts = Hosts::new(entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
+    hosts
+        .domains
+        .set_profiles(config.profiles.iter().map(|it| (it.name.as_str().into(), profile(&it.settings))));
     hosts.is_clustered = config.cluster.is_some();
     hosts.planted = stentor_runtime::planted_bug();
     hosts.nodes = NodeLimits {

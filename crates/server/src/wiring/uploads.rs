@@ -14,14 +14,14 @@ use super::error::{Unusable, unusable};
 use super::served::Table;
 use crate::control::UploadStatus;
 
-/// The uploaded files of all hosts. `None` if no host allows uploads. If a single host has turned them off, its
+/// The uploaded files of all hosts. `None` if no host or profile allows uploads. If a single host has turned them off, its
 /// existing files stay until they expire.
 pub(crate) fn settings(
     config: &Config,
     key: SlotKey,
     administration: &Administration,
 ) -> Result<Option<UploadSettings>, Unusable> {
-    if config.hosts.iter().all(|host| host.upload.file_bytes_max == 0) {
+    if !config.has_uploads() {
         return Ok(None);
     }
     let bucket = config.s3.open().map_err(|why| unusable(Path::new("s3.credentials_file"), why))?;
@@ -52,7 +52,11 @@ fn in_charge(administration: Administration) -> InCharge {
 fn removed_accounts(administration: Administration) -> RemovedAccounts {
     RemovedAccounts(Arc::new(move |account| {
         let (administration, account) = (administration.clone(), BareJid::parse(account).ok());
-        Box::pin(async move { administration.removed_until(account?).await.map(Duration::from_millis) })
+        Box::pin(async move {
+            let account = account?;
+            let with_domain = crate::domains::removed_until(&administration, account.domain()).await;
+            administration.removed_until(account).await.max(with_domain).map(Duration::from_millis)
+        })
     }))
 }
 

@@ -15,6 +15,7 @@ mod certificates;
 mod client;
 mod counts;
 mod crowds;
+mod domains;
 mod external;
 mod healthy;
 mod inactive;

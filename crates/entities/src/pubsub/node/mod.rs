@@ -29,8 +29,8 @@ mod subscribers;
 
 use super::model::{Affiliation, Node, address};
 use super::service::{parts, reports};
-use crate::Hosts;
 use crate::mail::{Mail, REPEAT};
+use crate::{Hosts, erasure};
 use expiry::Expiry;
 use items::Items;
 use load::Founded;
@@ -41,7 +41,7 @@ use repeats::Signals;
 use std::sync::Arc;
 use stentor_engine::{
     Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply,
-    Retirement, Rows,
+    Retirement, Rows, Write,
 };
 use stentor_xmpp::{BareJid, Condition, Jid, Kind, Stanza, StanzaError, ns};
 use subscribers::Subscribers;
@@ -146,6 +146,10 @@ impl Entity for ServiceNode {
                 effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
+            Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
+                let reply = self.erase(now, &request, effects);
+                effects.reply(ask, reply);
+            }
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
             _ => {}
         }
@@ -207,6 +211,9 @@ impl ServiceNode {
     }
 
     fn relayed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if self.hosts.turn_away(self.service.domain(), stanza, effects) {
+            return;
+        }
         match stanza.kind() {
             Kind::Iq => self.asked(now, stanza, effects),
             Kind::Message if stanza.from().is_some_and(|from| from.as_str() == self.service.as_str()) => {
@@ -244,6 +251,24 @@ impl ServiceNode {
         if asker != self.part_of(&who) {
             self.tell_service(now, asker, &reports::people(&[self.person(who)]), effects);
         }
+    }
+
+    /// Handles a request of [`erasure`]. The node ends when its notifications have arrived.
+    fn erase(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
+        if let Some(reply) = erasure::answer(&self.hosts, self.service.domain(), request, effects) {
+            return reply;
+        }
+        if !self.mail.is_quiet() {
+            return Reply::Exists;
+        }
+        effects.write(Write::Erase);
+        self.mail = self.mail.anew();
+        if self.founded.is_none() {
+            self.mail.keep_tail(effects);
+            return Reply::Done;
+        }
+        self.end(now, None, effects);
+        Reply::Exists
     }
 
     /// True if a person is subscribed to this node.

@@ -17,7 +17,7 @@ use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
 
 /// One record for each creator, with the number of the nodes.
-pub(super) const CREATED: Collection = Collection("created");
+pub(crate) const CREATED: Collection = Collection("created");
 /// Bytes of a name that is sure to fit into the address of a node. Names of small letters and digits can be longer.
 const NAME_BYTES_MAX: usize = 341;
 /// Milliseconds that the service waits for a node that is being created.
@@ -112,7 +112,11 @@ impl NodeService {
     pub(super) fn create(&mut self, now: Now, stanza: &Stanza, payload: &Element) -> Result<(), StanzaError> {
         let from = stanza.from().ok_or(Condition::BadRequest)?;
         let who = from.to_bare();
-        if from.local().is_none() || self.hosts.get(from.domain()).is_none() || stentor_xmpp::is_guest(&who) {
+        let is_account = from.local().is_some() && self.hosts.get(from.domain()).is_some();
+        if !is_account
+            || self.hosts.are_apart(from.domain(), self.service.domain())
+            || stentor_xmpp::is_guest(&who)
+        {
             return Err(Refusal::Forbidden.into());
         }
         let name = verb_of(payload).filter(|verb| names_node(*verb));

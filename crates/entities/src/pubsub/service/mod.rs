@@ -14,23 +14,24 @@ mod people;
 pub(crate) mod reports;
 mod requests;
 
-use crate::Hosts;
 use crate::directory::{self, BATCH, BUILD_TIMER, Index, Reports, Requests};
 use crate::mail::Mail;
+use crate::{Hosts, erasure};
 use batch::Batch;
+pub(crate) use creation::CREATED;
 use creation::Creations;
 use expiry::Expiry;
 use leaving::Leaving;
 pub(crate) use pending::{AUTHORIZATION, is_command, stage};
-use people::PEOPLE;
+pub(crate) use people::PEOPLE;
 pub(crate) use requests::names_node;
 use requests::{Answer, Request};
 use std::sync::Arc;
 use stentor_engine::{
     Append, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query, Reply,
-    Retirement, Rows,
+    Retirement, Rows, Write,
 };
-use stentor_xmpp::{BareJid, Condition};
+use stentor_xmpp::{BareJid, Condition, Stanza};
 
 /// The tokens of questions to the store. 0 is [`BATCH`], and [`Requests`] has those from 16 on.
 mod question {
@@ -136,6 +137,10 @@ impl Entity for NodeService {
                 effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
+            Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
+                let reply = self.erase(&request, effects);
+                effects.reply(ask, reply);
+            }
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
             _ => {}
         }
@@ -185,6 +190,19 @@ impl NodeService {
             Outcome::Refused(Condition::ServiceUnavailable.into())
         };
         self.mail.confirm(forward.name, outcome, effects);
+    }
+
+    /// Handles a request of [`erasure`].
+    fn erase(&mut self, request: &Stanza, effects: &mut Effects) -> Reply {
+        if !self.reports.is_empty() || self.requests.len() > 0 {
+            return Reply::Exists;
+        }
+        erasure::answer(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
+            effects.write(Write::Erase);
+            (*self, _) = Self::new(parts::key(&self.service, self.part), Epoch(0), &self.hosts);
+            self.index = Index::recover(&[], &[]);
+            Reply::Done
+        })
     }
 
     /// Begins the next batch, and the requests whose turn has come.

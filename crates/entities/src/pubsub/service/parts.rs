@@ -25,6 +25,11 @@ pub(crate) fn key(service: &BareJid, part: Option<u16>) -> Key {
     Key::Service(address.unwrap_or_else(|| service.clone()))
 }
 
+/// The entities of all parts, and of the service itself.
+pub(crate) fn all(service: &BareJid) -> impl Iterator<Item = Key> {
+    (0..PARTS).map(Some).chain([None]).map(|part| key(service, part))
+}
+
 /// The number in the address of a part.
 pub(super) fn number_in(address: &BareJid) -> Option<u16> {
     address.local()?.strip_prefix(MARK)?.parse().ok()

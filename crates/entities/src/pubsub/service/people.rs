@@ -14,7 +14,7 @@ use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
 
 /// One record for each pair of a person and a node.
-pub(super) const PEOPLE: Collection = Collection("people");
+pub(crate) const PEOPLE: Collection = Collection("people");
 /// Nodes in one answer.
 const PAGE_MAX: usize = 1_000;
 /// Separates person and node in a key. XML cannot contain this character, so no name does. It sorts before all

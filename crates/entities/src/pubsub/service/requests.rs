@@ -88,6 +88,9 @@ impl Request {
 impl NodeService {
     /// Handles a stanza that names no node.
     pub(super) fn relayed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if self.hosts.turn_away(self.service.domain(), stanza, effects) {
+            return;
+        }
         let is_request = stanza.kind() == Kind::Iq && matches!(stanza.iq_type(), IqType::Get | IqType::Set);
         let answer = match stanza.payload().filter(|_| is_request) {
             Some(payload) => self.answer(now, stanza, &payload, effects),
@@ -143,6 +146,7 @@ impl NodeService {
             }
             (ns::DISCO_INFO, true, _) => Ok(Answer::With(info())),
             (ns::DISCO_ITEMS, true, _) => {
+                self.hosts.check_directory(self.service.domain(), stanza)?;
                 let page =
                     Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |node| Ok(node.into()))?;
                 self.enqueue(Request::Nodes(stanza.clone(), Pager::new(Source::public(&self.index), page)))

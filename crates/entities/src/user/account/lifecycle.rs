@@ -1,5 +1,6 @@
 //! The account itself, and commands of operators.
 
+use crate::erasure;
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::{Item, Roster, State};
 use crate::user::messages::Inbox;
@@ -22,6 +23,7 @@ impl User {
     /// Handles a command of an operator. The answer leaves after the writes of the command.
     pub(crate) fn command(&mut self, now: Now, ask: Ask, command: Command, effects: &mut Effects) {
         let reply = match command {
+            Command::Request(request) if erasure::is_request(&request) => self.erase(now, request, effects),
             // The entity of a host has no account, but handles requests about its invitations.
             Command::Request(_) if self.is_vacant() => Reply::NotFound,
             Command::Request(stanza) => return self.serve_operator(now, ask, stanza, effects),
@@ -60,7 +62,7 @@ impl User {
     /// Creates the account. An earlier account may have had the same address, and others may remember its data. So
     /// the names of forwards and the versions of the roster begin with the current time, and cannot match old ones.
     pub(crate) fn create(&mut self, now: Now, credentials: Bytes, effects: &mut Effects) -> Reply {
-        if self.account.is_some() || self.host.is_none() || self.jid.local().is_none() {
+        if self.account.is_some() || self.is_closed || self.jid.local().is_none() {
             return if self.account.is_some() { Reply::Exists } else { Reply::NotFound };
         }
         effects.put(ACCOUNT, CREDENTIALS, credentials);

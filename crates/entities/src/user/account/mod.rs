@@ -1,5 +1,6 @@
 //! The account itself: its life, its devices and their tokens, guests, and invitations.
 
+mod closing;
 mod devices;
 mod disabled;
 mod invitation_records;

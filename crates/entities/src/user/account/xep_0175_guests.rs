@@ -19,13 +19,16 @@ pub const GUEST: &str = "{\"v\":1,\"guest\":true}";
 /// The name of a record that marks a guest. After a crash, it shows which guests have to be removed.
 pub(crate) const LEFT: &str = "guest";
 
-/// 2: guests can only reach local addresses, and use no more resources than a conversation needs.
+/// 2: guests can only reach addresses of their own tenant, and use no more resources than a conversation needs.
 fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
     if !is_guest(&user.jid) {
         return None;
     }
     let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
-    let is_foreign = other.is_some_and(|other| matches!(user.hosts.entity_of(other), Some(Key::Domain(_))));
+    let is_foreign = other.is_some_and(|other| {
+        matches!(user.hosts.entity_of(other), Some(Key::Domain(_)))
+            || user.hosts.are_apart(other.domain(), user.jid.domain())
+    });
     let wants_more = passing == Passing::Sent
         && stanza.iq_type() == IqType::Set
         && stanza.children().any(|child| child.namespace == ns::REGISTER);
@@ -36,7 +39,7 @@ fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError
 impl User {
     /// Creates the account of a guest whose session wants a resource, if the host accepts guests.
     pub(crate) fn receives_guest(&mut self, now: Now, effects: &mut Effects) -> bool {
-        if !is_guest(&self.jid) || !self.host.as_ref().is_some_and(|host| host.has_guests) {
+        if !is_guest(&self.jid) || self.is_closed || !self.host.as_ref().is_some_and(|host| host.has_guests) {
             return false;
         }
         effects.put(RESTING, LEFT, "{}");

@@ -157,6 +157,11 @@ impl Inbox {
         self.waiting.len() - self.taken
     }
 
+    /// The entries that no client has, in order.
+    pub(crate) fn undelivered(&self) -> impl Iterator<Item = LogId> {
+        self.waiting.iter().filter(|(_, waiting)| !waiting.is_taken).map(|(id, _)| *id)
+    }
+
     /// The messages that no client has, and that only one device may get.
     pub(crate) fn of_devices(&self) -> impl Iterator<Item = LogId> {
         let is_one = |waiting: &Waiting| waiting.is_of_device && waiting.is_free();

@@ -151,7 +151,8 @@ impl User {
         Step::TAKEN
     }
 
-    /// The account is about to be removed, and does not know the services at which it has rights.
+    /// The account is about to be removed, and does not know the services at which it has rights. Those of stored
+    /// hosts are not among them: their nodes have always told the account.
     pub(crate) fn assume_all_services(&mut self) {
         let services = self.hosts.domains.listed().filter_map(|it| self.hosts.nodes_of(&it.host.domain));
         self.pep.rights.get_or_insert_default().services.extend(services.map(Into::into));

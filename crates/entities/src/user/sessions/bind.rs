@@ -23,8 +23,8 @@ impl User {
         if self.account.is_none() && !self.receives_guest(now, effects) {
             return refuse(Condition::NotAllowed, effects);
         }
-        // The account was disabled after the client had authenticated.
-        if self.disabled.is_some() {
+        // The account was disabled, or its domain closed, after the client had authenticated.
+        if self.disabled.is_some() || self.is_closed {
             return refuse(Condition::NotAllowed, effects);
         }
         let Ok(jid) = self.jid.with_resource(name) else {

@@ -2,8 +2,8 @@
 
 use super::START;
 use stentor_entities::{
-    Archive, CallServer, CallServers, Domains, Host, Hosts, NodeLimits, Profile, UploadLimits, UserLimits,
-    Web,
+    Archive, CallServer, CallServers, DomainRecord, Domains, Host, Hosts, NodeLimits, Profile, State,
+    UploadLimits, UserLimits, Web,
 };
 use stentor_upload::SlotKey;
 
@@ -52,6 +52,16 @@ impl super::Scene {
         let hosts = self.hosts.domains.listed().map(|served| served.host.clone());
         let further = domains.map(|domain| Host::new(&domain, Profile::default()));
         self.hosts_mut().domains = Domains::new(hosts.chain(further).collect());
+    }
+
+    /// Stores a domain in this state, as a tenant by itself.
+    pub(crate) fn stores_domain(&mut self, domain: &str, state: State) {
+        let mut record = DomainRecord::new(domain, "default", None);
+        record.state = state;
+        let domains = &mut self.hosts_mut().domains;
+        domains.set_profiles([("default".into(), Profile::default())]);
+        domains.store(&record);
+        self.reconfigures();
     }
 
     /// Allows guests on `a.example`.

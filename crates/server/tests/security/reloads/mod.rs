@@ -25,6 +25,10 @@ const TABLES: &[&[Row]] = &[hosts::ROWS, limits::ROWS, federation::ROWS];
 
 /// Live settings without a row, with the reason and the place of their test.
 const ELSEWHERE: &[(&str, &str)] = &[
+    ("host.domain", "it adds and drops a host: domains.rs"),
+    ("profile.name", "it needs a stored domain: domains.rs"),
+    ("profile.certificate", "it needs a stored domain: domains.rs"),
+    ("profile.key", "it needs a stored domain: domains.rs"),
     ("host.certificate", "S046 replaces the content of both files in a running server"),
     ("host.key", "S046 replaces the content of both files in a running server"),
     ("host.client_crls", "S062 replaces the content of the file in a running server"),

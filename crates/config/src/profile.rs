@@ -1,0 +1,219 @@
+//! `[[profile]]`: the settings of domains that `stentor domain add` stores.
+
+use std::path::{Path, PathBuf};
+
+use super::cluster::is_label;
+use super::host::{HostConfig, change};
+use super::setting::{Component, Diff, Listed, Reader, Reload, Rule, Section, join};
+use super::suggest::suggestion;
+use super::tree::{Node, Table, Value};
+use crate::Config;
+use crate::limits::PROFILES_MAX;
+
+/// The profile of a domain that names none. It exists even if the file has no section for it.
+pub const DEFAULT_PROFILE: &str = "default";
+/// Stands for the domain in the names of a profile's files.
+const DOMAIN: &str = "{domain}";
+/// Settings of a host that several domains cannot share.
+const OF_ONE_HOST: [&str; 5] =
+    ["domain", "rooms_domain", "pubsub_domain", "client_authorities", "client_crls"];
+const NAME: &str = "1 to 63 lower-case letters, digits and -";
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProfileConfig {
+    /// The name by which domains refer to it.
+    pub name: String,
+    /// The settings, as those of a host without a domain.
+    pub settings: HostConfig,
+}
+
+impl ProfileConfig {
+    fn new(name: &str) -> Self {
+        let file = |ending| PathBuf::from(format!("certificates/{DOMAIN}.{ending}"));
+        let settings = HostConfig { certificate: file("crt"), key: file("key"), ..HostConfig::default() };
+        Self { name: name.to_owned(), settings }
+    }
+
+    /// The settings of a domain with this profile.
+    pub fn host(&self, domain: &str) -> HostConfig {
+        let (certificate, key) = self.files(domain);
+        HostConfig { domain: domain.to_owned(), certificate, key, ..self.settings.clone() }
+    }
+
+    /// The files with the certificate of a domain, and with its key.
+    pub fn files(&self, domain: &str) -> (PathBuf, PathBuf) {
+        let file = |path: &Path| {
+            path.to_str().map_or_else(|| path.to_owned(), |it| it.replace(DOMAIN, domain).into())
+        };
+        (file(&self.settings.certificate), file(&self.settings.key))
+    }
+
+    /// True if all its domains have the same certificate.
+    pub(super) fn has_one_certificate(&self) -> bool {
+        self.files("") == (self.settings.certificate.clone(), self.settings.key.clone())
+    }
+
+    fn read(table: &Table, node: &Node, reader: &mut Reader) -> Self {
+        let mut profile = Self::new(DEFAULT_PROFILE);
+        let shared = || HostConfig::SETTINGS.iter().filter(|setting| !OF_ONE_HOST.contains(&setting.key));
+        for entry in &table.entries {
+            reader.within(&entry.key, |reader| match shared().find(|setting| setting.key == entry.key) {
+                Some(setting) => setting.field.read(&mut profile.settings, &entry.node, reader),
+                None if entry.key == "name" => match entry.node.text().filter(|name| is_label(name)) {
+                    Some(name) => profile.name = name.to_owned(),
+                    None => reader.mistake(&entry.node.place, "is no name".to_owned(), NAME.to_owned()),
+                },
+                None => {
+                    let keys = ["name"].into_iter().chain(shared().map(|setting| setting.key));
+                    let what =
+                        format!("is no setting of a profile{}", suggestion(&entry.key, keys.clone(), ""));
+                    reader.mistake(&entry.key_place, what, keys.collect::<Vec<_>>().join(", "));
+                }
+            });
+        }
+        profile.settings.check_archive(node, reader);
+        profile
+    }
+}
+
+impl Config {
+    /// The profile with this name.
+    pub fn profile(&self, name: &str) -> Option<&ProfileConfig> {
+        self.profiles.iter().find(|profile| profile.name == name)
+    }
+
+    /// Adds the default profile, unless the file has it. It does not turn uploads on for a server that has none.
+    pub(super) fn add_default_profile(&mut self) {
+        if self.profile(DEFAULT_PROFILE).is_none() {
+            let mut profile = ProfileConfig::new(DEFAULT_PROFILE);
+            if !self.has_uploads() {
+                profile.settings.upload.file_bytes_max = 0;
+            }
+            self.profiles.push(profile);
+        }
+    }
+}
+
+/// The list of profiles. Each name occurs once.
+pub(super) struct Profiles;
+
+impl Rule<Vec<ProfileConfig>> for Profiles {
+    fn allowed(&self) -> String {
+        format!("up to {PROFILES_MAX} tables, each headed [[profile]]")
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Vec<ProfileConfig>> {
+        let Value::List(items) = &node.value else {
+            reader.wrong_type(node, self.allowed());
+            return None;
+        };
+        if items.len() > PROFILES_MAX {
+            reader.mistake(&node.place, format!("has {} entries", items.len()), self.allowed());
+            return None;
+        }
+        let mut profiles: Vec<ProfileConfig> = Vec::with_capacity(items.len());
+        for (index, item) in items.iter().enumerate() {
+            reader.within(&index.to_string(), |reader| {
+                let Value::Table(table) = &item.value else {
+                    return reader.wrong_type(item, "a table".to_owned());
+                };
+                let profile = ProfileConfig::read(table, item, reader);
+                if profiles.iter().any(|other| other.name == profile.name) {
+                    let what = format!("has the name {}, which is there twice", profile.name);
+                    reader.mistake(&item.place, what, "each name once".to_owned());
+                }
+                profiles.push(profile);
+            });
+        }
+        (profiles.len() == items.len()).then_some(profiles)
+    }
+
+    fn show(&self, value: &Vec<ProfileConfig>) -> String {
+        let names: Vec<_> = value.iter().map(|profile| profile.name.as_str()).collect();
+        format!("[{}]", names.join(", "))
+    }
+
+    fn compare(
+        &self,
+        path: &str,
+        _: Reload,
+        old: &mut Vec<ProfileConfig>,
+        new: &mut Vec<ProfileConfig>,
+        diff: &mut Diff,
+    ) {
+        for profile in old.iter_mut() {
+            let name = join(path, &profile.name);
+            match new.iter_mut().find(|other| other.name == profile.name) {
+                Some(other) => {
+                    Section.compare(&name, Reload::Restart, &mut profile.settings, &mut other.settings, diff)
+                }
+                None => diff.applied.push(change(name, "defined", "not defined")),
+            }
+        }
+        let added = new.iter().filter(|profile| !old.iter().any(|other| other.name == profile.name));
+        diff.applied.extend(added.map(|profile| change(join(path, &profile.name), "not defined", "defined")));
+    }
+
+    fn apply(&self, _: Reload, running: &mut Vec<ProfileConfig>, new: &mut Vec<ProfileConfig>) {
+        for profile in new.iter_mut() {
+            if let Some(kept) = running.iter_mut().find(|other| other.name == profile.name) {
+                Section.apply(Reload::Restart, &mut kept.settings, &mut profile.settings);
+                profile.clone_from(kept);
+            }
+        }
+        running.clone_from(new);
+    }
+
+    /// Only the settings that differ from those of a host.
+    fn list(&self, path: &str, _: Reload, list: &mut Vec<Listed>) {
+        let file = format!("a path, in which {DOMAIN} stands for the domain");
+        for (key, allowed) in [("name", NAME), ("certificate", &*file), ("key", &*file)] {
+            list.push(Listed { name: join(path, key), allowed: allowed.to_owned(), reload: Reload::Live });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Config, String> {
+        let text = format!("[[host]]\ndomain = 'example.org'\n{text}");
+        Config::parse(Path::new("/etc/s.toml"), &text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn domain_gets_the_files_of_its_profile() {
+        let config =
+            parse("[[profile]]\nname = 'all'\ncertificate = 'all.crt'\nkey = 'all.key'\narchive_days = 7");
+        let config = config.expect("no mistakes");
+        let host = |name| config.profile(name).expect("it exists").host("a.example");
+        assert_eq!(host("default").certificate, Path::new("/etc/certificates/a.example.crt"));
+        assert_eq!((host("all").key, host("all").archive_days), ("/etc/all.key".into(), 7));
+    }
+
+    #[test]
+    fn mistakes_of_profiles_are_named() {
+        for (text, expected) in [
+            ("rooms_domain = 'r.example'", "4:1: profile.0.rooms_domain: is no setting of a profile"),
+            ("name = 'A b'", "4:8: profile.0.name: is no name"),
+            ("[[profile]]", "profile.1: has the name default, which is there twice"),
+            ("keep = false\narchive = true", "5:11: profile.0.archive: is true, but messages are not stored"),
+        ] {
+            let told = parse(&format!("[[profile]]\n{text}")).expect_err(text);
+            assert!(told.contains(expected), "{told}");
+        }
+    }
+
+    /// The routes for uploads exist only if the server starts with them.
+    #[test]
+    fn first_uploads_need_a_restart() {
+        let old = parse("[host.upload]\nfile_bytes_max = 0\n").expect("no mistakes");
+        let new =
+            parse("[host.upload]\nfile_bytes_max = 0\n[[host]]\ndomain = 'a.example'").expect("no mistakes");
+        assert!(!old.has_uploads() && !old.reloaded(&new).has_uploads());
+        let waiting = Config::diff(&old, &new).needs_restart;
+        assert!(waiting.iter().any(|it| it.setting == "host.a.example.upload.file_bytes_max"), "{waiting:?}");
+    }
+}

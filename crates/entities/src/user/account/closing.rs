@@ -1,0 +1,122 @@
+//! The accounts of a domain that is closed, or is being removed.
+//!
+//! A closed account has no sessions, and refuses messages and requests from other hosts. It still sends what is in its
+//! outbox. Its erasure has three stages, and each waits until the outbox is empty:
+//!
+//! 1. Senders at other hosts get an error for each message that no client has received. Subscriptions end.
+//! 2. The account is removed, which tells its rooms and nodes.
+//! 3. What that mail has left is erased.
+
+use crate::domains::closed_error;
+use crate::erasure;
+use crate::mail::entry::Entry;
+use crate::stored::ROWS_MAX;
+use crate::user::User;
+use crate::user::collection::{ACCOUNT, ROSTER};
+use crate::user::contacts::Roster;
+use crate::user::iq;
+use crate::user::messages::Inbox;
+use crate::user::received::{Received, Step};
+use stentor_engine::{Effects, Key, LogId, LogRow, Now, Outcome, Query, Reply, Rows, Write};
+use stentor_xmpp::{
+    BareJid, Condition, IqType, Kind, MessageType, Stanza, StanzaError, StreamCondition, StreamError,
+};
+
+/// A record of [`ACCOUNT`] between the second and the third stage. It keeps the address in the store's list of
+/// accounts, where the removal of the domain finds it again after a crash.
+const LEAVING: &str = "leaving";
+
+impl User {
+    /// Ends the sessions of a closed account, also those that wait to be resumed.
+    pub(crate) fn end_closed(&mut self, now: Now, effects: &mut Effects) {
+        if self.is_closed && !self.resources.is_empty() {
+            let error = StreamError::new(StreamCondition::HostGone).with_text("the domain is closed");
+            self.end_all(now, None, &error, effects);
+        }
+    }
+
+    /// Refuses a message or a request to a closed account. What the same host had under way still arrives, since its
+    /// sender could not read an error.
+    pub(crate) fn refuse_closed(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+        let stanza = received.stanza;
+        let asks = || match stanza.kind() {
+            Kind::Message => !matches!(stanza.message_type(), MessageType::Error | MessageType::Headline),
+            Kind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
+            Kind::Presence => false,
+        };
+        if self.is_closed && asks() && !self.is_from_own_host(stanza) {
+            return Step::Done(Outcome::Refused(closed_error()));
+        }
+        Step::Continue
+    }
+
+    fn is_from_own_host(&self, stanza: &Stanza) -> bool {
+        stanza.from().is_some_and(|from| self.hosts.are_of_one_host(from.domain(), self.jid.domain()))
+    }
+
+    /// Handles a request of [`erasure`], and does the next stage.
+    pub(super) fn erase(&mut self, now: Now, mut request: Stanza, effects: &mut Effects) -> Reply {
+        if let Some(reply) = erasure::answer(&self.hosts, self.jid.domain(), &request, effects) {
+            return reply;
+        }
+        self.end_closed(now, effects);
+        self.end_subscriptions(now, effects);
+        let waiting: Vec<LogId> = self.inbox.undelivered().collect();
+        if self.account.is_some() && !waiting.is_empty() {
+            request.set_from(Some(self.jid.to_domain().to_jid()));
+            let next: iq::Next = Box::new(move |user, request, rows, effects| {
+                if let [Rows::Log(rows)] = &rows[..] {
+                    user.return_messages(request.now, &waiting, rows, effects);
+                }
+                Ok(iq::Reply::Itself)
+            });
+            self.read_for_server(&request, vec![Query::LogOpen { limit: ROWS_MAX }], next, effects);
+            return Reply::Exists;
+        }
+        if !self.mail.is_quiet() {
+            return Reply::Exists;
+        }
+        if self.remove(now, effects) == Reply::Done {
+            effects.put(ACCOUNT, LEAVING, "{\"v\":1}");
+            return Reply::Exists;
+        }
+        effects.write(Write::Erase);
+        (self.mail, self.inbox, self.settled) = (self.mail.anew(), Inbox::default(), Vec::new());
+        self.mail.keep_tail(effects);
+        Reply::Done
+    }
+
+    /// Tells the contacts by mail, so that the next owner of the domain inherits no subscription.
+    fn end_subscriptions(&mut self, now: Now, effects: &mut Effects) {
+        let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
+        for contact in contacts {
+            self.leave(now, &contact, effects);
+            effects.delete(ROSTER, contact.as_str());
+        }
+        self.roster = Roster::default();
+    }
+
+    /// Settles these waiting messages. The same write stores the errors for their senders.
+    fn return_messages(&mut self, now: Now, waiting: &[LogId], rows: &[LogRow], effects: &mut Effects) {
+        let open: Vec<LogId> =
+            self.inbox.undelivered().filter(|id| waiting.binary_search(id).is_ok()).collect();
+        let returned = rows.iter().filter(|row| open.binary_search(&row.id).is_ok());
+        let errors =
+            returned.filter_map(|row| self.error_for(&Entry::parse(&row.value).ok()?.stanza)).collect();
+        self.mail.post_all(now, errors, effects);
+        for id in open {
+            self.inbox.take(id);
+        }
+        self.settle_taken();
+        self.write_settled(now, effects);
+    }
+
+    fn error_for(&self, message: &Stanza) -> Option<(Key, Stanza)> {
+        if message.message_type() == MessageType::Headline || self.is_from_own_host(message) {
+            return None;
+        }
+        let text = "The recipient's domain was removed before the message was delivered.";
+        let error = message.error_reply(StanzaError::new(Condition::Gone).with_text(text))?;
+        Some((self.hosts.entity_of(error.to()?)?, error))
+    }
+}

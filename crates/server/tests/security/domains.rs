@@ -1,0 +1,443 @@
+//! Domains that are added, closed and removed while the server runs, and what tenants keep from each other.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+
+use rustix::process::Signal;
+use serde_json::{Map, Value, json};
+use socket2::{Domain, Socket, Type};
+
+use crate::client::{Client, TlsSetup};
+use crate::server::{Server, address, certificate, wait_for, write_certificate};
+use crate::told::figures;
+
+/// The files of the default profile are beside those of the hosts.
+const PROFILE: &str = "\n[[profile]]\ncertificate = '{domain}.crt'\nkey = '{domain}.key'\n";
+const ITEMS: &str = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
+
+/// A server with [`PROFILE`].
+fn start() -> Server {
+    let server = Server::start(&[]);
+    change_file(&server, |text| text + PROFILE);
+    runs(&server, "reload");
+    server
+}
+
+/// Stops the server. The usual check of its resources counts only the entities of two hosts.
+fn stop(mut server: Server) {
+    server.signal(Signal::TERM);
+    assert_eq!(server.ended(), Some(0));
+}
+
+fn change_file(server: &Server, change: impl FnOnce(String) -> String) {
+    let path = server.folder().join("stentor.toml");
+    fs::write(&path, change(fs::read_to_string(&path).unwrap())).unwrap();
+}
+
+/// Runs a command that must succeed. Returns its warnings.
+#[track_caller]
+fn runs(server: &Server, command: &str) -> String {
+    let output = server.command(&command.split(' ').collect::<Vec<_>>());
+    let told = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{command:.80}: {told}");
+    told
+}
+
+#[track_caller]
+fn fails(server: &Server, command: &str, expected: &str) {
+    let output = server.command(&command.split(' ').collect::<Vec<_>>());
+    let told = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && told.contains(expected), "{command}: {told}");
+}
+
+/// Adds a domain with a certificate of its own.
+fn add(server: &Server, domain: &str, options: &str) {
+    write_certificate(server.folder(), domain);
+    assert_eq!(runs(server, format!("domain add {domain} {options}").trim_end()), "");
+}
+
+/// The entry of a domain in the list, or null.
+fn entry(server: &Server, domain: &str) -> Value {
+    let list = server.told(&["domain", "list"]);
+    list.as_array().unwrap().iter().find(|entry| entry["domain"] == domain).cloned().unwrap_or_default()
+}
+
+/// Creates the account, and logs in.
+fn online(server: &Server, account: &str) -> Client {
+    server.account(account);
+    Client::online(server, address("domains"), &format!("{account}/a"))
+}
+
+fn says(client: &mut Client, to: &str, text: &str) {
+    client.send(&format!("<message to='{to}' type='chat' id='{text}'><body>{text}</body></message>"));
+}
+
+/// Sends a request, and returns what arrives up to the end of its answer.
+fn asks(client: &mut Client, kind: &str, to: &str, payload: &str) -> String {
+    client.send(&format!("<iq type='{kind}' to='{to}' id='ask'>{payload}</iq>"));
+    client.until("id='ask'") + &client.settle()
+}
+
+/// Tries to enter a room, and returns what arrives up to the end of the client's own presence, or of the error.
+fn enters(client: &mut Client, room: &str) -> String {
+    client.send(&format!(
+        "<presence to='{room}/me' id='in'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
+    ));
+    client.until("id='in'") + &client.until("</presence>")
+}
+
+fn creates_node(client: &mut Client, service: &str, node: &str) -> String {
+    asks(
+        client,
+        "set",
+        service,
+        &format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'><create node='{node}'/></pubsub>"),
+    )
+}
+
+/// The kinds of rows that a backup has for a domain and its services.
+fn rows_of(server: &Server, domain: &str) -> BTreeSet<String> {
+    runs(server, "backup backup");
+    let path = server.folder().join("backup");
+    let backup = fs::read_to_string(&path).unwrap();
+    fs::remove_file(path).unwrap();
+    let rows =
+        backup.lines().filter_map(|line| serde_json::from_str::<Map<String, Value>>(line).ok()).flatten();
+    let of_domain =
+        rows.filter(|(_, row)| row["owner"].as_str().is_some_and(|owner| owner.ends_with(domain)));
+    of_domain.map(|(kind, _)| kind).collect()
+}
+
+#[track_caller]
+fn is_unknown(server: &Server, domain: &str) {
+    let mut client = Client::clear(server, address("unknown domain"));
+    client.domain = domain.to_owned();
+    client.open();
+    assert!(client.rest().contains("<host-unknown"), "{domain}");
+}
+
+/// True if the client got this certificate in the handshake.
+fn is_shown(server: &Server, mut client: Client, file: &str) -> bool {
+    client.tls().conn.peer_certificates() == Some(&[certificate(server.folder(), file)])
+}
+
+#[test]
+fn added_domain_is_served_also_after_a_restart() {
+    let server = start();
+    // Her account is loaded before the domain exists.
+    let mut juliet = online(&server, "juliet@example.org");
+    is_unknown(&server, "a.example");
+    add(&server, "a.example", "");
+    let mut anna = online(&server, "anna@a.example");
+    says(&mut juliet, "anna@a.example", "welcome");
+    anna.until("<body>welcome</body>");
+    says(&mut anna, "juliet@example.org", "thanks");
+    juliet.until("<body>thanks</body>");
+    let services = asks(&mut anna, "get", "a.example", ITEMS);
+    assert!(services.contains("rooms.a.example") && services.contains("pubsub.a.example"), "{services}");
+    assert!(enters(&mut anna, "hall@rooms.a.example").contains("code='201'"));
+    assert!(is_shown(&server, anna, "a.example"));
+    let direct = Client::direct(&server, address("domains"), &TlsSetup::new("a.example")).unwrap();
+    assert!(is_shown(&server, direct, "a.example"));
+    drop(juliet);
+
+    let server = server.kill_and_restart();
+    let expected =
+        json!({ "domain": "a.example", "state": "open", "step": null, "profile": "default", "tenant": null });
+    assert_eq!(entry(&server, "a.example"), expected);
+    assert_eq!(entry(&server, "example.org")["tenant"], "operator");
+    online(&server, "anna@a.example").talk_to_itself("anna@a.example/a");
+
+    let backup = server.folder().join("backup");
+    runs(&server, &format!("backup {}", backup.display()));
+    let server = server.kill_and_restore(&backup);
+    online(&server, "anna@a.example").talk_to_itself("anna@a.example/a");
+    stop(server);
+}
+
+#[test]
+fn mistaken_commands_change_nothing() {
+    let server = start();
+    add(&server, "a.example", "");
+    let before = server.told(&["domain", "list"]);
+    for (command, expected) in [
+        ("domain add b.example a.example", "a.example is a domain of this server already"),
+        ("domain add b.example b.example", "b.example is a domain of this server already"),
+        ("domain add example.org", "example.org is a domain of this server already"),
+        ("domain add rooms.a.example", "rooms.a.example belongs to a.example"),
+        ("domain add upload.example.org", "upload.example.org belongs to example.org"),
+        ("domain add 127.0.0.1", "rooms.127.0.0.1 is no domain"),
+        ("domain add b@b.example", "a domain contains no @"),
+        ("domain add b.example --profile gold", "no [[profile]] with the name gold"),
+        ("domain add b.example --tenant A/B", "a tenant's name has"),
+        ("domain close example.org", "is a [[host]] of the configuration"),
+        ("domain remove example.org", "is a [[host]] of the configuration"),
+        ("domain remove b.example", "there is no domain b.example"),
+        ("domain open rooms.a.example", "there is no domain rooms.a.example"),
+    ] {
+        fails(&server, command, expected);
+    }
+    assert_eq!(server.told(&["domain", "list"]), before);
+    let warning = runs(&server, "domain add b.example");
+    assert!(
+        warning.contains("certificate of b.example") && warning.contains("b.example.crt cannot be read"),
+        "{warning}"
+    );
+    stop(server);
+}
+
+#[test]
+fn closed_domain_refuses_and_keeps_its_data() {
+    let server = start();
+    add(&server, "a.example", "");
+    server.account("away@a.example");
+    runs(&server, "room create hall@rooms.a.example --owner away@a.example");
+    let (mut anna, mut juliet) = (online(&server, "anna@a.example"), online(&server, "juliet@example.org"));
+    enters(&mut juliet, "hall@rooms.a.example");
+    // The account answers this after it has stored the message.
+    says(&mut juliet, "away@a.example", "before");
+    wait_for("it waits", || server.told(&["user", "show", "away@a.example"])["offline_messages"] == 1);
+
+    runs(&server, "domain close a.example");
+    assert!(anna.rest().contains("<host-gone"));
+    juliet.until("code='332'");
+    is_unknown(&server, "a.example");
+    says(&mut juliet, "away@a.example", "meanwhile");
+    assert!(juliet.until("This domain is closed.").contains("id='meanwhile'"));
+    assert!(enters(&mut juliet, "hall@rooms.a.example").contains("<recipient-unavailable"));
+    fails(&server, "user add new@a.example --password secret-word", "a.example is not open");
+    drop(juliet);
+
+    let server = server.kill_and_restart();
+    is_unknown(&server, "a.example");
+    runs(&server, "domain open a.example");
+    let mut away = Client::bound(&server, address("domains"), "away@a.example/a");
+    away.send("<presence/>");
+    let waited = away.until("<body>before</body>") + &away.settle();
+    assert!(!waited.contains("meanwhile"), "{waited}");
+    assert!(enters(&mut away, "hall@rooms.a.example").contains("affiliation='owner'"));
+    drop(away);
+    stop(server);
+}
+
+#[test]
+fn removal_erases_all_and_returns_waiting_messages() {
+    let server = start();
+    add(&server, "a.example", "");
+    add(&server, "b.example", "");
+    let (mut anna, mut bert) = (online(&server, "anna@a.example"), online(&server, "bert@b.example"));
+    server.account("away@a.example");
+    runs(&server, "user befriend anna@a.example bert@b.example");
+    runs(&server, "room create hall@rooms.a.example --owner anna@a.example");
+    enters(&mut anna, "hall@rooms.a.example");
+    anna.send("<message to='hall@rooms.a.example' type='groupchat'><body>said</body></message>");
+    anna.until("<body>said</body>");
+    // More than one page of the removal.
+    for number in 0..140 {
+        assert!(
+            creates_node(&mut anna, "pubsub.a.example", &format!("Node {number}")).contains("type='result'")
+        );
+    }
+    says(&mut bert, "away@a.example", "unread");
+    wait_for("it waits", || server.told(&["user", "show", "away@a.example"])["offline_messages"] == 1);
+    drop(bert);
+    wait_for("he is away", || server.sessions() == 1);
+
+    runs(&server, "domain remove a.example --wait");
+    assert!(anna.rest().contains("<host-gone"));
+    assert_eq!(entry(&server, "a.example"), Value::Null);
+    let mut bert = Client::bound(&server, address("domains"), "bert@b.example/other");
+    bert.send("<presence/>");
+    let error = bert.until("was removed before the message was delivered");
+    assert!(error.contains("id='unread'") && error.contains("<gone"), "{error}");
+    let roster = asks(&mut bert, "get", "bert@b.example", "<query xmlns='jabber:iq:roster'/>");
+    assert!(roster.contains("subscription='none'"), "{roster}");
+
+    // The nodes that ended with their owner drop their delivered reports a moment later.
+    wait_for("only the ends of logs are left", || {
+        rows_of(&server, "a.example") == ["tail".to_owned()].into()
+    });
+
+    add(&server, "a.example", "");
+    assert_eq!(server.told(&["user", "list", "--host", "a.example"]), json!([]));
+    let mut next = online(&server, "anna@a.example");
+    assert!(!asks(&mut next, "get", "pubsub.a.example", ITEMS).contains("<item "));
+    assert!(creates_node(&mut next, "pubsub.a.example", "Node 1").contains("type='result'"));
+    assert!(enters(&mut next, "hall@rooms.a.example").contains("code='201'"));
+    says(&mut next, "bert@b.example", "new");
+    bert.until("<body>new</body>");
+    drop((next, bert));
+    stop(server);
+}
+
+#[test]
+fn removal_waits_for_outboxes_and_survives_a_crash() {
+    // The socket is bound, so no other program listens there. It does not listen either.
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).unwrap();
+    let closed = socket.local_addr().unwrap().as_socket().unwrap();
+    let federated =
+        format!("enabled = true\nlisten = []\nlisten_tls = []\nservers = {{ 'far.example' = '{closed}' }}");
+    let server = start();
+    change_file(&server, |text| text.replace("enabled = false", &federated));
+    let server = server.kill_and_restart();
+    add(&server, "a.example", "");
+    server.account("away@a.example");
+    let mut anna = online(&server, "anna@a.example");
+    anna.enable();
+    says(&mut anna, "romeo@far.example", "acknowledged");
+    anna.send("<r xmlns='urn:xmpp:sm:3'/>");
+    anna.until("h='1'");
+
+    runs(&server, "domain remove a.example");
+    let accounts = |server: &Server| server.told(&["user", "list", "--host", "a.example"]);
+    wait_for("the other account is erased", || accounts(&server).as_array().unwrap().len() == 1);
+    drop(anna);
+    let server = server.kill_and_restart();
+    assert_eq!(accounts(&server)[0]["jid"], "anna@a.example");
+    assert_eq!(entry(&server, "a.example")["step"], "accounts");
+    wait_for("it is sent again", || server.told(&["s2s", "show", "far.example"])["links"][0]["waiting"] == 1);
+    fails(&server, "domain add a.example", "a.example is still being removed");
+    fails(&server, "domain open a.example", "a.example is being removed");
+
+    // Now the message is refused, and nothing holds the removal up.
+    change_file(&server, |text| text.replace(&federated, "enabled = false"));
+    let server = server.kill_and_restart();
+    wait_for("it is removed", || entry(&server, "a.example").is_null());
+    assert_eq!(server.told(&["user", "list"]), json!([]));
+    stop(server);
+}
+
+#[test]
+fn tenants_keep_their_directories() {
+    let server = start();
+    add(&server, "a.example", "--tenant acme");
+    add(&server, "b.example", "--tenant acme");
+    add(&server, "c.example", "");
+    add(&server, "d.example", "");
+    let search = "<search xmlns='urn:xmpp:channel-search:0:search'><x xmlns='jabber:x:data' type='submit'>\
+                  <field var='FORM_TYPE'><value>urn:xmpp:channel-search:0:search-params</value></field>\
+                  <field var='all'><value>1</value></field></x></search>";
+    for (own, other, is_shared) in [
+        ("a.example", "a.example", true),
+        ("b.example", "a.example", true),
+        ("c.example", "a.example", false),
+        ("c.example", "d.example", false),
+        ("example.org", "a.example", false),
+        ("c.example", "example.org", false),
+        // As before there were tenants.
+        ("example.net", "example.org", true),
+    ] {
+        let mut client = online(&server, &format!("user@{own}"));
+        let (rooms, nodes) = (format!("rooms.{other}"), format!("pubsub.{other}"));
+        let answers = [
+            asks(&mut client, "get", &rooms, ITEMS),
+            asks(&mut client, "get", &rooms, search),
+            asks(&mut client, "get", &nodes, ITEMS),
+            creates_node(&mut client, &nodes, own),
+            enters(&mut client, &format!("{own}@{rooms}")),
+        ];
+        for answer in answers {
+            assert_eq!(!answer.contains("type='error'"), is_shared, "{own} at {other}: {answer}");
+        }
+    }
+    stop(server);
+}
+
+#[test]
+fn reload_adds_and_drops_hosts() {
+    const HOST: &str =
+        "[[host]]\ndomain = 'h.example'\ncertificate = 'h.example.crt'\nkey = 'h.example.key'\n";
+    let server = start();
+    let reload = || server.told(&["reload"])["changes"].clone();
+    let changed = |old, new| json!({ "applied": [{ "setting": "host.h.example", "old": old, "new": new }], "needs_restart": [] });
+    write_certificate(server.folder(), "h.example");
+    change_file(&server, |text| text + HOST);
+    assert_eq!(reload(), changed("not served", "served"));
+    let (mut hans, mut juliet) = (online(&server, "hans@h.example"), online(&server, "juliet@example.org"));
+    says(&mut hans, "juliet@example.org", "here");
+    juliet.until("<body>here</body>");
+
+    change_file(&server, |text| text.replace(HOST, ""));
+    assert_eq!(reload(), changed("served", "not served"));
+    assert!(hans.rest().contains("<host-gone"));
+    is_unknown(&server, "h.example");
+    says(&mut juliet, "hans@h.example", "gone");
+    juliet.until("<remote-server-not-found");
+
+    // The data has stayed, and becomes that of a stored domain.
+    change_file(&server, |text| {
+        text + "[[profile]]\nname = 'gold'\ncertificate = 'example.net.crt'\nkey = 'example.net.key'\n"
+    });
+    runs(&server, "reload");
+    runs(&server, "domain add h.example --profile gold");
+    assert!(is_shown(
+        &server,
+        Client::online(&server, address("domains"), "hans@h.example/a"),
+        "example.net"
+    ));
+    change_file(&server, |text| text.replace("'example.net.", "'h.example.") + "registration = 'open'\n");
+    runs(&server, "reload");
+    let (mut stranger, _) = Client::starttls(&server, address("domains"), "h.example");
+    stranger.send("<iq type='get' id='form'><query xmlns='jabber:iq:register'/></iq>");
+    stranger.until("<username");
+    assert!(is_shown(&server, stranger, "h.example"));
+
+    change_file(&server, |text| text.replace("'gold'", "'silver'"));
+    fails(&server, "reload", "stored domains (1) have the profile gold");
+    change_file(&server, |text| text.replace("'silver'", "'gold'") + HOST);
+    fails(&server, "reload", "h.example, which belongs to the stored domain h.example");
+    drop(juliet);
+    stop(server);
+}
+
+/// What the server does for an account at a stored domain: entities that it loads and write sets that it stores, for
+/// a login, and then for a reload. Also the length of an error that names an unknown domain.
+fn costs(server: &Server, account: &str) -> [f64; 5] {
+    let count = || {
+        let figures = figures(server.http.unwrap());
+        [figures["stentor_entities"], figures["stentor_store_write_sets_total{outcome=\"committed\"}"]]
+    };
+    let start = count();
+    let client = Client::online(server, address("domains"), &format!("{account}/a"));
+    let login = count();
+    runs(server, "reload");
+    let reload = count();
+    drop(client);
+    let error = server.command(&["user", "show", "nobody@nowhere.example"]).stderr.len()
+        + server.command(&["user", "list", "--host", "nowhere.example"]).stderr.len();
+    [login[0] - start[0], login[1] - start[1], reload[0] - login[0], reload[1] - login[1], error as f64]
+}
+
+#[test]
+fn ten_thousand_domains_cost_a_login_nothing() {
+    let server = start();
+    write_certificate(server.folder(), "*.many.example");
+    let wildcard =
+        "[[profile]]\nname = 'many'\ncertificate = '*.many.example.crt'\nkey = '*.many.example.key'\n";
+    change_file(&server, |text| text + wildcard);
+    runs(&server, "reload");
+    runs(&server, "domain add d0.many.example --profile many");
+    server.account("one@d0.many.example");
+    let server = server.kill_and_restart();
+    let with_one = costs(&server, "one@d0.many.example");
+
+    let domains: Vec<_> = (1..10_000).map(|number| format!("d{number}.many.example")).collect();
+    assert_eq!(runs(&server, &format!("domain add {} --profile many", domains.join(" "))), "");
+    server.account("two@d9999.many.example");
+    let server = server.kill_and_restart();
+    assert_eq!(costs(&server, "two@d9999.many.example"), with_one);
+    println!("entities and write sets of a login and of a reload, and bytes of errors: {with_one:?}");
+    assert_eq!(server.told(&["domain", "list"]).as_array().unwrap().len(), 10_002);
+    assert_eq!(server.told(&["status"])["stored_domains"], 10_000);
+
+    // All these domains share one certificate in memory.
+    Client::starttls(&server, address("domains"), "d1.many.example");
+    let shared = certificate(server.folder(), "*.many.example");
+    write_certificate(server.folder(), "*.many.example");
+    let (mut client, _) = Client::starttls(&server, address("domains"), "d2.many.example");
+    assert_eq!(client.tls().conn.peer_certificates(), Some(&[shared][..]));
+    drop(client);
+    stop(server);
+}
