@@ -4,6 +4,7 @@ mod browser;
 mod chaos;
 mod cluster_script;
 mod commands;
+mod domains;
 mod encryption;
 mod failover;
 mod faults;

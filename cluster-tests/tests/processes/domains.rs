@@ -1,0 +1,137 @@
+//! Domains are added, closed and removed while a cluster runs, and a reload adds a host.
+
+use serde_json::{Value, json};
+use std::fs;
+use stentor_cluster_tests::client::Client;
+use stentor_cluster_tests::server::{self, Cluster, Tls};
+
+type Result<T = ()> = std::result::Result<T, String>;
+
+const MEMBERS: [&str; 3] = ["a", "b", "c"];
+const PASSWORD: &str = "pencil-8f3a1c";
+const PROFILE: &str = "[[profile]]\ncertificate = '../made/certificates/{domain}.crt'\n\
+                       key = '../made/certificates/{domain}.key'\n";
+const HOST: &str = "[[host]]\ndomain = 'h.example'\ncertificate = '../made/certificates/h.example.crt'\n\
+                    key = '../made/certificates/h.example.key'\n";
+/// Accounts of each domain. So most pairs are at different members.
+const ACCOUNTS: usize = 4;
+
+#[test]
+fn domains_change_while_members_run() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    cluster.run(&["init", "s.example", "t.example", "h.example", "--folder", "made"])?;
+    MEMBERS.iter().try_for_each(|name| cluster.launch(name, PROFILE))?;
+    cluster.settled(&MEMBERS)?;
+    cluster.ask("a", &["domain", "add", "s.example"])?;
+    add_accounts(&cluster, "b", "s.example")?;
+    addition_waits_for_a_silent_member(&mut cluster)?;
+    reload_adds_a_host(&mut cluster)?;
+    removal_survives_its_member(&mut cluster)
+}
+
+fn add_accounts(cluster: &Cluster, member: &str, domain: &str) -> Result {
+    (0..ACCOUNTS).try_for_each(|number| {
+        cluster
+            .ask(member, &["user", "add", &format!("u{number}@{domain}"), "--password", PASSWORD])
+            .map(drop)
+    })
+}
+
+fn log_in(cluster: &Cluster, member: &str, number: usize, domain: &str) -> Result<Client> {
+    let authority = cluster.folder().join(format!("made/certificates/{domain}.crt"));
+    let address = cluster.address_of(member, Tls::Direct);
+    Client::log_in_at(domain, address, &authority, (&format!("u{number}"), PASSWORD), "x")
+}
+
+/// Each account of the domain writes to one of `s.example`, and gets an answer. The clients are at all members.
+fn chat(cluster: &Cluster, domain: &str) -> Result {
+    for (number, member) in (0..ACCOUNTS).zip(MEMBERS.iter().cycle()) {
+        let mut clients =
+            [log_in(cluster, member, number, domain)?, log_in(cluster, "a", number, "s.example")?];
+        for to in ["s.example", domain] {
+            clients[0].send(&format!(
+                "<message to='u{number}@{to}/x' type='chat'><body>{domain}</body></message>"
+            ))?;
+            let got = clients[1].receive()?;
+            assert_eq!(got.child("body").map(|body| &*body.text), Some(domain), "{got:?}");
+            clients.reverse();
+        }
+        clients.into_iter().try_for_each(Client::leave)?;
+    }
+    Ok(())
+}
+
+fn state(cluster: &Cluster, member: &str, domain: &str) -> Result<Value> {
+    let list = cluster.ask(member, &["domain", "list"])?;
+    let entry = list.as_array().into_iter().flatten().find(|entry| entry["domain"] == domain);
+    Ok(entry.map_or(Value::Null, |entry| entry["state"].clone()))
+}
+
+/// A member that does not know the domain could take it for a remote one. So the domain opens only when the others
+/// have removed that member.
+fn addition_waits_for_a_silent_member(cluster: &mut Cluster) -> Result {
+    cluster.signal("c", "STOP")?;
+    // On a slow machine the command may give up first. Then a member finishes the change.
+    if let Err(told) = cluster.ask("a", &["domain", "add", "t.example"]) {
+        assert!(told.contains("timed-out"), "{told}");
+        cluster.until("it is open", |cluster| match state(cluster, "a", "t.example")? {
+            Value::Null => cluster.ask("a", &["domain", "add", "t.example"]).map(|_| true),
+            state => Ok(state == "open"),
+        })?;
+    }
+    let status = cluster.ask("a", &["cluster", "status"])?;
+    assert_eq!(status.get("members").and_then(Value::as_array).map(Vec::len), Some(2));
+    cluster.kill("c");
+    cluster.launch("c", PROFILE)?;
+    cluster.settled(&MEMBERS)?;
+    add_accounts(cluster, "c", "t.example")?;
+    chat(cluster, "t.example")
+}
+
+fn reload_adds_a_host(cluster: &mut Cluster) -> Result {
+    let reload = |cluster: &Cluster, name: &str| {
+        let file = cluster.keys_of(name).with_file_name("stentor.toml");
+        fs::read_to_string(&file)
+            .and_then(|text| fs::write(&file, text + HOST))
+            .map_err(|e| e.to_string())?;
+        cluster.ask(name, &["reload"]).map(|told| told.get("warnings").unwrap_or(&Value::Null).to_string())
+    };
+    assert!(reload(cluster, "a")?.contains("reload"));
+    assert!(reload(cluster, "b")?.contains("reload c with the same"));
+    assert_eq!(state(cluster, "a", "h.example")?, "adding");
+    assert!(
+        cluster.ask("a", &["domain", "add", "x.example"]).is_err_and(|told| told.contains("different hosts"))
+    );
+    assert!(!reload(cluster, "c")?.contains("take effect"));
+    cluster.until("it is open", |cluster| Ok(state(cluster, "a", "h.example")? == "open"))?;
+    add_accounts(cluster, "a", "h.example")?;
+
+    // The members have joined with the old hosts. Now only a member with the new ones is accepted.
+    cluster.signal("b", "TERM")?;
+    cluster.ended("b")?;
+    cluster.launch("b", PROFILE)?;
+    assert!(!cluster.ended("b")?.success());
+    assert!(cluster.whole_log_of("b").contains("the others have a host that this member does not have"));
+    cluster.launch("b", &format!("{PROFILE}{HOST}"))?;
+    cluster.settled(&MEMBERS)?;
+    chat(cluster, "h.example")
+}
+
+fn removal_survives_its_member(cluster: &mut Cluster) -> Result {
+    let mut clients: Vec<_> =
+        (0..ACCOUNTS).map(|number| log_in(cluster, "b", number, "t.example")).collect::<Result<_>>()?;
+    cluster.ask("c", &["domain", "close", "t.example"])?;
+    for client in &mut clients {
+        assert!(client.receive()?.child("host-gone").is_some());
+    }
+    assert!(MEMBERS.iter().all(|member| log_in(cluster, member, 0, "t.example").is_err()));
+    cluster.ask("c", &["domain", "remove", "t.example"])?;
+    cluster.kill("c");
+    for member in ["a", "b"] {
+        cluster.until("it is removed", |cluster| Ok(state(cluster, member, "t.example")?.is_null()))?;
+    }
+    cluster.ask("b", &["domain", "add", "t.example"])?;
+    assert_eq!(cluster.ask("a", &["user", "list", "--host", "t.example"])?, json!([]));
+    Ok(())
+}
