@@ -10,6 +10,7 @@ mod archived;
 mod by_host;
 mod component;
 mod directory;
+mod domains;
 mod host;
 mod incoming;
 mod internal;
@@ -32,7 +33,11 @@ pub use address_book::Responsible;
 pub use archived::{Archived, log_from};
 pub use by_host::{ByHost, OfHost};
 pub use component::{Access, Component, Delegation, Delegations, Rights, Watched};
-pub use host::{Archive, Federation, Host, Hosts, NodeLimits, RoomCreators, UserLimits};
+pub use domains::{
+    Archive, DomainRecord, Domains, Host, OPERATOR, Profile, RemovalStep, Role, RoomCreators, Served, State,
+    UploadLimits, catalog, erasure,
+};
+pub use host::{Federation, Hosts, NodeLimits, UserLimits, Web};
 pub use incoming::{Dispatch, Incoming};
 pub use kinds::Resident;
 pub use pubsub::node::ServiceNode;
@@ -41,5 +46,5 @@ pub use remote::RemoteDomain;
 pub use room::{OWN_FIELDS as OWN_ROOM_FIELDS, Room, collection as room_collection};
 pub use room_service::RoomService;
 pub use stanza::xep_0004_forms;
-pub use user::{Arrival, CallServer, CallServers, Inviting, Uploads, User, invitation_uri};
+pub use user::{Arrival, CallServer, CallServers, Uploads, User, invitation_uri};
 pub use xep_0115_caps::server_caps;

@@ -1,12 +1,13 @@
 //! TLS with a certificate for each virtual host. The host is found by SNI (RFC 6066 3), and certificates are replaced
 //! without a restart.
 
+use crate::keyring::{CertificateSource, Keyring, Resolver, domain_in};
 use arc_swap::ArcSwap;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{
     DigitallySignedStruct, DistinguishedName, ProtocolVersion, RootCertStore, ServerConfig, SignatureScheme,
@@ -32,14 +33,6 @@ pub struct HostCertificate {
     /// The revocation lists of these authorities (RFC 5280 5). Without a list, an authority has revoked no
     /// certificate. With an outdated list, none of its certificates is accepted.
     pub client_crls: Vec<CertificateRevocationListDer<'static>>,
-}
-
-impl HostCertificate {
-    /// The same certificate for another domain, whose users have no certificates.
-    pub fn of(&self, domain: String) -> Self {
-        let (chain, key) = (self.chain.clone(), self.key.clone_key());
-        Self { domain, chain, key, client_authorities: RootCertStore::empty(), client_crls: Vec::new() }
-    }
 }
 
 /// The oldest version of TLS that is accepted.
@@ -71,15 +64,38 @@ pub struct Certificates {
 }
 
 struct Configs {
+    keyring: Arc<Keyring>,
     hosts: HashMap<String, Host>,
-    /// The domains by their ASCII names, which clients send (RFC 6066 3).
-    domains: HashMap<String, String>,
     /// For clients that send no name or an unknown one.
     first: Host,
     /// For TLS from the first byte, where the client names its host in the handshake.
     direct: Arc<ServerConfig>,
     /// For browsers, which are not asked for a certificate.
     web: Arc<ServerConfig>,
+    /// For STARTTLS with a host that was not given. Each connection gets a copy with the certificate of its host.
+    further: Arc<ServerConfig>,
+}
+
+impl Configs {
+    /// A host that has a certificate. One that was not given has no authorities for its clients.
+    fn host(&self, domain: &str) -> Option<Host> {
+        if let Some(host) = self.hosts.get(domain) {
+            return Some(host.clone());
+        }
+        let key = self.keyring.of_host(domain)?;
+        let mut starttls = ServerConfig::clone(&self.further);
+        starttls.cert_resolver = resolver(&self.keyring, &key);
+        let end_point = key.cert.first().and_then(|leaf| tls_server_end_point(leaf));
+        Some(Host { domain: domain.to_owned(), key, starttls: Arc::new(starttls), end_point, clients: None })
+    }
+}
+
+fn resolver(keyring: &Arc<Keyring>, fallback: &Arc<CertifiedKey>) -> Arc<Resolver> {
+    Arc::new(Resolver {
+        keyring: Arc::clone(keyring),
+        find: Keyring::of_host,
+        fallback: Arc::clone(fallback),
+    })
 }
 
 #[derive(Clone)]
@@ -103,8 +119,12 @@ impl Certificates {
     ///
     /// # Errors
     /// See [`TlsError`].
-    pub fn new(hosts: Vec<HostCertificate>, oldest: OldestTls) -> Result<Self, TlsError> {
-        Ok(Self { current: ArcSwap::from_pointee(configs(hosts, oldest)?) })
+    pub fn new(
+        hosts: Vec<HostCertificate>,
+        source: Box<dyn CertificateSource>,
+        oldest: OldestTls,
+    ) -> Result<Self, TlsError> {
+        Ok(Self { current: ArcSwap::from_pointee(configs(hosts, source, oldest)?) })
     }
 
     /// Replaces the certificates for later connections. Open connections keep theirs.
@@ -112,7 +132,7 @@ impl Certificates {
         self.current.store(others.current.into_inner());
     }
 
-    /// Each host's domain and certificate.
+    /// The domain and the certificate of each host that was given.
     pub fn shown(&self) -> Vec<(String, CertificateDer<'static>)> {
         let configs = self.current.load();
         let hosts = configs.hosts.values();
@@ -122,7 +142,7 @@ impl Certificates {
     /// For STARTTLS on a stream to this host.
     pub(crate) fn starttls(&self, host: &str) -> Handshake {
         let configs = self.current.load_full();
-        let host = configs.hosts.get(host).unwrap_or(&configs.first).clone();
+        let host = configs.host(host).unwrap_or_else(|| configs.first.clone());
         Handshake { configs, host: Some(host) }
     }
 
@@ -130,9 +150,12 @@ impl Certificates {
     pub(crate) fn direct(&self) -> Handshake {
         Handshake { configs: self.current.load_full(), host: None }
     }
-}
 
-impl Certificates {
+    /// For other servers.
+    pub(crate) fn keyring(&self) -> Arc<Keyring> {
+        Arc::clone(&self.current.load().keyring)
+    }
+
     /// For HTTP.
     pub(crate) fn web(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.load().web)
@@ -146,10 +169,9 @@ impl Handshake {
 
     /// The results of the handshake that the stream needs.
     pub(crate) fn info(&self, connection: &rustls::ServerConnection) -> TlsInfo {
-        let name = connection.server_name().map(str::to_ascii_lowercase);
-        let sni = name.map(|name| self.configs.domains.get(&name).cloned().unwrap_or(name));
-        let named = sni.as_deref().and_then(|domain| self.configs.hosts.get(domain));
-        let host = named.or(self.host.as_ref()).unwrap_or(&self.configs.first);
+        let sni = connection.server_name().map(domain_in);
+        let named = sni.as_deref().and_then(|domain| self.configs.host(domain));
+        let host = named.as_ref().or(self.host.as_ref()).unwrap_or(&self.configs.first);
         let client = connection.peer_certificates().and_then(|chain| self.client(chain));
         TlsInfo { bindings: bindings(connection, host), client, sni }
     }
@@ -184,56 +206,37 @@ impl fmt::Debug for Certificates {
     }
 }
 
-/// Finds a certificate by the host's ASCII name in the SNI.
-#[derive(Debug)]
-pub(crate) struct Resolver {
-    keys: Arc<HashMap<String, Arc<CertifiedKey>>>,
-    fallback: Arc<CertifiedKey>,
-}
-
-impl Resolver {
-    /// `keys` has the certificates by domain. `fallback` is for peers that name none of these.
-    pub(crate) fn new(keys: Arc<HashMap<String, Arc<CertifiedKey>>>, fallback: Arc<CertifiedKey>) -> Self {
-        Self { keys, fallback }
-    }
-}
-
-impl ResolvesServerCert for Resolver {
-    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let named = hello.server_name().and_then(|name| self.keys.get(&name.to_ascii_lowercase()));
-        Some(Arc::clone(named.unwrap_or(&self.fallback)))
-    }
-}
-
-fn configs(hosts: Vec<HostCertificate>, oldest: OldestTls) -> Result<Configs, TlsError> {
+fn configs(
+    hosts: Vec<HostCertificate>,
+    source: Box<dyn CertificateSource>,
+    oldest: OldestTls,
+) -> Result<Configs, TlsError> {
     let provider = Arc::new(ring::default_provider());
-    let (mut keys, mut domains) = (HashMap::new(), HashMap::new());
     let mut all_authorities = RootCertStore::empty();
     let mut given = Vec::new();
     for HostCertificate { domain, chain, key, client_authorities, client_crls } in hosts {
         let key = CertifiedKey::from_der(chain, key, &provider);
         let key = Arc::new(key.map_err(|error| TlsError::Certificate(domain.clone(), error))?);
-        // A domain without an ASCII name, such as an IP address, is never requested by a client.
-        let name = idna::domain_to_ascii(&domain).unwrap_or_else(|_| domain.clone());
-        keys.insert(name.clone(), Arc::clone(&key));
-        domains.insert(name, domain.clone());
         all_authorities.roots.extend(client_authorities.roots.iter().cloned());
         given.push((domain, key, client_authorities, client_crls));
     }
-    let keys = Arc::new(keys);
+    let first = given.first().map(|(_, key, ..)| Arc::clone(key)).ok_or(TlsError::None)?;
+    let keys = given.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
+    let keyring = Arc::new(Keyring { given: keys.collect(), first, source });
     let mut hosts = Vec::new();
     for (domain, key, authorities, crls) in given {
         let clients = verifier(authorities, crls, &provider)?;
-        let starttls = config(&keys, &key, clients.clone(), &[], oldest, &provider)?;
+        let starttls = config(&keyring, &key, clients.clone(), &[], oldest, &provider)?;
         let end_point = key.cert.first().and_then(|leaf| tls_server_end_point(leaf));
         hosts.push(Host { domain, key, starttls, end_point, clients });
     }
     let first = hosts.first().cloned().ok_or(TlsError::None)?;
     let clients = verifier(all_authorities, Vec::new(), &provider)?;
-    let direct = config(&keys, &first.key, clients, &[b"xmpp-client"], oldest, &provider)?;
-    let web = config(&keys, &first.key, None, &[b"http/1.1"], oldest, &provider)?;
+    let direct = config(&keyring, &first.key, clients, &[b"xmpp-client"], oldest, &provider)?;
+    let web = config(&keyring, &first.key, None, &[b"http/1.1"], oldest, &provider)?;
     let hosts = hosts.into_iter().map(|host| (host.domain.clone(), host)).collect();
-    Ok(Configs { hosts, domains, first, direct, web })
+    let further = config(&keyring, &first.key, None, &[], oldest, &provider)?;
+    Ok(Configs { keyring, hosts, first, direct, web, further })
 }
 
 /// Checks certificates of clients. `None` without authorities.
@@ -262,7 +265,7 @@ pub(crate) fn versions(oldest: OldestTls) -> &'static [&'static rustls::Supporte
 }
 
 fn config(
-    keys: &Arc<HashMap<String, Arc<CertifiedKey>>>,
+    keyring: &Arc<Keyring>,
     fallback: &Arc<CertifiedKey>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
     alpn: &[&[u8]],
@@ -276,8 +279,7 @@ fn config(
         None => builder.with_no_client_auth(),
         Some(clients) => builder.with_client_cert_verifier(Arc::new(Asking(clients))),
     };
-    let resolver = Resolver::new(Arc::clone(keys), Arc::clone(fallback));
-    let mut config = builder.with_cert_resolver(Arc::new(resolver));
+    let mut config = builder.with_cert_resolver(resolver(keyring, fallback));
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
     // RFC 9266 4.2, RFC 7627: without it, an attacker between two connections can make them share their secrets.
     config.require_ems = true;

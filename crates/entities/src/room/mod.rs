@@ -17,6 +17,7 @@ mod administration;
 mod affiliations;
 mod catch_up;
 mod changes;
+mod closing;
 mod config;
 mod crowd;
 mod directory;
@@ -292,6 +293,7 @@ impl Entity for Room {
             }
             _ => {}
         }
+        self.empty_if_closed(now, effects);
         self.settle_crowd(effects);
         let changed = self.occupants.take_changed();
         self.note_unconfirmed(now, &changed, effects);
@@ -363,6 +365,9 @@ impl Room {
     }
 
     fn relayed(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+        if self.hosts.turn_away(self.jid.domain(), &stanza, effects) {
+            return;
+        }
         if !stanza.is_error() {
             self.hear(stanza.from(), effects);
         }

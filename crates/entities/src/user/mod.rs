@@ -29,7 +29,7 @@ mod timer;
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
-use crate::{Host, Hosts};
+use crate::{Hosts, Profile};
 use account::{Account, Disabled, PasswordChange};
 use components::Components;
 use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
@@ -49,7 +49,8 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
-pub use account::{CREDENTIALS, DISABLED, GUEST, Inviting, invitation_uri};
+pub(crate) use account::REMOVED;
+pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_uri};
 pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
@@ -86,7 +87,10 @@ pub struct User {
     epoch: Epoch,
     jid: BareJid,
     hosts: Arc<Hosts>,
-    host: Option<Arc<Host>>,
+    /// The settings of its host. `None` if its domain is not served.
+    host: Option<Arc<Profile>>,
+    /// True if its host is closed, or is not served.
+    is_closed: bool,
     /// `None` if the account does not exist. Then everything is refused.
     account: Option<Account>,
     /// An operator has disabled the account.
@@ -148,6 +152,7 @@ impl Entity for User {
         let host = hosts.get(jid.domain()).cloned();
         let mail = Mail::new(key.clone(), hosts.planted);
         let user = Self {
+            is_closed: hosts.is_closed(jid.domain()),
             key,
             epoch,
             jid,
@@ -206,6 +211,7 @@ impl Entity for User {
             self.take_back_lost(now, effects);
             self.take(now, event, effects);
         }
+        self.end_closed(now, effects);
         self.answer_rooms(effects);
         self.tell_nodes(now, effects);
         self.bounce_refused(now, effects);
@@ -221,6 +227,7 @@ impl Entity for User {
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
         self.host = hosts.get(self.jid.domain()).cloned();
+        self.is_closed = hosts.is_closed(self.jid.domain());
         self.hosts = Arc::clone(hosts);
     }
 

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use stentor_config::{Config, Diff};
+use stentor_config::{Config, Diff, settings_digest};
 use stentor_entities::Hosts;
+use stentor_net::Services;
 use stentor_net::federation::Federation;
-use stentor_net::{Certificates, Services};
 use stentor_runtime::Derive;
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_store::Store;
@@ -20,6 +20,7 @@ use crate::control::{
     ControlError, ControlErrorKind, ControlFuture, ControlHandler, ControlRequest, ControlResponse,
     ReloadReport, ServerStatus,
 };
+use crate::domains::check_configuration;
 use crate::process::{self, LogControl, State};
 use crate::wiring;
 
@@ -81,8 +82,12 @@ impl Server {
     pub(crate) async fn reload(&self) -> Result<ReloadReport, ControlError> {
         process::notify(State::Reloading);
         let reloaded = match self.read_again() {
-            Ok((report, hosts, derive)) => {
-                self.connections.services.administration.reconfigure(hosts, derive).await;
+            Ok((mut report, hosts, derive)) => {
+                let digest = settings_digest(&self.config());
+                if let Some(warning) = self.operator.keeper.reload(hosts, derive, digest).await {
+                    tracing::warn!(warning, "the reload waits for other members");
+                    report.warnings.push(warning);
+                }
                 Ok(report)
             }
             Err(error) => {
@@ -105,13 +110,15 @@ impl Server {
         let mut config = self.config.lock().unwrap_or_else(PoisonError::into_inner);
         let changes = Config::diff(&config, &loaded.config);
         let next = config.reloaded(&loaded.config);
-        let certificates = wiring::certificates(&next).map_err(|error| refused(error.to_string()))?;
-        let certificates = Certificates::new(certificates, wiring::oldest_tls(&next));
+        let table = wiring::Table(self.connections.services.administration.clone());
+        let certificates = wiring::load_certificates(&next, &table);
         let certificates = certificates.map_err(|error| refused(error.to_string()))?;
         let secret = self.connections.services.settings.load().secret().clone();
         let slots = SlotKey::derive(&secret.derive("uploads"));
         let hosts = wiring::hosts(&next, &slots).map_err(|error| refused(error.to_string()))?;
-        let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next));
+        check_configuration(&hosts, &hosts.domains.clone().instead_of(&self.hosts().domains))
+            .map_err(refused)?;
+        let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
         let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
         if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
             wiring::renew_member(handle, config).map_err(|error| refused(error.to_string()))?;
@@ -122,9 +129,13 @@ impl Server {
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {
             federation.tls.store(Arc::new(tls));
-            federation.replace_settings(wiring::federation_settings(&next, secret.dialback()));
+            federation.replace_settings(wiring::federation_settings(
+                &next,
+                Arc::new(table.clone()),
+                secret.dialback(),
+            ));
         }
-        services.settings.store(Arc::new(wiring::stream_settings(&next, secret)));
+        services.settings.store(Arc::new(wiring::stream_settings(&next, &table, secret)));
         services.limits.store(Arc::new(wiring::session_limits(&next)));
         services.addresses.set_limits(wiring::address_limits(&next));
         let derive = wiring::derive(&next);
@@ -166,6 +177,10 @@ impl Server {
         self.config.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn hosts(&self) -> Arc<Hosts> {
+        self.connections.services.administration.hosts()
+    }
+
     fn first_host(&self) -> String {
         self.config().hosts.first().map(|host| host.domain.clone()).unwrap_or_default()
     }
@@ -192,6 +207,7 @@ impl Server {
             process: std::process::id(),
             uptime_seconds: self.started.elapsed().as_secs(),
             hosts: config.hosts.iter().map(|host| host.domain.clone()).collect(),
+            stored_domains: self.hosts().domains.stored_count() as u64,
             services: services(&config),
             is_draining: *self.phase.borrow() != Phase::Running,
             sessions: Some(sessions),
@@ -216,6 +232,12 @@ impl ControlHandler for Server {
         Box::pin(async move {
             match request {
                 ControlRequest::Status => Ok(ControlResponse::Status(self.status().await)),
+                ControlRequest::DomainAdd(order) => {
+                    let profile = self.config().profile(&order.profile).cloned();
+                    self.operator.add_domains(order, profile).await
+                }
+                ControlRequest::DomainList { after } => Ok(self.operator.domains(after.as_deref())),
+                ControlRequest::Domain { domain, action } => self.operator.domain(&domain, action).await,
                 ControlRequest::ClusterStatus => cluster::report(self.cluster()?).await,
                 ControlRequest::ClusterLocate { jid } => {
                     let cluster = self.cluster()?;
@@ -236,13 +258,13 @@ impl ControlHandler for Server {
                     Ok(ControlResponse::Reached(report))
                 }
                 ControlRequest::Peer { domain, action } => {
-                    s2s::refuse_own(&self.config(), &domain)?;
+                    s2s::refuse_own(&self.hosts(), &domain)?;
                     let administration = &self.connections.services.administration;
                     let from = self.first_host();
                     s2s::act(self.federation()?, administration, &from, &domain, action).await
                 }
                 ControlRequest::DnsCheck { domain } => {
-                    let names = s2s::names(&self.config(), &domain)?;
+                    let names = s2s::names(&self.hosts(), &domain)?;
                     s2s::find(self.federation()?, &domain, names).await
                 }
                 ControlRequest::Reload => self.reload().await.map(ControlResponse::Reloaded),
@@ -273,7 +295,7 @@ impl ControlHandler for Server {
                 ControlRequest::Invite(order) => {
                     let venue = {
                         let config = self.config.lock().unwrap_or_else(PoisonError::into_inner);
-                        invitations::venue(&config, &order)?
+                        invitations::venue(&config, &self.hosts(), &order)?
                     };
                     invitations::make(&self.connections.services.administration, venue, order).await
                 }

@@ -1,5 +1,6 @@
 //! Builds the parts of the server from the configuration, and connects them.
 
+mod catalog;
 mod certificates;
 mod cluster;
 mod components;
@@ -7,32 +8,35 @@ mod database;
 mod error;
 mod federation;
 mod http;
+mod keys;
 mod metrics;
 #[cfg(feature = "mongodb")]
 mod mongodb;
 mod ports;
 mod postgres;
 mod secret;
+mod served;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod uploads;
 mod web;
 
+pub(crate) use catalog::{hosts_with, read_catalog};
 pub(crate) use certificates::check_certificates;
 pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};
-pub(crate) use components::{accept_components, federated_components};
+pub(crate) use components::accept_components;
 pub(crate) use database::{Database, database_settings};
 pub(crate) use error::ServeError;
 pub(crate) use federation::{
     check_peer, federation_settings, peer_connections, peer_tls, reach_report, start_federation,
 };
 pub(crate) use http::{Http, Running};
+pub(crate) use keys::load_certificates;
 pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
 pub(crate) use postgres::database;
 pub(crate) use secret::{replace_secret, secret_in};
-pub(crate) use settings::{
-    address_limits, certificates, derive, hosts, oldest_tls, session_limits, stream_settings,
-};
+pub(crate) use served::{Table, host_settings};
+pub(crate) use settings::{address_limits, derive, hosts, session_limits, stream_settings};
 pub(crate) use uploads::upload_status;
 pub(crate) use web::{accept_web, bind_web_ports};
