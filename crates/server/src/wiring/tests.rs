@@ -143,7 +143,7 @@ fn load(files: &Files) -> Result<(String, Vec<String>), Vec<String>> {
         unreadable @ ConfigError::Unreadable { .. } => vec![unreadable.to_string()],
     })?;
     let hosts = settings::certificates(&loaded.config).expect("the configuration was found to be right");
-    let database = database(&loaded.config).expect("the same");
+    let database = super::postgres::database(&loaded.config).expect("the same");
     let component =
         settings::secret_line(&loaded.config.components.secrets["irc.example"]).expect("the same").plain;
     let calls = settings::call_servers(&loaded.config).expect("the same").secret;
