@@ -138,9 +138,9 @@ impl Link {
         matches!(self.state, State::Up { .. })
     }
 
-    /// Sets the version of the installed table. Every later status contains it.
+    /// Sets the version of the installed table, unless a newer one is set. Every later status contains it.
     pub fn set_table(&mut self, version: u64) {
-        self.table = version;
+        self.table = self.table.max(version);
     }
 
     /// Accepts a frame to send, also while there is no connection.

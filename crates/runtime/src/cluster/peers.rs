@@ -121,7 +121,7 @@ impl Ways {
 impl Peers for Ways {
     fn send(&self, member: MemberId, version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
         let Some(channel) = self.channel(member) else { return self.nowhere(version, items, member) };
-        channel.send(items).unwrap_or_else(|items| self.nowhere(version, items, member))
+        channel.send(version, items).unwrap_or_else(|items| self.nowhere(version, items, member))
     }
 
     fn has_crowded_link(&self) -> bool {

@@ -80,14 +80,19 @@ impl Channel {
         self.wired.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts messages on the link, from any thread. Returns those for which there is no room.
+    /// Puts messages on the link, from any thread. Returns those for which there is no room. `table` is the version by
+    /// which they were routed. An arbiter may use a table before the cluster's thread has called
+    /// [`Channel::set_table`], and the peer must not handle them by an older one.
     ///
     /// # Errors
     /// All messages, if the member was removed.
-    pub(crate) fn send(&self, items: Vec<ToMember>) -> Result<Vec<ToMember>, Vec<ToMember>> {
+    pub(crate) fn send(&self, table: u64, items: Vec<ToMember>) -> Result<Vec<ToMember>, Vec<ToMember>> {
         // Encoding is most of the work, so it is done before the lock is taken.
         let load = Load::new(self.version, items, not_encoded);
         let mut wired = self.wired();
+        if let Some(link) = &mut wired.link {
+            link.set_table(table);
+        }
         let back = load.put(wired.link.as_mut());
         let is_gone = wired.link.is_none();
         drop(wired);
@@ -334,14 +339,14 @@ mod tests {
         let settings = LinkSettings { cluster: 1, me: MemberId(1), name: "a".into(), peer: MemberId(2) };
         let channel = Channel::new(Link::new(0, settings, 1), Version::common(Version::RANGE).unwrap());
         let many = (0..LINK_EVENTS_MAX as u64).map(question).collect();
-        assert_eq!(channel.send(many).unwrap().len(), 0, "there is room");
+        assert_eq!(channel.send(1, many).unwrap().len(), 0, "there is room");
 
         let end = ToSession::End(StreamError::new(StreamCondition::ResourceConstraint));
         let event = Event::Command(Ask(8), Command::Describe);
         let returned = ToMember::Returned { version: 1, key: user(), event };
         let reply = ToMember::Reply(Ask(9), Reply::Done);
         let items = vec![question(7), stanza(1), stanza(2), to_session(3, end), returned, reply];
-        let back = channel.send(items).unwrap();
+        let back = channel.send(1, items).unwrap();
         let [question, one, other] = back.as_slice() else { panic!("{back:?}") };
         let is_asked = |item: &ToMember| match item {
             ToMember::Event {
@@ -361,12 +366,40 @@ mod tests {
         assert_eq!(channel.waiting().0, LINK_EVENTS_MAX + 3);
     }
 
+    /// Otherwise the peer returns a session's attachment, which then arrives behind the end of the hand-over. Contacts
+    /// would see the client go and come back.
+    #[test]
+    fn frames_name_the_table_by_which_they_were_routed() {
+        let link = |me: u64, peer: u64| {
+            let name = format!("m{me}").into();
+            Link::new(0, LinkSettings { cluster: 1, me: MemberId(me), name, peer: MemberId(peer) }, 1)
+        };
+        let (channel, mut peer) = (Channel::new(link(1, 2), Version::V2), link(2, 1));
+        channel.idle(0);
+        let connection = channel.connected(0).unwrap();
+        let written = || {
+            let mut out = Vec::new();
+            channel.give(0, connection, Vec::new(), Some((4_096, &mut out)));
+            BytesMut::from(&out.concat()[..])
+        };
+        let mut greeting = written();
+        peer.accepted(0, &Hello::read(&mut greeting).unwrap().unwrap(), greeting).unwrap();
+        let mut answer = Vec::new();
+        peer.poll_transmit(0, 4_096, &mut answer);
+        channel.frames(0, connection, &mut BytesMut::from(&answer.concat()[..])).unwrap();
+
+        channel.send(3, vec![question(1)]).unwrap();
+        channel.set_table(2);
+        peer.received(0, written());
+        assert_eq!(peer.next_frame(0).map(|arrived| arrived.table), Some(3));
+    }
+
     #[test]
     fn closed_link_returns_its_messages() {
         let settings = LinkSettings { cluster: 1, me: MemberId(1), name: "a".into(), peer: MemberId(2) };
         let channel = Channel::new(Link::new(0, settings, 1), Version::common(Version::RANGE).unwrap());
-        assert!(channel.send(vec![question(1)]).is_ok());
+        assert!(channel.send(1, vec![question(1)]).is_ok());
         assert_eq!(channel.close().len(), 1);
-        assert_eq!(channel.send(vec![question(2), stanza(1)]).unwrap_err().len(), 2);
+        assert_eq!(channel.send(1, vec![question(2), stanza(1)]).unwrap_err().len(), 2);
     }
 }
