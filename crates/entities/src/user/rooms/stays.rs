@@ -279,8 +279,7 @@ impl User {
 
 /// True for the `unavailable` of a nickname that an occupant changes (XEP-0045 7.6).
 fn is_renaming(presence: &Stanza) -> bool {
-    let x = presence.child("x", ns::MUC_USER);
-    x.is_some_and(|x| x.root().children().any(|status| status.attribute("code") == Some("303")))
+    crate::stanza::xep_0045_status::codes(presence).contains(&303)
 }
 
 /// True for the error with which the server refuses a stanza while a queue is full, or a room moves.

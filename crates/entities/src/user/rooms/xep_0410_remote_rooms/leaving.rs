@@ -123,6 +123,11 @@ impl User {
 
     /// Stores the leavings that are not confirmed.
     pub(super) fn record_leaving(&mut self, effects: &mut Effects) {
+        if self.rooms.seats.left.len() >= SEATS_MAX {
+            effects.limit_reached(format!(
+                "The limit of rooms on other servers that an account has left and still checks is {SEATS_MAX}."
+            ));
+        }
         let open = self.rooms.seats.left.iter().filter(|left| left.has_checks() && !left.is_gone);
         let seats: Vec<_> = open.map(|left| (left.client.to_string(), left.address.to_string())).collect();
         if !seats.is_empty() && self.account.is_some() {
