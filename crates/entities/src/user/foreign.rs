@@ -116,7 +116,7 @@ impl User {
 
     /// Stores an error for a message that another server had already accepted. It stays like the errors that this
     /// server makes, until a client has received it. This can be another client than the sender. The same holds for a
-    /// message that a removed domain returns. Any other error goes on like other stanzas.
+    /// message that a removed account returns. Any other error goes on like other stanzas.
     ///
     /// The other server cannot be asked to wait for room. So the error is stored even without room, but then only with
     /// its condition. Such errors are few: each answers one message, and the sender is held back meanwhile.
@@ -126,8 +126,9 @@ impl User {
             return Step::Continue;
         }
         self.mail.refused_later(error);
-        let is_returned =
-            is_kept && error.from().is_some_and(|from| self.hosts.is_being_removed(from.domain()));
+        // Errors of clients do not come by mail.
+        let is_account = |from| matches!(self.hosts.entity_of(from), Some(Key::User(_)));
+        let is_returned = is_kept && error.from().is_some_and(is_account);
         if !self.keeps_sent() || !(is_returned || self.mail.match_error(error)) {
             return Step::Continue;
         }

@@ -128,6 +128,11 @@ impl fmt::Debug for Waiting {
 }
 
 impl Waiting {
+    /// True if no request waits for the store.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.requests.is_empty()
+    }
+
     /// Answers the open requests of operators, since the user is lost.
     pub(crate) fn give_up(&mut self, effects: &mut Effects) {
         for ask in self.asks.drain(..) {
@@ -233,7 +238,7 @@ impl User {
 
     /// True if the account was removed, perhaps while a request waited. Nothing may then be stored for it: it would
     /// belong to the next person who takes the name.
-    pub(super) fn is_removed(&self) -> bool {
+    pub(crate) fn is_removed(&self) -> bool {
         self.account.is_none() && self.jid.local().is_some()
     }
 

@@ -48,6 +48,7 @@ mod registration;
 mod remote;
 mod remote_journal;
 mod remote_rooms;
+mod removal;
 mod removed_names;
 mod reports;
 mod request;

@@ -202,15 +202,17 @@ impl Mail {
     }
 
     /// The mail of an entity that has erased everything else ([`Mail::anew`]). Messages that are under way are written
-    /// again with their ids, so their recipients still recognise a repeat.
+    /// again with their ids, so their recipients still recognise a repeat. They leave nothing behind.
     pub(crate) fn outlive_erasure(&mut self, effects: &mut Effects) {
-        let before = std::mem::replace(self, self.anew()).outbox;
-        for (id, unsettled) in &before.unsettled {
+        let mut before = std::mem::replace(self, self.anew()).outbox;
+        for (id, unsettled) in &mut before.unsettled {
+            let Letter { counted, mark, is_archived, .. } = &mut unsettled.letter;
+            (*counted, *mark, *is_archived) = (None, None, false);
             let now = Now { unix: unsettled.at, ..Now::default() };
             effects.append(Entry::new(now, Way::Out(None), unsettled.letter.stanza.clone()).append(*id));
             self.open.is_used = true;
         }
-        self.outbox = Outbox { settled: Vec::new(), ..before };
+        self.outbox = Outbox { settled: Vec::new(), answerable: Vec::new(), ..before };
     }
 
     /// True if a forward names the one before it.

@@ -9,18 +9,13 @@
 
 use crate::domains::closed_error;
 use crate::erasure;
-use crate::mail::entry::Entry;
-use crate::stored::ROWS_MAX;
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, ROSTER};
 use crate::user::contacts::Roster;
-use crate::user::iq;
 use crate::user::messages::Inbox;
 use crate::user::received::{Received, Step};
-use stentor_engine::{Effects, Key, LogId, LogRow, Now, Outcome, Query, Reply, Rows, Write};
-use stentor_xmpp::{
-    BareJid, Condition, IqType, Kind, MessageType, Stanza, StanzaError, StreamCondition, StreamError,
-};
+use stentor_engine::{Effects, Now, Outcome, Reply, Write};
+use stentor_xmpp::{BareJid, IqType, Kind, MessageType, Stanza, StreamCondition, StreamError};
 
 /// A record of [`ACCOUNT`] between the second and the third stage. It keeps the address in the store's list of
 /// accounts, where the removal of the domain finds it again after a crash.
@@ -50,7 +45,7 @@ impl User {
         Step::Continue
     }
 
-    fn is_from_own_host(&self, stanza: &Stanza) -> bool {
+    pub(super) fn is_from_own_host(&self, stanza: &Stanza) -> bool {
         stanza.from().is_some_and(|from| self.hosts.are_of_one_host(from.domain(), self.jid.domain()))
     }
 
@@ -61,16 +56,10 @@ impl User {
         }
         self.end_closed(now, effects);
         self.end_subscriptions(now, effects);
-        let waiting: Vec<LogId> = self.inbox.undelivered().collect();
-        if self.account.is_some() && !waiting.is_empty() {
+        if self.account.is_some() && self.has_undelivered() {
             request.set_from(Some(self.jid.to_domain().to_jid()));
-            let next: iq::Next = Box::new(move |user, request, rows, effects| {
-                if let [Rows::Log(rows)] = &rows[..] {
-                    user.return_messages(request.now, &waiting, rows, effects);
-                }
-                Ok(iq::Reply::Itself)
-            });
-            self.read_for_server(&request, vec![Query::LogOpen { limit: ROWS_MAX }], next, effects);
+            let (queries, next) = self.returning(Box::new(|_, _, _| {}));
+            self.read_for_server(&request, queries, next, effects);
             return Reply::Exists;
         }
         if !self.mail.is_quiet() {
@@ -94,29 +83,5 @@ impl User {
             effects.delete(ROSTER, contact.as_str());
         }
         self.roster = Roster::default();
-    }
-
-    /// Settles these waiting messages. The same write stores the errors for their senders.
-    fn return_messages(&mut self, now: Now, waiting: &[LogId], rows: &[LogRow], effects: &mut Effects) {
-        let open: Vec<LogId> =
-            self.inbox.undelivered().filter(|id| waiting.binary_search(id).is_ok()).collect();
-        let returned = rows.iter().filter(|row| open.binary_search(&row.id).is_ok());
-        let errors =
-            returned.filter_map(|row| self.error_for(&Entry::parse(&row.value).ok()?.stanza)).collect();
-        self.mail.post_all(now, errors, effects);
-        for id in open {
-            self.inbox.take(id);
-        }
-        self.settle_taken();
-        self.write_settled(now, effects);
-    }
-
-    fn error_for(&self, message: &Stanza) -> Option<(Key, Stanza)> {
-        if message.message_type() == MessageType::Headline || self.is_from_own_host(message) {
-            return None;
-        }
-        let text = "The recipient's domain was removed before the message was delivered.";
-        let error = message.error_reply(StanzaError::new(Condition::Gone).with_text(text))?;
-        Some((self.hosts.entity_of(error.to()?)?, error))
     }
 }

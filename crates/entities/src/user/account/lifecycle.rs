@@ -1,12 +1,11 @@
 //! The account itself, and commands of operators.
 
 use crate::erasure;
+use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
-use crate::user::contacts::{Item, Roster, State};
-use crate::user::messages::Inbox;
-use crate::user::{FEATURES, User};
+use crate::user::contacts::{Item, State};
 use bytes::Bytes;
-use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo, Write};
+use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 
 /// An existing account. Its credentials are not here. The login reads them from the store.
@@ -33,7 +32,7 @@ impl User {
             Command::SetCredentials(credentials, but) => {
                 self.set_credentials(now, credentials, but.as_deref(), effects)
             }
-            Command::RemoveAccount => self.remove(now, effects),
+            Command::RemoveAccount => return self.remove_for(now, Some(ask), effects),
             Command::AddContact { jid, name } => self.add_contact(jid, &name, effects),
             Command::Sessions if self.account.is_none() => Reply::NotFound,
             Command::Sessions => Reply::Sessions(self.sessions()),
@@ -88,32 +87,6 @@ impl User {
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
         self.end_all(now, but, &error, effects);
-        Reply::Done
-    }
-
-    pub(crate) fn remove(&mut self, now: Now, effects: &mut Effects) -> Reply {
-        let Some(account) = self.account.take() else { return Reply::NotFound };
-        if !account.knows_services {
-            self.assume_all_services();
-        }
-        let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
-        self.end_all(now, None, &error, effects);
-        let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
-        for contact in contacts {
-            self.leave(now, &contact, effects);
-        }
-        effects.write(Write::Erase);
-        self.disabled = None;
-        self.roster = Roster::default();
-        self.mail = self.mail.anew();
-        if !stentor_xmpp::is_guest(&self.jid) {
-            self.mail.keep_tail(effects);
-        }
-        self.inbox = Inbox::default();
-        self.settled.clear();
-        self.online.clear();
-        self.streams.clear();
-        FEATURES.iter().for_each(|feature| (feature.on_removed)(self, now, effects));
         Reply::Done
     }
 

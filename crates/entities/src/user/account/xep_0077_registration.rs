@@ -59,18 +59,16 @@ impl User {
     /// Removes the account (3.2) or changes the password (3.3). Both handlers answer by themselves. The answer to a
     /// removal is the last stanza on the stream. The other one follows after the keys are derived.
     fn change_registration(&mut self, index: usize, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        let Request { now, stanza, payload, .. } = request;
+        let Request { stanza, payload, .. } = request;
         let is_removal = payload.child("remove", ns::REGISTER).is_some();
         if is_removal && payload.children().count() > 1 {
             // 3.2: `<remove/>` must be the only child.
             return Err(Condition::BadRequest.into());
         }
         if is_removal {
-            self.reply(index, &stanza.result_reply(None), effects);
-            self.remove(*now, effects);
-        } else {
-            self.change_password(index, stanza, payload, effects)?;
+            return self.remove_for_client(request, effects);
         }
+        self.change_password(index, stanza, payload, effects)?;
         Ok(Reply::Itself)
     }
 

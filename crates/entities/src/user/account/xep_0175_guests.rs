@@ -49,8 +49,8 @@ impl User {
     /// Removes a guest that has no clients left, after its sent messages have arrived.
     pub(crate) fn end_guest(&mut self, now: Now, effects: &mut Effects) {
         let is_left = self.resources.is_empty() && self.gathering.is_none() && self.mail.is_quiet();
-        if is_left && self.account.is_some() && is_guest(&self.jid) {
-            self.remove(now, effects);
+        if is_left && self.account.is_some() && is_guest(&self.jid) && self.waiting.is_empty() {
+            self.remove_for(now, None, effects);
         }
     }
 }

@@ -268,7 +268,7 @@ impl User {
         while let Some((id, stanza, error)) = self.mail.first_refused() {
             // Clients did not send messages that have the server's address, such as reports to the operator.
             let is_own = stanza.from().is_none_or(|from| from.to_bare() == self.jid);
-            let reply = stanza.error_reply(error.clone()).filter(|_| is_own);
+            let reply = stanza.error_reply(error.clone()).filter(|_| is_own && !self.is_removed());
             if reply.as_ref().is_some_and(|reply| !self.has_room_for_error(reply.size())) {
                 return;
             }

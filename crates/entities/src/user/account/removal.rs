@@ -1,0 +1,138 @@
+//! The removal of an account. It loses no message: those that wait for the account go back to their senders as errors,
+//! and those in its outbox are still sent.
+
+use crate::mail::entry::Entry;
+use crate::stored::ROWS_MAX;
+use crate::user::contacts::Roster;
+use crate::user::iq::{self, Answer, Request};
+use crate::user::messages::Inbox;
+use crate::user::{FEATURES, User};
+use stentor_engine::{Ask, Effects, Key, LogId, LogRow, Now, Query, Reply, Rows, Write};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{
+    BareJid, Condition, IqType, MessageType, Stanza, StanzaError, StreamCondition, StreamError, ns,
+};
+
+/// The last step of a request, which runs once no message waits.
+type Finish = Box<dyn FnOnce(&mut User, &Request<'_>, &mut Effects) + Send>;
+
+impl User {
+    /// Removes the account for an operator, who gets the answer under `ask`, or for the server itself.
+    pub(super) fn remove_for(&mut self, now: Now, ask: Option<Ask>, effects: &mut Effects) {
+        let finish = move |user: &mut Self, now, effects: &mut Effects| {
+            let reply = user.remove(now, effects);
+            if let Some(ask) = ask {
+                effects.reply(ask, reply);
+            }
+        };
+        if self.account.is_none() || !self.has_undelivered() {
+            return finish(self, now, effects);
+        }
+        let mut request = Stanza::iq(IqType::Set, "remove");
+        request.set_from(Some(self.jid.to_domain().to_jid()));
+        request.set_to(Some(self.jid.to_jid()));
+        request.push(&ElementBuilder::new("remove", ns::REGISTER).build());
+        let (queries, next) =
+            self.returning(Box::new(move |user, request, effects| finish(user, request.now, effects)));
+        self.read_for_server(&request, queries, next, effects);
+    }
+
+    /// Removes the account for its own client. The result is the last stanza on that client's stream.
+    pub(super) fn remove_for_client(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        let finish = |user: &mut Self, request: &Request<'_>, effects: &mut Effects| {
+            if let Some(index) = request.origin.client() {
+                user.reply(index, &request.stanza.result_reply(None), effects);
+            }
+            user.remove(request.now, effects);
+        };
+        self.return_and_finish(request, Box::new(finish), effects)
+    }
+
+    fn return_and_finish(&mut self, request: &Request<'_>, finish: Finish, effects: &mut Effects) -> Answer {
+        if self.has_undelivered() {
+            let (queries, next) = self.returning(finish);
+            return Ok(iq::Reply::Ask(queries, next));
+        }
+        finish(self, request, effects);
+        Ok(iq::Reply::Itself)
+    }
+
+    pub(super) fn has_undelivered(&self) -> bool {
+        self.inbox.undelivered().next().is_some()
+    }
+
+    /// The question for the waiting messages, and the step that returns them. Messages that arrive meanwhile cause
+    /// another question.
+    pub(super) fn returning(&self, finish: Finish) -> (Vec<Query>, iq::Next) {
+        let waiting: Vec<LogId> = self.inbox.undelivered().collect();
+        let next: iq::Next = Box::new(move |user, request, rows, effects| {
+            let [Rows::Log(rows)] = &rows[..] else { return Err(Condition::InternalServerError.into()) };
+            user.return_messages(request.now, &waiting, rows, effects);
+            user.return_and_finish(request, finish, effects)
+        });
+        (vec![Query::LogOpen { limit: ROWS_MAX }], next)
+    }
+
+    /// Settles these waiting messages. The same write stores the errors for their senders.
+    fn return_messages(&mut self, now: Now, waiting: &[LogId], rows: &[LogRow], effects: &mut Effects) {
+        let open: Vec<LogId> =
+            self.inbox.undelivered().filter(|id| waiting.binary_search(id).is_ok()).collect();
+        let returned = rows.iter().filter(|row| open.binary_search(&row.id).is_ok());
+        let errors =
+            returned.filter_map(|row| self.error_for(&Entry::parse(&row.value).ok()?.stanza)).collect();
+        self.mail.post_all(now, errors, effects);
+        for id in open {
+            self.inbox.take(id);
+        }
+        self.settle_taken();
+        self.write_settled(now, effects);
+    }
+
+    /// The error for a waiting message. `None` if its sender is removed too, or expects none.
+    fn error_for(&self, message: &Stanza) -> Option<(Key, Stanza)> {
+        let (is_removed_too, condition, text) = match self.is_closed {
+            true => (
+                self.is_from_own_host(message),
+                Condition::Gone,
+                "The recipient's domain was removed before the message was delivered.",
+            ),
+            false => (
+                message.from().is_some_and(|from| from.bare() == self.jid.as_str()),
+                Condition::ServiceUnavailable,
+                "The recipient's account was removed before the message was delivered.",
+            ),
+        };
+        if is_removed_too || message.message_type() == MessageType::Headline {
+            return None;
+        }
+        let error = message.error_reply(StanzaError::new(condition).with_text(text))?;
+        Some((self.hosts.entity_of(error.to()?)?, error))
+    }
+
+    /// Ends the sessions and subscriptions, and erases everything but the outbox.
+    pub(super) fn remove(&mut self, now: Now, effects: &mut Effects) -> Reply {
+        let Some(account) = self.account.take() else { return Reply::NotFound };
+        if !account.knows_services {
+            self.assume_all_services();
+        }
+        let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
+        self.end_all(now, None, &error, effects);
+        let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
+        for contact in contacts {
+            self.leave(now, &contact, effects);
+        }
+        effects.write(Write::Erase);
+        self.disabled = None;
+        self.roster = Roster::default();
+        self.mail.outlive_erasure(effects);
+        if !stentor_xmpp::is_guest(&self.jid) {
+            self.mail.keep_tail(effects);
+        }
+        self.inbox = Inbox::default();
+        self.settled.clear();
+        self.online.clear();
+        self.streams.clear();
+        FEATURES.iter().for_each(|feature| (feature.on_removed)(self, now, effects));
+        Reply::Done
+    }
+}
