@@ -239,7 +239,7 @@ fn mongodb_has_its_own_url_and_limit() {
         let text = format!(
             "[[host]]\ndomain = 'a.example'\ncertificate = 'a.crt'\nkey = 'a.key'\n[store]\nengine = '{engine}'\nurl = '{url}'\n{more}"
         );
-        let parsed = crate::Config::parse(std::path::Path::new("s.toml"), &text, &[]);
+        let parsed = Config::parse(Path::new("s.toml"), &text, &[]);
         parsed.err().map(|mistakes| mistakes.to_string()).unwrap_or_default()
     };
     for (engine, url, more, expected) in [
