@@ -19,7 +19,10 @@ fn nothing_is_left_over() {
         };
         find(&ships, &left_over);
         find(&tests, &left_over);
-        find(&tests, &in_tests);
+        // A benchmark may measure what happens in a time.
+        if !text.path.contains("/benches/") {
+            find(&tests, &in_tests);
+        }
     }
     assert_none("left over, or a test that waits for time or is not run", &broken);
 }
