@@ -1,11 +1,9 @@
-//! The stentor program: command line, operations, wiring.
+//! The stentor program: command line, wiring, start and stop.
 
 pub mod cli;
-pub mod control;
-mod domains;
 pub mod fuzz;
 pub mod limits;
-mod operations;
 mod process;
+mod running;
 mod serve;
 mod wiring;

@@ -4,8 +4,11 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use stentor_admin::domains::{Keeper, Member};
+use stentor_admin::socket::{ControlServer, Desk};
+use stentor_admin::{Context, Phase, Process, members};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
@@ -22,11 +25,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::cli::ConfigSource;
-use crate::control::ControlServer;
-use crate::domains::{Keeper, Member};
 use crate::limits::{CERTIFICATES_CHECK, LEAVE_TIME};
-use crate::operations::{self, Connections, Desk, Operator, Phase, Server};
 use crate::process::{self, LogControl, Parts, State};
+use crate::running::{Connections, Server};
 use crate::wiring::{
     self, Bound, Ground, Http, Running, ServeError, bind_component_ports, bind_peer_ports, bind_ports,
 };
@@ -73,12 +74,10 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let hosts = Arc::new(wiring::hosts_with(&config, &slots, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
-    runtime.shared().answer_by(operations::answer_members(Arc::clone(&keeper)));
+    runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     let services = services(&config, &runtime, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
-    let operator =
-        Operator::new(runtime.administration(), Arc::clone(&services.credentials), Arc::clone(&keeper));
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, &runtime, &services)?;
@@ -87,10 +86,22 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
-    accepting.push(tokio::spawn(keeper.run()));
+    accepting.push(tokio::spawn(Arc::clone(&keeper).run()));
     let connections = Connections { services: Arc::clone(&services), federation: federation.clone() };
-    let server = Arc::new(Server::new(config, source, logs, operator, connections, cluster.clone(), sender));
-    desk.open(Arc::clone(&server));
+    let server =
+        Server::new(config, source, logs, Arc::clone(&keeper), connections, cluster.clone(), sender.clone());
+    let server = Arc::new(server);
+    let context = Context {
+        administration: runtime.administration(),
+        services: Arc::clone(&services),
+        federation: federation.clone(),
+        cluster: cluster.clone(),
+        keeper,
+        process: Arc::clone(&server) as _,
+        phase: sender,
+        started: Instant::now(),
+    };
+    desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
         http.tell(Running { services, phase, federation, cluster, somebody });

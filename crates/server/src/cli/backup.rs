@@ -2,17 +2,17 @@
 
 use std::fmt::Display;
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use stentor_admin::cli::{Failure, FailureKind, Output, Terminal};
+use stentor_admin::operations::backup::{Backup, Stream, write_backup};
+use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_store::Store;
 
-use super::accounts::unexpected;
-use super::output::{Failure, FailureKind, Output};
 use super::progress::{Counted, Progress};
-use super::{ConfigSource, connect, restore};
-use crate::control::{BackupReport, ControlClient, ControlErrorKind, ControlRequest, ControlResponse};
+use super::{ConfigSource, restore};
 
 /// Writes a backup to `path`, which must not exist. `-` is the standard output.
 pub(super) fn run(source: &ConfigSource, path: &Path, output: &Output) -> Result<(), Failure> {
@@ -22,18 +22,13 @@ pub(super) fn run(source: &ConfigSource, path: &Path, output: &Output) -> Result
         return with_progress(output, &|| count.load(Ordering::Relaxed), || print(origin, &count));
     }
     // The server may run in another folder, so the path must be absolute.
-    let path = std::path::absolute(path)?;
-    let size = || path.metadata().map_or(0, |file| file.len());
+    let backup = Backup { path: std::path::absolute(path)? };
+    let size = || backup.path.metadata().map_or(0, |file| file.len());
     let report = with_progress(output, &size, || match origin {
-        Origin::Server(client) => by_server(client, path.clone()),
-        Origin::Store(config) => by_store(&config, |store| {
-            crate::operations::write_backup(store, path.clone())
-                .map_err(|error| Failure::new(error.kind, error.message))
-        }),
+        Origin::Server(mut terminal) => terminal.call(&backup),
+        Origin::Store(config) => by_store(&config, |store| Ok(write_backup(store, backup.path.clone())?)),
     })?;
-    output.print(&report, |report| {
-        vec![format!("{}: {} rows, {} bytes", report.path.display(), report.rows, report.bytes)]
-    })
+    output.print(&report, |report| backup.lines(report))
 }
 
 /// Shows the progress only on a terminal, because cron mails whatever a nightly backup prints.
@@ -44,17 +39,18 @@ fn with_progress<T>(output: &Output, bytes: &(dyn Fn() -> u64 + Sync), work: imp
 
 /// Who reads the data.
 enum Origin {
-    Server(ControlClient),
+    Server(Terminal),
     Store(Box<Config>),
 }
 
 fn origin(source: &ConfigSource, output: &Output) -> Result<Origin, Failure> {
-    match connect(source, output) {
+    let terminal = Terminal::new(source.socket(output)?, *output);
+    match terminal.connect() {
         Err(failure) if failure.kind == FailureKind::NotRunning => {
             let config = source.read()?.config;
             if has_store(&config) { Ok(Origin::Store(Box::new(config))) } else { Err(failure) }
         }
-        connected => connected.map(Origin::Server),
+        connected => connected.map(|_| Origin::Server(terminal)),
     }
 }
 
@@ -72,8 +68,9 @@ fn print(origin: Origin, count: &AtomicU64) -> Result<(), Failure> {
         Origin::Store(config) => {
             by_store(&config, |store| store.export(&mut out).map(drop).map_err(|error| incomplete(&error)))
         }
-        Origin::Server(mut client) => {
-            client.ask(&ControlRequest::BackupStream)?;
+        Origin::Server(terminal) => {
+            let mut client = terminal.connect()?;
+            client.ask(&Stream::ABOUT, serde_json::json!({}), &|_| {})?;
             copy(client.into_rest()?, out).map_err(|error| incomplete(&error))
         }
     }
@@ -90,13 +87,6 @@ fn copy(from: impl BufRead, to: impl Write) -> io::Result<()> {
     }
     to.flush()?;
     if is_whole { Ok(()) } else { Err(io::Error::other("the server ended it; its log says why")) }
-}
-
-fn by_server(mut client: ControlClient, path: PathBuf) -> Result<BackupReport, Failure> {
-    match client.ask(&ControlRequest::Backup { path })? {
-        ControlResponse::BackedUp(report) => Ok(report),
-        other => Err(unexpected(&other)),
-    }
 }
 
 /// True if the store exists. If an embedded store does not exist, opening it would create it.

@@ -5,12 +5,12 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::{Failure, Output};
 use stentor_config::{Config, Listener, StoreEngine, settings_digest};
 use stentor_store::postgres::{Connections, Durability};
 
-use super::output::{Failure, Output};
 use super::source::ConfigSource;
-use crate::control::ControlErrorKind;
 use crate::wiring;
 
 /// Prints every mistake of the configuration. It fails if one of them prevents a start.

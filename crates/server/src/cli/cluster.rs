@@ -11,6 +11,8 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, ExtendedKeyUsagePurpose,
     GeneralSubtree, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, NameConstraints, SigningKey,
 };
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::{Failure, Output};
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{MEMBER_DOMAIN, is_of_authority};
 use x509_parser::asn1_rs::Tag;
@@ -19,8 +21,6 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;
 
 use super::files::{self, CLOCK_TOLERANCE, VALIDITY, write};
-use super::output::{Failure, Output};
-use crate::control::ControlErrorKind;
 
 /// The subject of a new authority.
 const AUTHORITY: &str = "stentor-cluster authority";

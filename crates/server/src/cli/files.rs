@@ -6,8 +6,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::output::Failure;
-use crate::control::ControlErrorKind;
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::Failure;
 
 /// How long a certificate from these commands is valid. People trust it by its fingerprint or its file, and would
 /// have to do so again with each new one.

@@ -7,12 +7,12 @@ use std::time::SystemTime;
 use rcgen::{
     CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose,
 };
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::{Failure, FailureKind, Output};
 use stentor_config::limits::SOCKET_PATH_BYTES_MAX;
 
 use super::arguments::InitArguments;
 use super::files::{CLOCK_TOLERANCE, VALIDITY, create_private_folder, failure, refuse_existing, write};
-use super::output::{Failure, FailureKind, Output};
-use crate::control::ControlErrorKind;
 
 /// The commented example, from which every configuration is made.
 const EXAMPLE: &str = include_str!("../../../../config/stentor.toml");

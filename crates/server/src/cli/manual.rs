@@ -4,13 +4,12 @@ use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::Path;
 
-use clap::CommandFactory;
 use clap::builder::Resettable;
 use clap_mangen::roff::{Roff, roman};
+use stentor_admin::cli::{Failure, Output};
 
-use super::arguments::Arguments;
+use super::arguments::program;
 use super::files::failure;
-use super::output::{Failure, Output};
 
 /// Writes a page for the program and one for each command.
 pub(super) fn run(folder: &Path, output: &Output) -> Result<(), Failure> {
@@ -22,7 +21,7 @@ pub(super) fn run(folder: &Path, output: &Output) -> Result<(), Failure> {
 
 fn write_pages(folder: &Path, page: &Path) -> io::Result<()> {
     std::fs::create_dir_all(folder)?;
-    let command = Arguments::command();
+    let command = program();
     let notes = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     clap_mangen::generate_to(command.after_help(Resettable::Reset), folder)?;
     // Its lines are examples and a table. `man` would join them into one paragraph.

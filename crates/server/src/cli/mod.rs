@@ -1,53 +1,44 @@
 //! The command line.
 
-mod accounts;
-mod archives;
 mod arguments;
 mod backup;
 mod check;
 mod cluster;
-mod devices;
-mod domains;
 mod files;
 mod init;
-mod invite;
 mod manual;
-mod members;
-mod output;
-mod password;
 mod progress;
 mod proxy;
 mod restore;
-mod rooms;
-mod s2s;
 mod source;
-mod stop;
 #[cfg(test)]
 mod tests;
+mod version;
 
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser};
+use clap::{ArgMatches, FromArgMatches};
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::{Chosen, Failure, FailureKind, Output, Terminal, write};
 use tracing::Level;
 
 pub use arguments::{Arguments, Command};
 pub use source::ConfigSource;
 
-use crate::control::{ControlClient, ControlErrorKind, ControlRequest};
 use crate::wiring::{self, ServeError};
 use crate::{process, serve};
-use arguments::{CheckCommand, ClusterCommand, SessionCommand, UserCommand};
-use output::{Failure, FailureKind, Output};
+use arguments::{CheckCommand, ClusterCommand, Options, program};
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse() {
-        Ok(arguments) => arguments,
+    let parsed = program().try_get_matches().and_then(|it| Ok((Options::from_arg_matches(&it)?, it)));
+    let (options, matches) = match parsed {
+        Ok(parsed) => parsed,
         Err(error) => return not_understood(&error),
     };
-    let output = Output { is_json: arguments.json };
-    match run(arguments, &output) {
+    let output = Output { is_json: options.json };
+    match run(&options, &matches, &output) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => output.failure(&failure),
     }
@@ -76,45 +67,29 @@ fn usage_failure(error: &clap::Error) -> Failure {
     Failure::of(FailureKind::Usage, message.trim_start_matches("error: "))
 }
 
-fn run(arguments: Arguments, output: &Output) -> Result<(), Failure> {
-    let config = arguments.config();
+fn run(options: &Options, matches: &ArgMatches, output: &Output) -> Result<(), Failure> {
+    let config = options.config();
     let source = ConfigSource::new(config.clone());
-    match arguments.command {
+    if let Some(chosen) = Chosen::find(matches) {
+        return chosen.run(&mut Terminal::new(source.socket(output)?, *output));
+    }
+    match Command::from_arg_matches(matches).map_err(|error| usage_failure(&error))? {
         Command::Serve => run_server(source, output),
         Command::Init(init) => init::run(&init, config.as_deref(), output),
         Command::Check { what: None } => check::run(&source, output),
         Command::Check { what: Some(CheckCommand::Database) } => check::database(&source, output),
-        Command::Check { what: Some(CheckCommand::Push { jid }) } => {
-            devices::check_push(&mut connect(&source, output)?, jid, output)
-        }
-        Command::Invite(order) => invite::run(order, &mut connect(&source, output)?, output),
-        Command::Client(command) => devices::run(command, &mut connect(&source, output)?, output),
-        Command::Check { what: Some(CheckCommand::Dns { domain }) } => {
-            s2s::check_dns(&mut connect(&source, output)?, domain, output)
-        }
-        Command::Domain(command) => domains::run(command, &mut connect(&source, output)?, output),
-        Command::User(user) => run_user(user, &source, output),
-        Command::Session(session) => run_session(session, &source, output),
-        Command::Archive(archive) => archives::run(archive, &mut connect(&source, output)?, output),
-        Command::Room(room) => rooms::run(room, &mut connect(&source, output)?, output),
-        Command::S2s(command) => s2s::run(command, &mut connect(&source, output)?, output),
-        Command::Cluster(command) => run_cluster(command, &source, output),
+        Command::Cluster(command) => run_cluster(command, output),
         Command::Backup { path } => backup::run(&source, &path, output),
         Command::Restore { path } => restore::run(&source.read()?.config, &path, output),
-        Command::Status => accounts::status(&mut connect(&source, output)?, output),
-        Command::Reload => accounts::reload(&mut connect(&source, output)?, output),
-        Command::Stop { now } => {
-            stop::end(connect(&source, output)?, &ControlRequest::Shutdown { drain: !now }, output)
-        }
         Command::ProxyConfig { proxy } => proxy::run(&source.read()?, proxy, output),
         Command::Completions { shell } => {
             // It panics if it cannot write, so it writes into memory.
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Arguments::command(), "stentor", &mut script);
-            output::write([&*script].into_iter())
+            clap_complete::generate(shell, &mut program(), "stentor", &mut script);
+            write([&*script].into_iter())
         }
         Command::Manual { folder } => manual::run(&folder, output),
-        Command::Version => output::version(output),
+        Command::Version => version::run(output),
     }
 }
 
@@ -142,71 +117,12 @@ fn run_server(source: ConfigSource, output: &Output) -> Result<(), Failure> {
     Err(Failure::new(error.kind(), if is_told { String::new() } else { error.to_string() }))
 }
 
-fn run_user(command: UserCommand, source: &ConfigSource, output: &Output) -> Result<(), Failure> {
-    match command {
-        UserCommand::Add { jid, password } => {
-            // Connects first, so that nobody types a password in vain. Then closes the connection, because the server
-            // does not wait while somebody types.
-            drop(connect(source, output)?);
-            accounts::warn_of_spelling(&jid, output);
-            let request = ControlRequest::UserAdd { password: password::read(&password, &jid, output)?, jid };
-            accounts::done(&mut connect(source, output)?, &request, "the account is created", output)
-        }
-        UserCommand::Passwd { jid, password } => {
-            drop(connect(source, output)?);
-            let request =
-                ControlRequest::UserPasswd { password: password::read(&password, &jid, output)?, jid };
-            accounts::done(&mut connect(source, output)?, &request, "the password is changed", output)
-        }
-        UserCommand::Disable { jid, reason } => {
-            let request = ControlRequest::UserDisable { jid, reason };
-            accounts::done(&mut connect(source, output)?, &request, "the account is disabled", output)
-        }
-        UserCommand::Enable { jid } => {
-            let request = ControlRequest::UserEnable { jid };
-            accounts::done(&mut connect(source, output)?, &request, "the account is enabled", output)
-        }
-        UserCommand::Remove { jid } => {
-            let request = ControlRequest::UserRemove { jid };
-            accounts::done(&mut connect(source, output)?, &request, "the account is removed", output)
-        }
-        UserCommand::Befriend { jid, contact } => {
-            let request = ControlRequest::UserBefriend { jid, contact };
-            accounts::done(
-                &mut connect(source, output)?,
-                &request,
-                "they are now on each other's contact lists",
-                output,
-            )
-        }
-        UserCommand::List { host } => accounts::user_list(&mut connect(source, output)?, host, output),
-        UserCommand::Show { jid } => accounts::user_show(&mut connect(source, output)?, jid, output),
-    }
-}
-
-fn run_session(command: SessionCommand, source: &ConfigSource, output: &Output) -> Result<(), Failure> {
-    let mut client = connect(source, output)?;
-    match command {
-        SessionCommand::List { user } => accounts::session_list(&mut client, user, output),
-        SessionCommand::Kick { jid, reason } => accounts::session_kick(&mut client, jid, reason, output),
-    }
-}
-
-fn run_cluster(command: ClusterCommand, source: &ConfigSource, output: &Output) -> Result<(), Failure> {
+fn run_cluster(command: ClusterCommand, output: &Output) -> Result<(), Failure> {
     match command {
         ClusterCommand::Init { folder, members } => cluster::init(&folder, &members, output),
         ClusterCommand::Certificate { name, authority, folder, replace } => {
             cluster::certificate(&name, &authority, folder.as_ref().unwrap_or(&authority), replace, output)
         }
         ClusterCommand::Key { file } => cluster::key(file.as_deref(), output),
-        ClusterCommand::Status => members::status(&mut connect(source, output)?, output),
-        ClusterCommand::Members => members::members(&mut connect(source, output)?, output),
-        ClusterCommand::Locate { jid } => members::locate(&mut connect(source, output)?, jid, output),
-        ClusterCommand::Slots => members::slots(&mut connect(source, output)?, output),
-        ClusterCommand::Drain => stop::end(connect(source, output)?, &ControlRequest::ClusterDrain, output),
     }
-}
-
-fn connect(source: &ConfigSource, output: &Output) -> Result<ControlClient, Failure> {
-    Ok(ControlClient::connect(&source.socket(output)?)?)
 }

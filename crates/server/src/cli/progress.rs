@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use super::output::Output;
+use stentor_admin::cli::Output;
 
 /// The time before the first line, and between two lines.
 const INTERVAL: Duration = Duration::from_secs(5);

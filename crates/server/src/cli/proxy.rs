@@ -5,10 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use clap::ValueEnum;
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::{Failure, Output};
 use stentor_config::{Config, HostConfig, Loaded};
-
-use super::output::{Failure, Output};
-use crate::control::ControlErrorKind;
 
 /// A program that stands before the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

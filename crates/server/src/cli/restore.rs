@@ -8,15 +8,16 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::{Failure, Output};
+use stentor_admin::socket::ControlClient;
 use stentor_config::{Config, StoreEngine};
 use stentor_engine::MemberId;
 use stentor_files::TextReader;
 use stentor_store::{Backend, ImportError, Imported, LaneId, List, Secret, Store};
 
 use super::files::failure;
-use super::output::{Failure, Output};
 use super::progress::{Counted, Progress};
-use crate::control::{ControlClient, ControlErrorKind};
 use crate::wiring::{self, Database};
 
 /// Accounts that are read at once.
@@ -195,7 +196,7 @@ fn not_served(config: &Config) -> Result<BTreeMap<String, u64>, Failure> {
         }
         last = page.into_iter().next_back();
     }
-    let stored = actix_rt::System::new().block_on(crate::domains::read_all(&store));
+    let stored = actix_rt::System::new().block_on(stentor_admin::domains::read_all(&store));
     for record in stored.map_err(|error| unavailable(&error))?.domains {
         if record.state != stentor_entities::State::Removed {
             domains.remove(&record.domain);

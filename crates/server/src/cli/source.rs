@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use stentor_config::{Config, ConfigError, Loaded, MISNAMED_PREFIX};
-
-use super::output::{Failure, FailureKind, Output};
+use stentor_admin::cli::{Failure, FailureKind, Output};
+use stentor_config::{Config, Loaded, MISNAMED_PREFIX};
 
 /// The usual places of the configuration, if no other is named.
 const PLACES: [&str; 2] = ["stentor.toml", "/etc/stentor/stentor.toml"];
@@ -79,15 +78,5 @@ impl ConfigSource {
                 format!("there is no {places}: write one with `stentor init`, or name one with --config");
             Failure::of(FailureKind::Configuration, message)
         })
-    }
-}
-
-impl From<ConfigError> for Failure {
-    fn from(error: ConfigError) -> Self {
-        let mistakes = match &error {
-            ConfigError::Unreadable { .. } => Vec::new(),
-            ConfigError::Mistakes(mistakes) => mistakes.to_json(),
-        };
-        Self { mistakes, ..Self::of(FailureKind::Configuration, error.to_string()) }
     }
 }

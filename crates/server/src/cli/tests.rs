@@ -13,7 +13,7 @@ use super::*;
 #[test]
 fn the_help_is_as_kept() {
     let mut text = String::new();
-    let mut command = Arguments::command().term_width(100);
+    let mut command = program().term_width(100);
     command.build();
     help(command, "", &mut text);
     if std::env::var_os("STENTOR_BLESS").is_some() {
@@ -39,9 +39,10 @@ fn help(command: Clap, parents: &str, text: &mut String) {
 
 #[test]
 fn the_command_line_is_sound() {
-    Arguments::command().debug_assert();
+    program().debug_assert();
     let check = |line: &str, expected: Option<&str>| {
-        let parsed = Arguments::try_parse_from(std::iter::once("stentor").chain(line.split_whitespace()));
+        let parsed =
+            program().try_get_matches_from(std::iter::once("stentor").chain(line.split_whitespace()));
         let found = parsed.err().map(|error| error.to_string());
         match (&found, expected) {
             (None, None) => {}
@@ -82,7 +83,7 @@ fn the_command_line_is_sound() {
 fn usage_error_is_reported_like_other_failures() {
     let check = |line: &str, expected: &str| {
         let words = std::iter::once("stentor").chain(line.split_whitespace());
-        let failure = usage_failure(&Arguments::try_parse_from(words).expect_err("no command"));
+        let failure = usage_failure(&program().try_get_matches_from(words).expect_err("no command"));
         assert_eq!(failure.kind, FailureKind::Usage);
         assert_eq!(failure.message, expected, "{line}");
     };

@@ -3,9 +3,10 @@
 //! Fields of events contain text from peers. Both formats write each event as one line, and escape control
 //! characters. So no address can forge a line, or control a terminal.
 
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
 use std::io::{self, IsTerminal};
 
+use stentor_admin::cli::{Escaping, escaped};
 use stentor_config::{LogConfig, LogFormat};
 use tracing::Subscriber;
 use tracing_subscriber::fmt::MakeWriter;
@@ -86,37 +87,6 @@ where
     Box::new(layer.with_writer(EscapingLines(writer)))
 }
 
-/// True if a character could change how the rest of a line is displayed. These are control characters of both sets,
-/// line separators, and marks that change the direction of writing.
-fn is_hidden(character: char) -> bool {
-    character.is_control()
-        || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
-/// `text` with its hidden characters as escapes, for text from peers on a terminal.
-pub(crate) fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    // Writing to a String never fails.
-    let _ = Escaping(&mut escaped).write_str(text);
-    escaped
-}
-
-/// Writes hidden characters as JSON's escapes, `\u001b`, which people read as well.
-struct Escaping<W>(W);
-
-impl<W: fmt::Write> fmt::Write for Escaping<W> {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        let mut rest = text;
-        while let Some((at, character)) = rest.char_indices().find(|(_, character)| is_hidden(*character)) {
-            let (before, from) = rest.split_at(at);
-            self.0.write_str(before)?;
-            write!(self.0, "\\u{:04x}", u32::from(character))?;
-            rest = from.strip_prefix(character).unwrap_or_default();
-        }
-        self.0.write_str(rest)
-    }
-}
-
 /// Escapes the hidden characters that JSON allows in its strings. They do not occur anywhere else in it.
 struct EscapingLines<W>(W);
 
@@ -188,7 +158,7 @@ mod tests {
         for is_pretty in [true, false] {
             let text = logged(is_pretty);
             let line = text.strip_suffix('\n').expect("a line");
-            assert!(!line.contains(is_hidden), "{line:?}");
+            assert!(!line.contains(stentor_admin::cli::is_hidden), "{line:?}");
             assert!(line.contains('é') && line.contains("session"), "{line:?}");
         }
         let line: serde_json::Value = serde_json::from_str(&logged(false)).expect("JSON");

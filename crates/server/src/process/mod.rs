@@ -7,6 +7,6 @@ mod shutdown;
 mod systemd;
 
 pub(crate) use descriptors::{prepare_descriptors, streams_allowed};
-pub(crate) use logging::{LogControl, escaped, start_logging};
+pub(crate) use logging::{LogControl, start_logging};
 pub(crate) use shutdown::{Parts, shut_down};
 pub(crate) use systemd::{State, notify};

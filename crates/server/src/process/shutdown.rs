@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use stentor_admin::Phase;
 use stentor_net::federation::Federation;
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{Administration, Runtime};
@@ -10,7 +11,6 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::limits::{DRAIN_CHECK, END_TIME, MOVE_TIME, PEERS_TIME};
-use crate::operations::Phase;
 use crate::wiring::{self, Http};
 
 /// The parts to be stopped.

@@ -1,5 +1,8 @@
 //! The stored domains at the start. The runtime needs them before it loads an entity.
 
+use stentor_admin::ControlErrorKind;
+use stentor_admin::domains::{self, Changes, Member};
+use stentor_admin::limits::DOMAIN_WORK_PAUSE;
 use stentor_config::{Config, settings_digest};
 use stentor_entities::Hosts;
 use stentor_store::Store;
@@ -8,9 +11,6 @@ use tokio::time::sleep;
 
 use super::error::ServeError;
 use super::settings;
-use crate::control::ControlErrorKind;
-use crate::domains::{self, Changes, Member};
-use crate::limits::DOMAIN_WORK_PAUSE;
 
 /// Reads the catalog. This waits as long as the store does not answer.
 pub(crate) async fn read_catalog(store: &Store) -> Result<Changes, ServeError> {

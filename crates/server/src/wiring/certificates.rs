@@ -9,7 +9,7 @@ use stentor_net::Certificates;
 
 use super::error::ServeError;
 use super::{Table, federation, load_certificates, settings};
-use crate::operations::Connections;
+use crate::running::Connections;
 
 /// Loads renewed certificates, and warns of others.
 pub(crate) fn check_certificates(config: &Config, connections: &Connections) {

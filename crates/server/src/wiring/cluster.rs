@@ -70,9 +70,10 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
         let store = blocking(move || Ok::<_, ServeError>(Store::over(database.alone()?)?)).await??;
         return Ok(Ground::new(store, secret, None));
     };
-    let (database, salt) = blocking(move || crate::domains::salt(&*database).map(|salt| (database, salt)))
-        .await?
-        .map_err(ServeError::Lane)?;
+    let (database, salt) =
+        blocking(move || stentor_admin::domains::salt(&*database).map(|salt| (database, salt)))
+            .await?
+            .map_err(ServeError::Lane)?;
     let mut joining = cluster(config, member)?;
     joining.settings ^= salt;
     tracing::info!(name = member.name, cluster = member.id, "joining");

@@ -4,13 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use stentor_admin::ControlErrorKind;
+use stentor_admin::socket::BindError;
 use stentor_cluster::Ending;
 use stentor_runtime::cluster::JoinError;
 
 use super::cluster;
 use super::database::DatabaseError;
 use super::ports::listen_hint;
-use crate::control::{BindError, ControlErrorKind};
 
 /// Why the server could not start.
 #[derive(Debug, thiserror::Error)]

@@ -7,9 +7,7 @@ use rustls::RootCertStore;
 use stentor_auth::DialbackSecret;
 use stentor_config::{Config, FederationConfig, Proof};
 use stentor_http::{Kind, Metric};
-use stentor_net::federation::{
-    Attempt, Dialling, Federation, FederationSettings, PeerConnection, PeerTls, Target,
-};
+use stentor_net::federation::{Dialling, Federation, FederationSettings, PeerTls, Target};
 use stentor_net::{AddressLimits, Addresses, Certificates};
 use stentor_runtime::Runtime;
 use stentor_stream::server::{OwnDomains, PeerRule, PeerRules, ReceivingSettings};
@@ -18,8 +16,6 @@ use stentor_xml::Limits;
 use super::error::{ServeError, Unusable, unusable};
 use super::served::Table;
 use super::settings::{chain, oldest_tls};
-use crate::control::{PeerEntry, ReachReport, TriedEntry};
-use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 
 /// The port of other servers, unless another is configured.
 const PORT: u16 = 5269;
@@ -116,21 +112,6 @@ fn authorities(federation: &FederationConfig) -> Result<RootCertStore, Unusable>
     Ok(authorities)
 }
 
-/// Connections with other servers, for the operator.
-pub(crate) fn peer_connections(federation: &Federation) -> Vec<PeerEntry> {
-    // As many as fit into a reply.
-    let connections = federation.connections().into_iter().take(CONTROL_PAGE_ENTRIES_MAX);
-    let entry = |connection: PeerConnection| PeerEntry {
-        domains: connection.domains.into_iter().map(Into::into).collect(),
-        is_outgoing: connection.is_outgoing,
-        address: connection.address,
-        by_certificate: connection.by_certificate,
-        stanzas: connection.stanzas,
-        age_seconds: connection.since.elapsed().as_secs(),
-    };
-    connections.map(entry).collect()
-}
-
 /// The number of connections with other servers, by state.
 pub(crate) fn metric(federation: Option<&Federation>) -> Metric {
     let mut counts =
@@ -150,26 +131,6 @@ pub(crate) fn metric(federation: Option<&Federation>) -> Metric {
         help: "Connections with other servers",
         kind: Kind::Gauge,
         samples: counts.into_iter().map(sample).collect(),
-    }
-}
-
-/// Tries to reach a domain.
-pub(crate) async fn check_peer(federation: &Federation, from: &str, domain: &str) -> ReachReport {
-    reach_report(federation.attempt(from, domain).await)
-}
-
-/// The result of an attempt, for the operator.
-pub(crate) fn reach_report(attempt: Attempt) -> ReachReport {
-    let tried = attempt.tried.into_iter().map(|tried| TriedEntry {
-        host: tried.target.host.into(),
-        port: tried.target.port,
-        is_direct_tls: tried.target.is_direct,
-        failure: tried.failure,
-    });
-    let tried = tried.collect();
-    match attempt.outcome {
-        Ok(by_certificate) => ReachReport { tried, by_certificate: Some(by_certificate), failure: None },
-        Err(why) => ReachReport { tried, by_certificate: None, failure: Some(why) },
     }
 }
 

@@ -4,6 +4,7 @@ use std::net::TcpListener;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use stentor_admin::Phase;
 use stentor_config::Config;
 use stentor_http::limits::BACKLOG;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
@@ -16,7 +17,6 @@ use tokio::sync::watch;
 use super::error::ServeError;
 use super::metrics;
 use crate::limits::READY_TIME;
-use crate::operations::Phase;
 
 const SETTING: &str = "http.listen";
 

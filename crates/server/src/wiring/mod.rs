@@ -8,6 +8,7 @@ mod database;
 mod error;
 mod federation;
 mod http;
+mod invitation_page;
 mod keys;
 mod metrics;
 #[cfg(feature = "mongodb")]
@@ -28,15 +29,12 @@ pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster
 pub(crate) use components::accept_components;
 pub(crate) use database::{Database, database_settings};
 pub(crate) use error::ServeError;
-pub(crate) use federation::{
-    check_peer, federation_settings, peer_connections, peer_tls, reach_report, start_federation,
-};
+pub(crate) use federation::{federation_settings, peer_tls, start_federation};
 pub(crate) use http::{Http, Running};
 pub(crate) use keys::load_certificates;
 pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
 pub(crate) use postgres::database;
 pub(crate) use secret::{replace_secret, secret_in};
-pub(crate) use served::{Table, host_settings};
+pub(crate) use served::Table;
 pub(crate) use settings::{address_limits, derive, hosts, session_limits, stream_settings};
-pub(crate) use uploads::upload_status;
 pub(crate) use web::{accept_web, bind_web_ports};

@@ -5,8 +5,9 @@ use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use stentor_config::{Config, HostConfig};
-use stentor_entities::{Host, Hosts, RemovalStep, Served, State};
+use stentor_admin::Context;
+use stentor_config::Config;
+use stentor_entities::{Hosts, RemovalStep, Served, State};
 use stentor_http::{Domain, Domains, Share, Shares};
 use stentor_runtime::Administration;
 use stentor_stream::HostSource;
@@ -95,14 +96,6 @@ fn share(hosts: &Hosts, domain: &str) -> Option<Share> {
     Some(Share { bytes_max: limits.account_bytes_max, keep })
 }
 
-/// All settings of a host: its own section, or its profile.
-pub(crate) fn host_settings(config: &Config, host: &Host) -> Option<HostConfig> {
-    match host.profile_name() {
-        Some(name) => Some(config.profile(name)?.host(&host.domain)),
-        None => config.hosts.iter().find(|listed| *listed.domain == *host.domain).cloned(),
-    }
-}
-
 /// The open hosts, for client streams. The settings of each are built at its first use, and last until the next reload.
 #[derive(Debug)]
 pub(super) struct StreamHosts {
@@ -134,7 +127,7 @@ impl HostSource for StreamHosts {
         {
             return Some(Arc::clone(&built.host));
         }
-        let host = Arc::new(stream_host(&self.config, &host_settings(&self.config, served.host)?));
+        let host = Arc::new(stream_host(&self.config, &Context::host_settings(&self.config, served.host)?));
         let built = Built { profile: profile.map(Into::into), host: Arc::clone(&host) };
         self.built.write().unwrap_or_else(PoisonError::into_inner).insert(domain.into(), built);
         Some(host)

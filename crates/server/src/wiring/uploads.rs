@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stentor_admin::operations::server::UploadStatus;
 use stentor_config::Config;
 use stentor_http::{InCharge, Kind, Metric, ReadKey, RemovedAccounts, UploadPlace, UploadSettings};
 use stentor_runtime::Administration;
@@ -12,7 +13,6 @@ use stentor_xmpp::BareJid;
 
 use super::error::{Unusable, unusable};
 use super::served::Table;
-use crate::control::UploadStatus;
 
 /// The uploaded files of all hosts. `None` if no host or profile allows uploads. If a single host has turned them off, its
 /// existing files stay until they expire.
@@ -54,23 +54,15 @@ fn removed_accounts(administration: Administration) -> RemovedAccounts {
         let (administration, account) = (administration.clone(), BareJid::parse(account).ok());
         Box::pin(async move {
             let account = account?;
-            let with_domain = crate::domains::removed_until(&administration, account.domain()).await;
+            let with_domain = stentor_admin::domains::removed_until(&administration, account.domain()).await;
             administration.removed_until(account).await.max(with_domain).map(Duration::from_millis)
         })
     }))
 }
 
-/// The space for uploads. `None` if no host allows them.
-pub(crate) fn upload_status(administration: &Administration) -> Option<UploadStatus> {
-    let hosts = administration.hosts();
-    let has_uploads = hosts.web.is_some() && hosts.domains.has_profile(|it| it.uploads.file_bytes_max > 0);
-    let space = Some(&hosts.upload_space).filter(|_| has_uploads)?;
-    Some(UploadStatus { used_bytes: space.used(), free_bytes: space.free() })
-}
-
-/// The same as metrics.
+/// The space for uploads, as metrics.
 pub(super) fn metrics(administration: &Administration) -> Vec<Metric> {
-    let Some(UploadStatus { used_bytes, free_bytes }) = upload_status(administration) else {
+    let Some(UploadStatus { used_bytes, free_bytes }) = UploadStatus::of(administration) else {
         return Vec::new();
     };
     let refused = administration.hosts().upload_space.refused() as f64;

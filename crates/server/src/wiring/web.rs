@@ -12,12 +12,13 @@ use stentor_upload::SlotKey;
 use tokio::task::JoinHandle;
 
 use super::error::ServeError;
+use super::invitation_page::invitation_pages;
 use super::ports::{Bound, is_without_ipv6, listen_hint};
 use super::served::Table;
 use super::settings::count;
 use super::uploads;
 use crate::limits::{BOSH_SESSIONS_MIN, HTTP_CONNECTIONS_MIN, STREAMS_PER_HTTP_CONNECTION};
-use crate::{operations, process};
+use crate::process;
 
 const SETTING: &str = "web.listen";
 
@@ -126,7 +127,7 @@ fn site(
     Ok(Site {
         domains: Box::new(Table(services.administration.clone())),
         bosh,
-        invitations: operations::invitation_pages(services, config),
+        invitations: invitation_pages(services, config),
         chat: chat_folder(config),
         uploads: uploads::settings(config, key, &services.administration)?,
     })

@@ -26,11 +26,12 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("http", &["upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
     ("config", &["cluster", "entities", "files", "http", "net", "store", "xmpp"]),
+    ("admin", &["auth", "config", "engine", "entities", "files", "net", "runtime", "store", "xml", "xmpp"]),
     (
         "server",
         &[
-            "auth", "cluster", "config", "engine", "entities", "files", "http", "mongodb", "net", "runtime",
-            "store", "stream", "upload", "xml", "xmpp",
+            "admin", "auth", "cluster", "config", "engine", "entities", "files", "http", "mongodb", "net",
+            "runtime", "store", "stream", "upload", "xml", "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.
@@ -101,7 +102,11 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("mongodb", &["mongodb"], &["store"]),
     ("quick-xml", &["xml"], &["xmpp"]),
     ("sled", &["store"], &[]),
-    ("tokio", &["cluster-tests", "http", "load", "mongodb", "net", "runtime", "server", "store"], &[]),
+    (
+        "tokio",
+        &["admin", "cluster-tests", "http", "load", "mongodb", "net", "runtime", "server", "store"],
+        &[],
+    ),
     ("tokio-postgres", &["store"], &[]),
 ];
 

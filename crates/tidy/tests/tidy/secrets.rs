@@ -7,7 +7,7 @@ use cargo_metadata::DependencyKind;
 
 /// Crates that handle secrets.
 const SECRETIVE: &[&str] =
-    &["auth", "cluster", "config", "engine", "entities", "net", "runtime", "server", "stream"];
+    &["admin", "auth", "cluster", "config", "engine", "entities", "net", "runtime", "server", "stream"];
 
 /// Names of secrets. A name counts if it is one of these words or contains one.
 const SECRET_WORDS: &[&str] = &["hmac", "password", "passwords", "proof", "secret", "signature", "token"];
@@ -24,9 +24,6 @@ const NO_SECRETS: &[(&str, &str, &str)] = &[(
     ".token == token",
     "tokens of queries are numbers, seen by the user's entity alone",
 )];
-
-/// Types whose own `PartialEq` compares secrets in constant time: the file and the type.
-const CONSTANT_TIME: &[(&str, &str)] = &[("crates/server/src/control/password.rs", "Password")];
 
 fn shipped() -> impl Iterator<Item = &'static Text> {
     rust().filter(|text| text.owner().is_some_and(|owner| SECRETIVE.contains(&owner)) && !text.is_test())
@@ -147,7 +144,7 @@ fn what_holds_secrets_is_not_compared() {
     let mut broken = Vec::new();
     let mut seen = 0;
     for text in shipped().filter(|text| {
-        ["auth", "config", "net", "stream", "server"].contains(&text.owner().unwrap_or_default())
+        ["admin", "auth", "config", "net", "stream", "server"].contains(&text.owner().unwrap_or_default())
     }) {
         for (name, derives, body) in types(&text.content) {
             let is_named = SECRET_TYPES.contains(&name.as_str()) || name == "Password";
@@ -158,8 +155,7 @@ fn what_holds_secrets_is_not_compared() {
             let is_derived =
                 ["PartialEq", "PartialOrd", "Hash"].iter().any(|derived| derives.contains(derived));
             let is_written = text.content.contains(&format!("PartialEq for {name}"));
-            let is_allowed = CONSTANT_TIME.contains(&(text.path.as_str(), name.as_str()));
-            if is_derived || is_written && !is_allowed {
+            if is_derived || is_written {
                 broken.push(format!("{}: {name} can be compared", text.path));
             }
         }

@@ -9,7 +9,6 @@ const CLOSED: &[&str] = &[
     "crates/entities/src/user/",
     "crates/entities/src/room/",
     "crates/entities/src/remote/",
-    "crates/server/src/operations/",
     "crates/server/src/process/",
     "crates/server/src/wiring/",
 ];
@@ -69,7 +68,9 @@ fn pages_for_developers_name_existing_files() {
 fn the_map_has_every_folder() {
     let named = quoted("ARCHITECTURE.md");
     let below = |path: &'static str| {
-        ["crates/entities/src/", "crates/server/src/"].iter().find_map(|it| path.strip_prefix(it))
+        ["crates/entities/src/", "crates/server/src/", "crates/admin/src/"]
+            .iter()
+            .find_map(|it| path.strip_prefix(it))
     };
     let folders: BTreeSet<String> =
         rust().filter_map(|text| Some(format!("{}/", below(&text.path)?.rsplit_once('/')?.0))).collect();

@@ -1,0 +1,235 @@
+//! The output of commands, for people or as JSON, and their exit codes.
+
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::process::ExitCode;
+
+use serde::Serialize;
+use stentor_config::{ConfigError, Mistakes};
+
+use super::escaped;
+use crate::socket::ClientError;
+use crate::{ControlError, ControlErrorKind};
+
+/// The kind of a failure, for programs. It decides the exit code, which `--help` lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FailureKind {
+    /// The command line cannot be understood.
+    Usage,
+    /// The configuration is missing or has mistakes.
+    Configuration,
+    /// No server is running.
+    NotRunning,
+    /// A refusal by the server or the system.
+    #[serde(untagged)]
+    Refused(ControlErrorKind),
+}
+
+impl FailureKind {
+    fn exit_code(self) -> u8 {
+        match self {
+            Self::Refused(_) => 1,
+            Self::Usage => 2,
+            Self::Configuration => 3,
+            Self::NotRunning => 4,
+        }
+    }
+}
+
+/// Why a command failed.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    /// The kind, for programs.
+    pub kind: FailureKind,
+    /// The reason, for people.
+    pub message: String,
+    /// Mistakes of the configuration, as objects.
+    pub mistakes: Vec<serde_json::Value>,
+}
+
+impl Failure {
+    /// A failure of this kind.
+    pub fn of(kind: FailureKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into(), mistakes: Vec::new() }
+    }
+
+    /// A refusal by the server or the system.
+    pub fn new(kind: ControlErrorKind, message: impl Into<String>) -> Self {
+        Self::of(FailureKind::Refused(kind), message)
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        let message = error.to_string();
+        match error {
+            ClientError::NotRunning { .. } => Self::of(FailureKind::NotRunning, message),
+            ClientError::Forbidden { .. } => Self::new(ControlErrorKind::Forbidden, message),
+            // The request may have been carried out or not.
+            ClientError::Broken(_) | ClientError::Silent(_) => Self::new(ControlErrorKind::TimedOut, message),
+            ClientError::Refused(refused) => refused.into(),
+        }
+    }
+}
+
+impl From<ControlError> for Failure {
+    fn from(error: ControlError) -> Self {
+        Self { mistakes: error.mistakes, ..Self::new(error.kind, error.message) }
+    }
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Self {
+        let mistakes = match &error {
+            ConfigError::Unreadable { .. } => Vec::new(),
+            ConfigError::Mistakes(mistakes) => mistakes.to_json(),
+        };
+        Self { mistakes, ..Self::of(FailureKind::Configuration, error.to_string()) }
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::new(ControlErrorKind::of(&error), error.to_string())
+    }
+}
+
+/// The output of a command.
+#[derive(Clone, Copy, Debug)]
+pub struct Output {
+    /// Whether it is JSON.
+    pub is_json: bool,
+}
+
+impl Output {
+    /// Prints `data` as JSON, or the lines that `people` makes of it.
+    pub fn print<T: Serialize>(
+        &self,
+        data: &T,
+        people: impl FnOnce(&T) -> Vec<String>,
+    ) -> Result<(), Failure> {
+        let lines = if self.is_json {
+            let text = serde_json::to_string_pretty(data);
+            vec![text.map_err(|error| Failure::new(ControlErrorKind::Fault, error.to_string()))?]
+        } else {
+            people(data).iter().map(|line| escaped(line).to_string()).collect()
+        };
+        write(lines.iter().flat_map(|line| [line.as_bytes(), b"\n"]))
+    }
+
+    /// Prints a warning, after the mistakes that caused it.
+    pub fn warning(&self, text: &str, mistakes: Option<&Mistakes>) {
+        if self.is_json {
+            let mistakes = mistakes.map(Mistakes::to_json).unwrap_or_default();
+            return tell([object(serde_json::json!({ "warning": text }), &mistakes).to_string()]);
+        }
+        let lines = mistakes.map(Mistakes::lines).unwrap_or_default();
+        tell(
+            lines.iter().map(String::as_str).chain([text]).map(|line| format!("stentor: {}", escaped(line))),
+        );
+    }
+
+    /// Prints how far a long command is.
+    pub fn progress(&self, text: &str) {
+        match self.is_json {
+            true => tell([serde_json::json!({ "progress": text }).to_string()]),
+            false => tell([format!("stentor: {text}")]),
+        }
+    }
+
+    /// Prints why a command failed, and returns the exit code.
+    pub fn failure(&self, failure: &Failure) -> ExitCode {
+        if self.is_json {
+            let told = serde_json::json!({ "error": failure.message, "kind": failure.kind });
+            tell([object(told, &failure.mistakes).to_string()]);
+        } else {
+            tell(failure.message.lines().map(|line| format!("stentor: {}", escaped(line))));
+        }
+        ExitCode::from(failure.kind.exit_code())
+    }
+}
+
+/// Adds the mistakes to the object `told`, if there are any.
+fn object(mut told: serde_json::Value, mistakes: &[serde_json::Value]) -> serde_json::Value {
+    if let Some(object) = told.as_object_mut().filter(|_| !mistakes.is_empty()) {
+        object.insert("mistakes".to_owned(), mistakes.into());
+    }
+    told
+}
+
+/// Writes to the standard error output. Errors are ignored, since there is no other place to report them.
+fn tell(lines: impl IntoIterator<Item = String>) {
+    let mut error = io::stderr().lock();
+    let _ = lines.into_iter().try_for_each(|line| writeln!(error, "{line}"));
+}
+
+/// Writes to the standard output. It is no failure if the reader has closed it, as `head` does.
+pub fn write<'a>(mut parts: impl Iterator<Item = &'a [u8]>) -> Result<(), Failure> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    let written = parts.try_for_each(|part| out.write_all(part)).and_then(|()| out.flush());
+    match written {
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+            // Otherwise the rest would be written again when `out` is dropped, and fail.
+            drop(out.into_parts());
+            Ok(())
+        }
+        written => Ok(written?),
+    }
+}
+
+/// The greatest width of a column. A longer entry only shifts the rest of its own row.
+const COLUMN_CHARS_MAX: usize = 40;
+
+/// Rows as text. Each column is as wide as its widest entry, up to [`COLUMN_CHARS_MAX`].
+pub fn table(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
+    let header: Vec<String> = header.iter().map(|title| (*title).to_owned()).collect();
+    let lines = || std::iter::once(&header).chain(rows);
+    let widths: Vec<usize> = (0..header.len())
+        .map(|column| {
+            let cells = lines().filter_map(|row| row.get(column));
+            cells.map(|cell| cell.chars().count()).max().unwrap_or(0).min(COLUMN_CHARS_MAX)
+        })
+        .collect();
+    let aligned = |row: &Vec<String>| {
+        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    };
+    lines().map(aligned).collect()
+}
+
+/// Seconds as text, in the two largest units that matter: `3d 4h`, `12m 5s`.
+pub fn duration(seconds: u64) -> String {
+    let parts =
+        [(seconds / 86_400, "d"), (seconds / 3_600 % 24, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
+    let first = parts.iter().position(|(count, _)| *count > 0).unwrap_or(parts.len() - 1);
+    let shown = parts.iter().skip(first).take(2).map(|(count, unit)| format!("{count}{unit}"));
+    shown.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_long_name_does_not_widen_every_row() {
+        let rows = [vec!["a".repeat(60), "1".to_owned()], vec!["b".to_owned(), "2".to_owned()]];
+        let lines = table(&["NAME", "N"], &rows);
+        let expected = [
+            format!("NAME{}N", " ".repeat(38)),
+            format!("{}  1", "a".repeat(60)),
+            format!("b{}2", " ".repeat(41)),
+        ];
+        assert_eq!(lines, expected);
+        assert_eq!(table(&["NAME", "N"], &rows[1..]), ["NAME  N", "b     2"]);
+    }
+
+    #[test]
+    fn durations_have_two_units() {
+        let check = |seconds, expected: &str| assert_eq!(duration(seconds), expected);
+        check(0, "0s");
+        check(59, "59s");
+        check(60, "1m 0s");
+        check(3_725, "1h 2m");
+        check(90_000, "1d 1h");
+    }
+}

@@ -1,0 +1,136 @@
+//! Where a new password comes from: an option, the standard input, or the terminal without echo.
+
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
+
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
+use stentor_files::TextReader;
+use stentor_xmpp::{BareJid, prepare_password};
+
+use super::output::{Failure, Output};
+use crate::ControlErrorKind;
+use crate::inputs::Password;
+
+/// The longest line that is read. A password has at most 4,096 bytes, so one that was cut here is refused anyway.
+const LINE_BYTES_MAX: u64 = 8_192;
+
+/// Ctrl-C, if the terminal sends no signal for it.
+const INTERRUPT: u8 = 3;
+
+/// The password for `jid`.
+pub(super) fn read(arguments: &Password, jid: &BareJid, output: &Output) -> Result<Password, Failure> {
+    let stdin = io::stdin();
+    let password = if let Some(password) = &arguments.password {
+        output.warning(
+            "other users can see --password in the list of processes, and the shell's history keeps it; leave \
+             it out to type the password",
+            None,
+        );
+        password.clone()
+    } else if arguments.password_stdin || !stdin.is_terminal() {
+        line(&mut BufReader::new(TextReader::new(stdin.lock())))?
+    } else {
+        ask_twice(jid)?
+    };
+    prepare_password(&password).map_err(|error| refused(error.to_string()))?;
+    Ok(Password::new(password))
+}
+
+fn refused(why: impl Into<String>) -> Failure {
+    Failure::new(ControlErrorKind::Refused, why)
+}
+
+fn ask_twice(jid: &BareJid) -> Result<String, Failure> {
+    let first = ask(&format!("Password for {jid}: "))?;
+    let second = ask("Repeat it: ")?;
+    if first == second { Ok(first) } else { Err(refused("the two passwords differ")) }
+}
+
+fn ask(prompt: &str) -> Result<String, Failure> {
+    // This comes before the prompt, since it discards everything that was typed so far.
+    let silence = Silence::begin();
+    eprint!("{prompt}");
+    io::stderr().flush()?;
+    let password = line(&mut io::stdin().lock());
+    drop(silence);
+    eprintln!();
+    password
+}
+
+/// The first line, without its end.
+fn line(input: &mut impl BufRead) -> Result<String, Failure> {
+    let mut input = input.take(LINE_BYTES_MAX);
+    let mut line = Vec::new();
+    loop {
+        let read = input.fill_buf()?;
+        let end = read.iter().position(|byte| [b'\n', INTERRUPT].contains(byte));
+        let length = end.map_or(read.len(), |end| end + 1);
+        let is_last = end.is_some() || read.is_empty();
+        line.extend_from_slice(read.get(..length).unwrap_or_default());
+        input.consume(length);
+        if is_last {
+            break;
+        }
+    }
+    if line.ends_with(&[INTERRUPT]) {
+        return Err(refused("interrupted"));
+    }
+    let line = String::from_utf8(line).map_err(|_| refused("the password must be text in UTF-8"))?;
+    let line = line.strip_suffix('\n').unwrap_or(&line);
+    let line = line.strip_suffix('\r').unwrap_or(line);
+    if line.is_empty() {
+        return Err(refused(
+            "no password was given: type one, or pass it on standard input with --password-stdin",
+        ));
+    }
+    Ok(line.to_owned())
+}
+
+/// The terminal without echo. Signals are off too, since a program that Ctrl-C kills would leave the terminal without
+/// echo. Ctrl-C ends the line instead, as Enter does.
+struct Silence {
+    before: Option<Termios>,
+}
+
+impl Silence {
+    fn begin() -> Self {
+        let before = tcgetattr(io::stdin()).ok();
+        if let Some(before) = &before {
+            let mut silent = before.clone();
+            silent.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
+            silent.special_codes[SpecialCodeIndex::VEOL] = INTERRUPT;
+            // If echo cannot be switched off, the password is visible, but the prompt still works.
+            let _ = tcsetattr(io::stdin(), OptionalActions::Flush, &silent);
+        }
+        Self { before }
+    }
+}
+
+impl Drop for Silence {
+    fn drop(&mut self) {
+        if let Some(before) = &self.before {
+            // If this fails, echo was not switched off either.
+            let _ = tcsetattr(io::stdin(), OptionalActions::Flush, before);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_is_the_first_line() {
+        let check = |input: &[u8], expected: Option<&str>| {
+            assert_eq!(line(&mut &*input).ok().as_deref(), expected, "{input:?}");
+        };
+        check(b"secret\n", Some("secret"));
+        check(b"secret", Some("secret"));
+        check(b"sec ret \r\nmore\n", Some("sec ret "));
+        check(b"", None);
+        check(b"\n", None);
+        check(b"\xff\n", None);
+        check(b"sec\x03ret\n", None);
+        let long = vec![b'x'; 10_000];
+        assert!(prepare_password(&line(&mut &*long).expect("the beginning of it")).is_err());
+    }
+}

@@ -1,0 +1,143 @@
+//! The running server, as operations see it.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use stentor_config::{Config, HostConfig};
+use stentor_entities::{Host, Hosts};
+use stentor_net::Services;
+use stentor_net::federation::Federation;
+use stentor_runtime::Administration;
+use stentor_runtime::cluster::ClusterHandle;
+use tokio::sync::watch;
+
+use crate::domains::Keeper;
+use crate::operations::server::ReloadReport;
+use crate::{Answer, ControlError};
+
+/// The phases in the life of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// It serves clients.
+    Running,
+    /// New sessions are refused. Existing ones get time to end.
+    Draining,
+    /// It ends at once.
+    Ending,
+}
+
+/// What only the program can do, because it has built the server's parts.
+pub trait Process: Send + Sync {
+    /// The configuration in force.
+    fn config(&self) -> Arc<Config>;
+
+    /// Reads the configuration again, and applies what can change at run time.
+    fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>>;
+}
+
+/// The parts of the running server. A clone is cheap.
+#[derive(Clone)]
+pub struct Context {
+    /// Asks entities, and reads the store.
+    pub administration: Administration,
+    /// What the connections of clients use: certificates, credentials, limits.
+    pub services: Arc<Services>,
+    /// `None` if the server does not connect to others.
+    pub federation: Option<Arc<Federation>>,
+    /// `None` for a single server.
+    pub cluster: Option<ClusterHandle>,
+    /// Changes the stored domains.
+    pub keeper: Arc<Keeper>,
+    /// The configuration, and its reload.
+    pub process: Arc<dyn Process>,
+    /// A change of it stops the server.
+    pub phase: watch::Sender<Phase>,
+    /// When the server began to run.
+    pub started: Instant,
+}
+
+impl Context {
+    /// The format level in force.
+    pub fn level(&self) -> u16 {
+        2
+    }
+
+    /// The configuration in force.
+    pub fn config(&self) -> Arc<Config> {
+        self.process.config()
+    }
+
+    /// The table of domains, with the settings of the entities.
+    pub fn hosts(&self) -> Arc<Hosts> {
+        self.administration.hosts()
+    }
+
+    /// The domain of the first host in the configuration.
+    pub fn first_host(&self) -> String {
+        self.config().hosts.first().map(|host| host.domain.clone()).unwrap_or_default()
+    }
+
+    /// The host to which a domain belongs: itself, or that of its rooms, nodes or component.
+    pub fn host_of(&self, domain: &str) -> Option<String> {
+        let hosts = self.hosts();
+        let component = || hosts.components.get(domain).map(|component| component.host.to_string());
+        hosts.domains.find(domain).map(|served| served.host.domain.to_string()).or_else(component)
+    }
+
+    /// This server as a member.
+    ///
+    /// # Errors
+    /// It is no member of a cluster.
+    pub fn cluster(&self) -> Answer<&ClusterHandle> {
+        let message = "this server is not a member of a cluster: its configuration has no [cluster]";
+        self.cluster.as_ref().ok_or_else(|| ControlError::not_configured(message))
+    }
+
+    /// The connections with other servers.
+    ///
+    /// # Errors
+    /// The configuration turns them off.
+    pub fn federation(&self) -> Answer<&Federation> {
+        let message = "this server does not connect to others: federation.enabled is false";
+        self.federation.as_deref().ok_or_else(|| ControlError::not_configured(message))
+    }
+
+    /// Refuses a request about a domain that is not served.
+    ///
+    /// # Errors
+    /// It is not.
+    pub fn expect_served(&self, domain: &str) -> Answer<()> {
+        if self.hosts().get(domain).is_some() {
+            return Ok(());
+        }
+        let message =
+            format!("{domain} is not served here; `stentor domain list` shows the domains that are");
+        Err(ControlError::not_found(message))
+    }
+
+    /// Refuses to create something at a served domain whose host is not open.
+    ///
+    /// # Errors
+    /// It is not.
+    pub fn expect_open(&self, domain: &str) -> Answer<()> {
+        let hosts = self.hosts();
+        hosts
+            .domains
+            .find(domain)
+            .map_or(Ok(()), |served| crate::operations::domains::expect_open(served.host))
+    }
+
+    /// Milliseconds since 1970 UTC.
+    pub fn now() -> u64 {
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+    }
+
+    /// All settings of a host: its own section, or its profile.
+    pub fn host_settings(config: &Config, host: &Host) -> Option<HostConfig> {
+        match host.profile_name() {
+            Some(name) => Some(config.profile(name)?.host(&host.domain)),
+            None => config.hosts.iter().find(|listed| *listed.domain == *host.domain).cloned(),
+        }
+    }
+}

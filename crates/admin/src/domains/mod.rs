@@ -1,0 +1,17 @@
+//! Domains that change while the server runs. The catalog in the store has them, and each member follows it.
+//!
+//! - `catalog.rs` reads the catalog, and `keeper.rs` applies it to this member's table.
+//! - `changes.rs` adds, closes, opens and removes domains. `members.rs` waits until all members know of a change.
+//! - `worker.rs` finishes what a command has only begun. `removal.rs` erases the data of a domain.
+
+mod catalog;
+mod changes;
+mod keeper;
+mod members;
+mod removal;
+mod worker;
+
+pub use catalog::{Changes, read_all, removed_until, salt};
+pub(crate) use changes::Addition;
+pub use keeper::{Keeper, check_configuration};
+pub use members::Member;

@@ -1,0 +1,162 @@
+//! The input of an operation as the fields of a form. They are read from its JSON schema.
+
+use serde_json::{Map, Value};
+
+use crate::{Answer, ControlError, Entry};
+
+/// A field of a form.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Field {
+    /// Its key in the input.
+    pub name: String,
+    /// Its help text.
+    pub description: String,
+    /// What it takes.
+    pub kind: FieldKind,
+    /// True if it takes several values.
+    pub is_list: bool,
+    /// True if it needs a value.
+    pub is_required: bool,
+    /// The value that counts if it is left out.
+    pub default: Option<String>,
+}
+
+/// The values of a field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FieldKind {
+    /// Any text.
+    Text,
+    /// An XMPP address.
+    Address,
+    /// A password, which is not shown.
+    Secret,
+    /// The text of a file.
+    File,
+    /// Yes or no.
+    Flag,
+    /// A whole number.
+    Number,
+    /// One of these words.
+    Choice(Vec<String>),
+}
+
+impl Entry {
+    /// The fields of its input, in the order of the command's arguments.
+    pub fn fields(&self) -> Vec<Field> {
+        let schema = self.input_schema();
+        let is_required = |name: &str| list(schema.get("required")).any(|required| required == name);
+        let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
+        let mut fields: Vec<_> = properties.map(|(name, it)| field(name, it, is_required(name))).collect();
+        let command = (self.arguments)(clap::Command::new(self.about.name));
+        let place = |name: &str| command.get_arguments().position(|argument| argument.get_id() == name);
+        fields.sort_by_key(|field| place(&field.name).unwrap_or(usize::MAX));
+        fields
+    }
+
+    /// The input that a submitted form stands for. Empty values and unknown names are left out. A list takes a value
+    /// for each line, and its name may be repeated.
+    ///
+    /// # Errors
+    /// A number cannot be read.
+    pub fn input_of(&self, form: &[(String, String)]) -> Answer<Value> {
+        let mut input = Map::new();
+        for field in self.fields() {
+            let texts = form.iter().filter(|(name, _)| *name == field.name).map(|(_, text)| text.as_str());
+            let texts: Vec<&str> = match field.is_list {
+                true => texts.flat_map(str::lines).map(str::trim).collect(),
+                false => texts.collect(),
+            };
+            let values = texts.into_iter().filter(|text| !text.is_empty()).map(|text| field.value(text));
+            let mut values = values.collect::<Answer<Vec<_>>>()?;
+            let value = if field.is_list && !values.is_empty() { Some(values.into()) } else { values.pop() };
+            input.extend(value.map(|value| (field.name, value)));
+        }
+        Ok(input.into())
+    }
+}
+
+impl Field {
+    fn value(&self, text: &str) -> Answer<Value> {
+        let no_number = |_| ControlError::bad_request(format!("{} must be a whole number", self.name));
+        Ok(match self.kind {
+            FieldKind::Flag => (!matches!(text, "0" | "false" | "off" | "no")).into(),
+            FieldKind::Number => text.trim().parse::<i64>().map_err(no_number)?.into(),
+            FieldKind::Address => text.trim().into(),
+            _ => text.into(),
+        })
+    }
+}
+
+fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
+    value.and_then(Value::as_array).into_iter().flatten()
+}
+
+fn field(name: &str, schema: &Value, is_required: bool) -> Field {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let description = schema.get("description").map(text).unwrap_or_default().replace('\n', " ");
+    let default = schema.get("default").filter(|it| !it.is_null() && !it.is_array()).map(text);
+    let items = schema.get("items");
+    let kind = kind(items.unwrap_or(schema));
+    Field { name: name.to_owned(), description, kind, is_list: items.is_some(), is_required, default }
+}
+
+fn kind(schema: &Value) -> FieldKind {
+    // An optional value is its own schema or null.
+    if let Some(first) = list(schema.get("anyOf")).next() {
+        return kind(first);
+    }
+    let documented = list(schema.get("oneOf"));
+    let documented = documented.flat_map(|choice| list(choice.get("enum")).chain(choice.get("const")));
+    let choices = list(schema.get("enum")).chain(documented).filter_map(Value::as_str);
+    let choices: Vec<_> = choices.map(str::to_owned).collect();
+    let types = schema.get("type");
+    let is = |name: &str| types.into_iter().chain(list(types)).any(|found| found == name);
+    match schema.get("format").and_then(Value::as_str) {
+        _ if !choices.is_empty() => FieldKind::Choice(choices),
+        _ if is("boolean") => FieldKind::Flag,
+        _ if is("integer") => FieldKind::Number,
+        Some("password") => FieldKind::Secret,
+        Some("file") => FieldKind::File,
+        Some("account" | "room" | "address" | "session") => FieldKind::Address,
+        _ => FieldKind::Text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn fields_follow_the_arguments() {
+        let check = |name: &str, expected: &[(&str, FieldKind, bool)]| {
+            let fields = Entry::named(name).unwrap().fields();
+            let found: Vec<_> =
+                fields.iter().map(|it| (&*it.name, it.kind.clone(), it.is_required)).collect();
+            assert_eq!(found, expected, "{name}");
+        };
+        let (address, text) = (FieldKind::Address, FieldKind::Text);
+        check("user.add", &[("jid", address.clone(), true), ("password", FieldKind::Secret, true)]);
+        check("domain.remove", &[("domain", text.clone(), true), ("wait", FieldKind::Flag, false)]);
+        let names = ["owner", "admin", "member", "outcast", "none"].map(str::to_owned).to_vec();
+        let affiliation = ("affiliation", FieldKind::Choice(names), true);
+        check("room.affiliate", &[("room", address.clone(), true), ("person", address, true), affiliation]);
+    }
+
+    #[test]
+    fn form_becomes_the_input() {
+        let check = |name: &str, form: &[(&str, &str)], expected: Option<Value>| {
+            let form: Vec<_> = form.iter().map(|(name, text)| ((*name).into(), (*text).into())).collect();
+            assert_eq!(Entry::named(name).unwrap().input_of(&form).ok(), expected, "{form:?}");
+        };
+        check("invite", &[("days", " 3"), ("name", ""), ("other", "x")], Some(json!({ "days": 3 })));
+        check("invite", &[("days", "soon")], None);
+        check(
+            "domain.add",
+            &[("domains", "a\r\nb\n"), ("domains", "c")],
+            Some(json!({ "domains": ["a", "b", "c"] })),
+        );
+        check("domain.remove", &[("wait", "on")], Some(json!({ "wait": true })));
+    }
+}

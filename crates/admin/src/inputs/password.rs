@@ -1,0 +1,72 @@
+//! A password as an input.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// A password. In JSON it is a string. On the command line it is two options, and
+/// [`Terminal::read_password`](crate::cli::Terminal::read_password) fills it in.
+#[derive(Clone, clap::Args)]
+pub struct Password {
+    /// The password. Other users can see it in the list of processes, and the shell's history keeps it
+    #[arg(long, conflicts_with = "password_stdin")]
+    pub(crate) password: Option<String>,
+    /// Read the password from the first line of the standard input
+    #[arg(long)]
+    pub(crate) password_stdin: bool,
+}
+
+impl Password {
+    /// This text as a password.
+    pub fn new(text: String) -> Self {
+        Self { password: Some(text), password_stdin: false }
+    }
+
+    /// Its text.
+    pub fn into_text(self) -> String {
+        self.password.unwrap_or_default()
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Password(..)")
+    }
+}
+
+impl Serialize for Password {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.password.as_deref().unwrap_or_default())
+    }
+}
+
+impl<'de> Deserialize<'de> for Password {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // The usual error would quote a password that was sent as a number.
+        let text = String::deserialize(deserializer);
+        text.map(Self::new).map_err(|_| serde::de::Error::custom("a password is needed, as a string"))
+    }
+}
+
+impl JsonSchema for Password {
+    fn schema_name() -> Cow<'static, str> {
+        "Password".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": "string", "format": "password" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_are_not_shown() {
+        assert!(!format!("{:?}", Password::new("secret".to_owned())).contains("secret"));
+        assert!(!serde_json::from_str::<Password>("12345").unwrap_err().to_string().contains("12345"));
+    }
+}

@@ -1,0 +1,153 @@
+//! The trait of operations, and the declaration that each has.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::cli::{Failure, Terminal};
+use crate::limits::{CONTROL_LONG, CONTROL_SHORT, INPUT_BYTES_MAX, LARGE_INPUT_BYTES_MAX};
+use crate::{Caller, Context, ControlError, Role, Target};
+
+/// The result of an operation.
+pub type Answer<T = Done> = Result<T, ControlError>;
+
+/// A request to the running server. The struct is its input: the arguments of the command, the body in the API, and
+/// the fields of a form. Its documentation is the help text, so its fields stay flat.
+///
+/// After a time-out, nobody knows whether it was carried out. So it must be safe to repeat.
+pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Send + 'static {
+    /// Its name, and who may call it.
+    const ABOUT: About;
+
+    /// The answer. `--json` prints it.
+    type Output: Serialize + DeserializeOwned + JsonSchema;
+
+    /// What it touches. This decides whether a caller who is limited to a domain may call it, and is all that the
+    /// audit log keeps of the input.
+    fn target(&self) -> Target;
+
+    /// Carries it out in the server. The caller's rights are checked. The future is dropped at the time limit.
+    fn run(self, context: &Context, caller: &Caller) -> impl Future<Output = Answer<Self::Output>> + Send;
+
+    /// The name of what it has created, for the audit log. It must not be a secret.
+    fn created(_output: &Self::Output) -> Option<String> {
+        None
+    }
+
+    /// The answer as text for people.
+    fn lines(&self, output: &Self::Output) -> Vec<String>;
+
+    /// The command, in the process of the command line. Commands that read a password or a file, or ask for several
+    /// pages, have their own.
+    ///
+    /// # Errors
+    /// The command prints the failure, and ends with its exit code.
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show(&self).map(drop)
+    }
+}
+
+/// What an operation does to the server. All but [`Effect::Reads`] are in the audit log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// It shows the server's state.
+    Reads,
+    /// It hands out private data, such as messages.
+    Discloses,
+    /// It changes something.
+    Changes,
+    /// It deletes something for good, so a form asks first.
+    Destroys,
+    /// It ends this process. A form asks first.
+    Stops,
+}
+
+/// The declaration of an operation.
+#[derive(Clone, Copy, Debug)]
+pub struct About {
+    /// The words of its command, with dots between them: `user.add`.
+    pub name: &'static str,
+    /// The lowest role that may call it.
+    pub role: Role,
+    /// What it does to the server.
+    pub effect: Effect,
+    /// The format level that it needs. It is refused until the cluster has that level.
+    pub level: u16,
+    /// How long it may take.
+    pub time_limit: Duration,
+    /// The largest input, as JSON.
+    pub input_bytes_max: usize,
+    /// True if only the control socket offers it.
+    pub is_local: bool,
+    /// The command that calls it, if it has no command of its own.
+    pub part_of: Option<&'static str>,
+}
+
+impl About {
+    /// An operation of the newest format level that reads or writes a few records.
+    pub const fn new(name: &'static str, role: Role, effect: Effect) -> Self {
+        Self {
+            name,
+            role,
+            effect,
+            level: 2,
+            time_limit: CONTROL_SHORT,
+            input_bytes_max: INPUT_BYTES_MAX,
+            is_local: false,
+            part_of: None,
+        }
+    }
+
+    /// It works from this format level on.
+    pub const fn level(self, level: u16) -> Self {
+        Self { level, ..self }
+    }
+
+    /// Its work grows with the store, or it waits for others.
+    pub const fn long(self) -> Self {
+        Self { time_limit: CONTROL_LONG, ..self }
+    }
+
+    /// Its input holds a file.
+    pub const fn large(self) -> Self {
+        Self { input_bytes_max: LARGE_INPUT_BYTES_MAX, ..self }
+    }
+
+    /// Only the control socket offers it, for example because it takes a path.
+    pub const fn local(self) -> Self {
+        Self { is_local: true, ..self }
+    }
+
+    /// It has no command of its own. This command calls it, such as `backup`.
+    pub const fn part_of(self, command: &'static str) -> Self {
+        Self { part_of: Some(command), ..self }
+    }
+
+    /// Its command, as it is typed.
+    pub fn command(&self) -> String {
+        self.part_of.map_or_else(|| self.name.replace('.', " "), str::to_owned)
+    }
+}
+
+/// The operation was carried out, and its writes are on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Done {
+    /// Always true.
+    pub done: bool,
+}
+
+impl Done {
+    /// The answer of an operation that has no more to say.
+    pub const OK: Answer = Ok(Self { done: true });
+}
+
+/// A page of a list. For the next one, pass the address or name of its last entry as `after`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Page<T> {
+    /// The entries.
+    pub entries: Vec<T>,
+    /// True if more entries may follow.
+    pub has_more: bool,
+}

@@ -1,0 +1,199 @@
+//! `stentor archive`: exports and deletes the messages of an account.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Command, Key, LogId, LogRow, Query, Rows};
+use stentor_entities::Archived;
+use stentor_runtime::Administration;
+
+use crate::cli::{Failure, Terminal, write};
+use crate::inputs::Account;
+use crate::limits::{ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+
+/// Print the messages in an account's archive, the oldest first. Each line is a JSON object
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Export {
+    /// The account's address
+    pub jid: Account,
+    /// The start of the page: `next` of the previous one
+    #[arg(skip)]
+    #[serde(default)]
+    pub after: u64,
+}
+
+/// A page of an account's archive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ArchivePage {
+    /// The oldest first.
+    pub entries: Vec<ArchiveEntry>,
+    /// The start of the next page. `None` after the last one.
+    pub next: Option<u64>,
+}
+
+/// A message in an archive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ArchiveEntry {
+    /// When the server received it, in the format of XEP-0082.
+    pub time: String,
+    /// The sender.
+    pub from: Option<String>,
+    /// The recipient.
+    pub to: Option<String>,
+    /// Its text. `None` if it has none, for example because it is encrypted.
+    pub text: Option<String>,
+    /// The complete message as XML.
+    pub stanza: String,
+}
+
+impl Operation for Export {
+    const ABOUT: About = About::new("archive.export", Role::Administer, Effect::Discloses).level(1);
+    type Output = ArchivePage;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid).continued(self.after > 0)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<ArchivePage> {
+        context.ask(&self.jid, Command::Describe).await?;
+        let after = LogId(self.after).min(LogId::END);
+        let (rows, has_more) =
+            read(&context.administration, Key::User(self.jid.0), after, LogId::END).await?;
+        Ok(page(&rows, has_more))
+    }
+
+    fn lines(&self, page: &ArchivePage) -> Vec<String> {
+        page.entries.iter().map(|entry| serde_json::json!(entry).to_string()).collect()
+    }
+
+    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
+        loop {
+            let page = terminal.call(&self)?;
+            write(self.lines(&page).iter().flat_map(|line| [line.as_bytes(), b"\n"]))?;
+            let Some(next) = page.next else { return Ok(()) };
+            self.after = next;
+        }
+    }
+}
+
+/// Delete the messages in an account's archive
+///
+/// Messages that were not delivered yet stay. The archives of the account's contacts do not change.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Delete {
+    /// The account's address
+    pub jid: Account,
+    /// Delete only messages older than this, such as 2026-01-31 or 2026-01-31T12:00:00Z
+    #[arg(long, value_name = "TIME")]
+    pub before: Option<String>,
+}
+
+/// Messages that were deleted.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Deleted {
+    /// Their number.
+    pub deleted: u64,
+}
+
+impl Delete {
+    /// A day begins at midnight, UTC.
+    fn time(&self) -> Option<String> {
+        self.before.clone().map(|time| if time.len() == 10 { time + "T00:00:00Z" } else { time })
+    }
+}
+
+impl Operation for Delete {
+    const ABOUT: About = About::new("archive.delete", Role::Administer, Effect::Destroys).level(1).long();
+    type Output = Deleted;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid).detail(self.time())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Deleted> {
+        let mut end = self.time().map_or(Ok(LogId::END), |time| {
+            let message = format!("{time:?} is not a time; write it as in 2026-01-31T12:00:00Z");
+            stentor_entities::log_from(&time).ok_or_else(|| ControlError::refused(message))
+        })?;
+        let jid = self.jid.0;
+        context.ask(&jid, Command::Describe).await?;
+        // This stores which messages were delivered.
+        context.ask(&jid, Command::Settle).await?;
+        let mut deleted = 0_u64;
+        for is_left in [false, true] {
+            let (mut after, mut has_more) = (LogId(0), true);
+            while has_more {
+                let rows;
+                (rows, has_more) = read(&context.administration, Key::User(jid.clone()), after, end).await?;
+                after = rows.last().map_or(after, |row| row.id);
+                let archived = rows.iter().filter(|row| Archived::of(row).is_some());
+                let ids: Vec<LogId> = archived.map(|row| row.id).collect();
+                if is_left {
+                    deleted = deleted.saturating_sub(ids.len() as u64);
+                } else {
+                    deleted += ids.len() as u64;
+                    context.ask(&jid, Command::RemoveArchived(ids)).await?;
+                }
+            }
+            // Entries that are left are not delivered yet. Messages that have arrived since must not be deleted.
+            end = after.next();
+        }
+        Ok(Deleted { deleted })
+    }
+
+    fn lines(&self, Deleted { deleted }: &Deleted) -> Vec<String> {
+        vec![format!("deleted {deleted} messages")]
+    }
+
+    /// Its JSON is only the number.
+    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
+        self.before = self.time();
+        let answer = terminal.call(&self)?;
+        terminal.output.print(&answer.deleted, |_| self.lines(&answer))
+    }
+}
+
+/// A page of an account's log, and whether more may follow.
+pub(crate) async fn read(
+    administration: &Administration,
+    account: Key,
+    after: LogId,
+    before: LogId,
+) -> Answer<(Vec<LogRow>, bool)> {
+    let limit = CONTROL_PAGE_ENTRIES_MAX as u32;
+    let query = Query::LogBetween { contact: None, after, before, is_backward: false, limit };
+    match administration.read(account, vec![query]).await.into_iter().next() {
+        Some(Rows::Log(rows)) => {
+            let has_more = rows.len() == CONTROL_PAGE_ENTRIES_MAX;
+            Ok((rows, has_more))
+        }
+        _ => Err(ControlError::fault("the store could not be read; the log says why")),
+    }
+}
+
+/// The messages of these rows, as many as fit into a reply.
+fn page(rows: &[LogRow], has_more: bool) -> ArchivePage {
+    let (mut page, mut bytes) = (ArchivePage { entries: Vec::new(), next: None }, 0);
+    for row in rows {
+        if bytes > ARCHIVE_PAGE_BYTES {
+            return page;
+        }
+        page.next = Some(row.id.0);
+        let Some(Archived { time, stanza }) = Archived::of(row) else { continue };
+        let address = |jid: Option<&stentor_xmpp::Jid>| jid.map(ToString::to_string);
+        let written = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
+        bytes += written.len();
+        page.entries.push(ArchiveEntry {
+            time,
+            from: address(stanza.from()),
+            to: address(stanza.to()),
+            text: stanza.text_of("body"),
+            stanza: written,
+        });
+    }
+    page.next = page.next.filter(|_| has_more);
+    page
+}

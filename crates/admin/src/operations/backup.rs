@@ -1,0 +1,138 @@
+//! Backups by the running server. A file can be read only by its owner.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_store::Store;
+
+use crate::{
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Done, Effect, Operation, Role, Target,
+};
+
+/// Bytes after which the file is synced. The commits of the store would wait behind one long sync at the end.
+const UNSYNCED_BYTES_MAX: usize = 1024 * 1024;
+
+/// Write a consistent copy of the store into a new file on the server's machine
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Backup {
+    /// Its absolute path
+    pub path: PathBuf,
+}
+
+/// A backup that was written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupReport {
+    /// Its path.
+    pub path: PathBuf,
+    /// Rows in it.
+    pub rows: u64,
+    /// Its size.
+    pub bytes: u64,
+}
+
+impl Operation for Backup {
+    const ABOUT: About =
+        About::new("backup", Role::Administer, Effect::Discloses).level(1).long().local().part_of("backup");
+    type Output = BackupReport;
+
+    fn target(&self) -> Target {
+        Target::server().detail(self.path.display().to_string())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<BackupReport> {
+        let store = context.administration.store().clone();
+        tokio::task::spawn_blocking(move || write_backup(&store, self.path))
+            .await
+            .map_err(ControlError::fault)?
+    }
+
+    fn lines(&self, report: &BackupReport) -> Vec<String> {
+        vec![format!("{}: {} rows, {} bytes", report.path.display(), report.rows, report.bytes)]
+    }
+}
+
+/// Send a consistent copy of the store. It follows the reply on the control socket, which then ends
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Stream {}
+
+impl Operation for Stream {
+    const ABOUT: About =
+        About::new("backup.stream", Role::Administer, Effect::Discloses).level(1).local().part_of("backup");
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::server().detail("-".to_owned())
+    }
+
+    async fn run(self, _: &Context, _: &Caller) -> Answer {
+        Done::OK
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// Writes an export of `store` to a new file. An incomplete file is removed. This function blocks.
+pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, ControlError> {
+    let failed =
+        |kind, error: &dyn std::fmt::Display| ControlError::new(kind, format!("{}: {error}", path.display()));
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+    let mut file = file.map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => {
+            let what =
+                "the file already exists, and is not overwritten: name another file, or move this one away";
+            failed(ControlErrorKind::Conflict, &what)
+        }
+        // The system's own words would puzzle somebody who has called the command as root.
+        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
+            let what = format!(
+                "{error}. The server writes the backup, so its user needs access. With the Debian package, choose a file \
+                 in /var/backups/stentor"
+            );
+            failed(ControlErrorKind::Refused, &what)
+        }
+        _ => failed(ControlErrorKind::Refused, &error),
+    })?;
+    match export(store, &mut file) {
+        Ok((rows, bytes)) => Ok(BackupReport { path, rows, bytes }),
+        Err(error) => {
+            // No restore accepts the file without its last line, but it would still be in the way.
+            let _ = std::fs::remove_file(&path);
+            Err(failed(ControlErrorKind::Fault, &error))
+        }
+    }
+}
+
+fn export(store: &Store, file: &mut File) -> Result<(u64, u64), stentor_store::ExportError> {
+    let summary = store.export(&mut Synced { file, unsynced: 0 })?;
+    file.sync_all()?;
+    Ok((summary.rows, file.metadata()?.len()))
+}
+
+/// A file that is synced in portions.
+struct Synced<'a> {
+    file: &'a mut File,
+    unsynced: usize,
+}
+
+impl Write for Synced<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced >= UNSYNCED_BYTES_MAX {
+            self.file.sync_data()?;
+            self.unsynced = 0;
+        }
+        self.file.write(bytes).inspect(|written| self.unsynced += written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}

@@ -1,0 +1,182 @@
+//! `stentor client`: the devices that have access to an account.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::Key;
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{BareJid, IqType, ns};
+
+use super::sessions;
+use crate::cli::{duration, table};
+use crate::inputs::Account;
+use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+
+/// Characters of an id that are shown. They are enough to distinguish the devices of an account.
+const ID_CHARS: usize = 8;
+
+/// List the devices that have access to an account
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    /// The account's address, such as juliet@example.org
+    pub jid: Account,
+}
+
+/// A device: an installation of a client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeviceEntry {
+    /// The id that it chose. `None` for a connected client that does not identify its installation.
+    pub id: Option<String>,
+    /// The name of the program.
+    pub software: Option<String>,
+    /// The name of the machine.
+    pub device: Option<String>,
+    /// True if the device can log in without the password.
+    pub has_token: bool,
+    /// Its resources that are connected, or can resume their streams.
+    pub sessions: Vec<String>,
+    /// Seconds since it first logged in.
+    pub age_seconds: u64,
+    /// Seconds since its last login.
+    pub seen_seconds: u64,
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("client.list", Role::Read, Effect::Reads).level(1);
+    type Output = Vec<DeviceEntry>;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+        let sessions = sessions::of(context, &self.jid).await?;
+        let mut devices = known(context, &self.jid).await?;
+        for session in sessions {
+            let name = session.jid.resource().to_owned();
+            let age_seconds = Context::now().saturating_sub(session.since) / 1_000;
+            match devices.iter_mut().find(|(_, resources)| resources.has(&name)) {
+                Some((device, _)) => device.sessions.push(name),
+                None => devices.push((stranger(name, age_seconds), Resources::default())),
+            }
+        }
+        Ok(devices.into_iter().map(|(device, _)| device).collect())
+    }
+
+    fn lines(&self, devices: &Self::Output) -> Vec<String> {
+        let rows: Vec<_> = devices.iter().map(row).collect();
+        table(&["ID", "PROGRAM", "DEVICE", "TOKEN", "LAST LOGIN", "CONNECTED AS"], &rows)
+    }
+}
+
+fn row(device: &DeviceEntry) -> Vec<String> {
+    let text = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
+    let id = device.id.as_ref().map(|id| id.chars().take(ID_CHARS).collect());
+    vec![
+        text(&id),
+        text(&device.software),
+        text(&device.device),
+        if device.has_token { "yes" } else { "no" }.to_owned(),
+        format!("{} ago", duration(device.seen_seconds)),
+        if device.sessions.is_empty() { "-".to_owned() } else { device.sessions.join(", ") },
+    ]
+}
+
+/// Revoke a device's access: end its sessions, and refuse its logins without the password
+///
+/// Somebody who has the device may know the password too. Change it with `stentor user passwd`.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Remove {
+    /// The account's address
+    pub jid: Account,
+    /// The device's id, or its first characters
+    pub id: String,
+}
+
+impl Operation for Remove {
+    const ABOUT: About = About::new("client.remove", Role::Moderate, Effect::Destroys).level(1);
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid).detail(self.id.clone())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        let Self { jid, id } = self;
+        let known = known(context, &jid).await?;
+        let ids = known.iter().filter_map(|(device, _)| device.id.as_deref());
+        let meant: Vec<_> = ids.filter(|known| known.starts_with(&id)).collect();
+        let whole = match meant[..] {
+            [whole] => whole,
+            [] => return Err(ControlError::not_found(format!("{jid} has no device with the id {id}"))),
+            _ => return Err(ControlError::refused(format!("the ids of several devices begin with {id}"))),
+        };
+        let remove = ElementBuilder::new("remove", ns::STENTOR_CLIENTS).attr("id", whole).build();
+        context.request(Key::User(jid.0), IqType::Set, &remove).await?;
+        Done::OK
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the device can no longer log in, unless it has the password".to_owned()]
+    }
+}
+
+/// Seconds since a time that is written in milliseconds since 1970 UTC.
+pub(super) fn since(text: Option<&str>) -> Option<u64> {
+    Some(Context::now().saturating_sub(text?.parse().ok()?) / 1_000)
+}
+
+pub(super) fn items<'a>(list: Option<&'a Element>, namespace: &'a str) -> impl Iterator<Item = Node<'a>> {
+    list.into_iter().flat_map(Element::children).filter(move |item| item.is("client", namespace))
+}
+
+/// A connected client that has not identified its installation.
+fn stranger(resource: String, age_seconds: u64) -> DeviceEntry {
+    DeviceEntry {
+        id: None,
+        software: None,
+        device: None,
+        has_token: false,
+        sessions: vec![resource],
+        age_seconds,
+        seen_seconds: age_seconds,
+    }
+}
+
+/// The names of a device's resources.
+#[derive(Default)]
+struct Resources {
+    /// The end of those that the server gives.
+    end: String,
+    /// Those that the device has chosen.
+    chosen: Vec<String>,
+}
+
+impl Resources {
+    fn has(&self, name: &str) -> bool {
+        (!self.end.is_empty() && name.ends_with(&self.end)) || self.chosen.iter().any(|chosen| chosen == name)
+    }
+}
+
+/// Devices that identify themselves, each with its resources.
+async fn known(context: &Context, jid: &BareJid) -> Answer<Vec<(DeviceEntry, Resources)>> {
+    let query = ElementBuilder::new("clients", ns::STENTOR_CLIENTS).build();
+    let list = context.request(Key::User(jid.clone()), IqType::Get, &query).await?;
+    let read = |item: Node<'_>| {
+        let text = |name| item.attribute(name).map(str::to_owned);
+        let device = DeviceEntry {
+            id: text("id"),
+            software: text("software"),
+            device: text("device"),
+            has_token: item.attribute("token-ends").is_some(),
+            sessions: Vec::new(),
+            age_seconds: since(item.attribute("since")).unwrap_or(0),
+            seen_seconds: since(item.attribute("seen")).unwrap_or(0),
+        };
+        let chosen = item.children().filter_map(|bound| bound.attribute("resource")).map(str::to_owned);
+        (device, Resources { end: text("resource").unwrap_or_default(), chosen: chosen.collect() })
+    };
+    Ok(items(list.as_ref(), ns::STENTOR_CLIENTS).map(read).collect())
+}

@@ -1,0 +1,185 @@
+//! `stentor check dns`: how others find a served domain, its rooms and nodes, and its components.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_entities::Hosts;
+use stentor_net::federation::Inspection;
+
+use super::s2s::{ReachReport, reach_report};
+use crate::cli::{Failure, Terminal};
+use crate::inputs::Domain;
+use crate::{
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+};
+
+/// Check the DNS records and the certificate by which clients and other servers find a domain of the running server
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Check {
+    /// A domain that is served, such as example.org
+    pub domain: Domain,
+}
+
+/// How other servers find one name of this server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NameReport {
+    /// The name.
+    pub name: String,
+    /// The SRV records of the name, and the servers that each lists. `None` if DNS did not answer.
+    pub records: Vec<(String, Option<Vec<String>>)>,
+    /// The same for the records that clients ask for. Empty for a name without accounts.
+    #[serde(default)]
+    pub client_records: Vec<(String, Option<Vec<String>>)>,
+    /// True for rooms and nodes. The server's own users reach them without DNS.
+    #[serde(default)]
+    pub is_optional: bool,
+    /// Why the certificate does not prove the name. `None` if it does.
+    pub certificate: Option<String>,
+    /// The result of connecting as another server would.
+    pub seen: ReachReport,
+}
+
+impl Operation for Check {
+    const ABOUT: About = About::new("check.dns", Role::Moderate, Effect::Reads).level(1).long();
+    type Output = Vec<NameReport>;
+
+    fn target(&self) -> Target {
+        Target::domain(&self.domain)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+        let from = self.domain.as_str();
+        let names = names(&context.hosts(), from)?;
+        let federation = context.federation()?;
+        let mut reports = Vec::new();
+        for (name, is_optional) in names {
+            let Inspection { records, certificate, attempt } = federation.inspect(from, &name).await;
+            let clients = match name == from {
+                true => federation.records(&name, ["_xmpp-client", "_xmpps-client"]).await,
+                false => Vec::new(),
+            };
+            let [records, client_records] = [records, clients].map(|records| {
+                records.into_iter().map(|(record, targets)| (record.to_owned(), targets)).collect()
+            });
+            let seen = reach_report(attempt);
+            reports.push(NameReport { name, records, client_records, is_optional, certificate, seen });
+        }
+        Ok(reports)
+    }
+
+    fn lines(&self, names: &Self::Output) -> Vec<String> {
+        names.iter().flat_map(found).collect()
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        verdict(&terminal.show(&self)?)
+    }
+}
+
+/// The names of a served domain that other servers look up, each with whether it is optional.
+fn names(hosts: &Hosts, domain: &str) -> Result<Vec<(String, bool)>, ControlError> {
+    if hosts.get(domain).is_none() {
+        let message =
+            format!("{domain} is not served here; `stentor s2s check` tries to reach other domains");
+        return Err(ControlError::new(ControlErrorKind::NotFound, message));
+    }
+    let is_federated = |name: &&str| hosts.components.get(name).is_some_and(|it| it.is_federated);
+    let components =
+        hosts.components.of_host(domain).filter(is_federated).map(|name| (name.to_owned(), false));
+    let services = hosts.rooms_of(domain).into_iter().chain(hosts.nodes_of(domain));
+    let services = services.map(|name| (name.to_owned(), true));
+    Ok([(domain.to_owned(), false)].into_iter().chain(services).chain(components).collect())
+}
+
+fn verdict(names: &[NameReport]) -> Result<(), Failure> {
+    let broken = names.iter().filter(|name| is_broken(name) && !is_unused(name));
+    let broken: Vec<_> = broken.map(|name| name.name.as_str()).collect();
+    if broken.is_empty() {
+        return Ok(());
+    }
+    let message =
+        format!("other servers cannot connect, or do not trust the certificate: {}", broken.join(", "));
+    Err(Failure::new(ControlErrorKind::Refused, message))
+}
+
+fn is_broken(report: &NameReport) -> bool {
+    report.certificate.is_some() || report.seen.failure.is_some()
+}
+
+/// True if the operator need not offer the name to other servers, and has not published a record for it.
+fn is_unused(report: &NameReport) -> bool {
+    report.is_optional && report.records.iter().all(|(_, servers)| servers.as_ref().is_none_or(Vec::is_empty))
+}
+
+fn are_missing(records: &[(String, Option<Vec<String>>)]) -> bool {
+    !records.is_empty() && records.iter().all(|(_, servers)| servers.as_ref().is_some_and(Vec::is_empty))
+}
+
+fn found(report: &NameReport) -> Vec<String> {
+    let NameReport { name, records, client_records, certificate, seen, .. } = report;
+    let record = |(record, servers): &(String, Option<Vec<String>>)| {
+        let servers = match servers {
+            None => "DNS does not answer".to_owned(),
+            Some(servers) if servers.is_empty() => "missing".to_owned(),
+            Some(servers) => servers.join(", "),
+        };
+        format!("  {record}._tcp.{name} SRV: {servers}")
+    };
+    let without =
+        are_missing(records).then(|| format!("  Without these records, others connect to {name}:5269."));
+    let certificate = certificate.as_deref().unwrap_or("valid for this name");
+    let seen = match (&seen.failure, seen.by_certificate) {
+        (Some(why), _) => format!("cannot connect: {why}"),
+        (None, Some(true)) => "can connect, and trusts the certificate".to_owned(),
+        (None, _) => "can connect, but does not trust the certificate".to_owned(),
+    };
+    let mut lines = vec![name.clone()];
+    lines.extend(client_records.iter().map(record));
+    lines.extend(
+        are_missing(client_records)
+            .then(|| format!("  Without these records, clients connect to {name}:5222.")),
+    );
+    lines.extend(records.iter().map(record));
+    lines.extend(without);
+    lines.push(format!("  Certificate: {certificate}"));
+    lines.push(format!("  Another server {seen}"));
+    if is_broken(report) && is_unused(report) {
+        lines.push(
+            "  This name is optional. Your own users reach it; only users of other servers do not."
+                .to_owned(),
+        );
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The report of a name that the certificate lacks.
+    fn report(is_optional: bool, servers: &[&str]) -> NameReport {
+        let report = serde_json::json!({
+            "name": "a.example",
+            "records": [["_xmpp-server", servers]],
+            "client_records": [["_xmpp-client", []]],
+            "is_optional": is_optional,
+            "certificate": "it is for another name",
+            "seen": { "tried": [] },
+        });
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn optional_name_without_records_is_only_noted() {
+        assert!(verdict(&[report(true, &[])]).is_ok());
+        assert!(verdict(&[report(true, &["a.example:5269"])]).is_err());
+        assert!(verdict(&[report(false, &[])]).is_err());
+        let text = found(&report(true, &[])).join("\n");
+        for line in
+            ["_xmpp-client._tcp.a.example SRV: missing", "clients connect to a.example:5222", "is optional"]
+        {
+            assert!(text.contains(line), "{line}: {text}");
+        }
+    }
+}

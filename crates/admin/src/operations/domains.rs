@@ -1,0 +1,307 @@
+//! `stentor domain`: adds, lists, closes and removes domains while the server runs. Only a caller with rights for the
+//! whole server may change them.
+
+use std::time::SystemTime;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_config::{DEFAULT_PROFILE, certificate_problems, is_label};
+use stentor_entities::{Host, RemovalStep, State};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::cli::{Failure, Terminal, table};
+use crate::domains::Addition;
+use crate::inputs::Domain;
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_PAUSE, DOMAINS_AT_ONCE_MAX};
+use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target};
+
+/// Serve further domains, at all members of a cluster
+///
+/// The domains are stored with the accounts. Their settings and the names of their certificate files come from a
+/// profile in the configuration.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Add {
+    /// The domains, such as example.org
+    #[arg(value_name = "DOMAIN", required = true)]
+    #[schemars(length(min = 1, max = DOMAINS_AT_ONCE_MAX))]
+    pub domains: Vec<Domain>,
+    /// The name of a profile in the configuration
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_PROFILE)]
+    #[serde(default = "default_profile")]
+    pub profile: String,
+    /// Domains with the same tenant share their directories of rooms and nodes. The hosts of the configuration have
+    /// the tenant "operator". Without this option, each domain is a tenant by itself
+    #[arg(long, value_name = "NAME")]
+    pub tenant: Option<String>,
+}
+
+fn default_profile() -> String {
+    DEFAULT_PROFILE.to_owned()
+}
+
+/// Domains that were added.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Added {
+    /// Warnings about their certificates.
+    pub warnings: Vec<String>,
+}
+
+impl Operation for Add {
+    const ABOUT: About = About::new("domain.add", Role::Administer, Effect::Changes).long();
+    type Output = Added;
+
+    fn target(&self) -> Target {
+        let names: Vec<_> = self.domains.iter().map(|domain| domain.as_str()).collect();
+        Target::server().detail(names.join(", "))
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Added> {
+        let Some(profile) = context.config().profile(&self.profile).cloned() else {
+            let message = format!("the configuration has no [[profile]] with the name {}", self.profile);
+            return Err(ControlError::not_found(message));
+        };
+        if !(1..=DOMAINS_AT_ONCE_MAX).contains(&self.domains.len()) {
+            return Err(ControlError::bad_request(format!(
+                "a request can add 1 to {DOMAINS_AT_ONCE_MAX} domains"
+            )));
+        }
+        if self.tenant.as_deref().is_some_and(|tenant| !is_label(tenant)) {
+            return Err(ControlError::bad_request(
+                "a tenant's name has 1 to 63 lower-case letters, digits and -",
+            ));
+        }
+        let domains: Vec<_> = self.domains.into_iter().map(|domain| domain.0).collect();
+        let addition = Addition { domains: &domains, profile: &profile.name, tenant: self.tenant.as_deref() };
+        context.keeper.add(addition).await?;
+        let check = move || {
+            let problem = |domain: &String| {
+                let first =
+                    certificate_problems(&profile.host(domain), SystemTime::now()).into_iter().next()?;
+                Some(format!("clients may refuse the certificate of {domain}: {first}"))
+            };
+            domains.iter().filter_map(problem).collect()
+        };
+        Ok(Added { warnings: spawn_blocking(check).await.unwrap_or_default() })
+    }
+
+    fn lines(&self, added: &Added) -> Vec<String> {
+        let text = match self.domains.len() {
+            1 => "the domain is added".to_owned(),
+            count => format!("{count} domains are added"),
+        };
+        added.warnings.iter().cloned().chain([text]).collect()
+    }
+
+    /// Any number of domains are sent in portions.
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        for (number, portion) in self.domains.chunks(DOMAINS_AT_ONCE_MAX).enumerate() {
+            let portion = Self {
+                domains: portion.to_vec(),
+                profile: self.profile.clone(),
+                tenant: self.tenant.clone(),
+            };
+            match terminal.call(&portion) {
+                Ok(added) => added.warnings.iter().for_each(|text| terminal.output.warning(text, None)),
+                Err(failure) if number == 0 => return Err(failure),
+                Err(failure) => {
+                    let count = number * DOMAINS_AT_ONCE_MAX;
+                    let message = format!("{}\nthe first {count} domains were added", failure.message);
+                    return Err(Failure { message, ..failure });
+                }
+            }
+        }
+        terminal.output.print(&Done { done: true }, |_| self.lines(&Added { warnings: Vec::new() }))
+    }
+}
+
+/// List the domains
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    /// The last domain of the previous page. The first page begins with the hosts of the configuration
+    #[arg(skip)]
+    pub after: Option<String>,
+}
+
+/// A domain in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DomainEntry {
+    /// Its name.
+    pub domain: String,
+    /// `adding`, `open`, `closed` or `removing`.
+    pub state: String,
+    /// What its removal is erasing: `accounts`, `rooms`, `nodes` or `services`.
+    pub step: Option<String>,
+    /// The name of its profile. `None` for a host of the configuration.
+    pub profile: Option<String>,
+    /// The name of its tenant. `None` if it is a tenant by itself.
+    pub tenant: Option<String>,
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("domain.list", Role::Read, Effect::Reads);
+    type Output = Page<DomainEntry>;
+
+    fn target(&self) -> Target {
+        Target::filtered(None)
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+        let (hosts, after) = (context.hosts(), self.after.as_deref());
+        if let Some(own) = &caller.domain {
+            let entries =
+                hosts.domains.host(own).filter(|_| after.is_none()).map(|served| entry(served.host));
+            return Ok(Page { entries: entries.into_iter().collect(), has_more: false });
+        }
+        let listed = hosts.domains.listed().filter(|_| after.is_none()).map(|served| entry(served.host));
+        let mut stored = hosts.domains.stored_after(after.unwrap_or_default());
+        let entries =
+            listed.chain(stored.by_ref().take(CONTROL_PAGE_ENTRIES_MAX).map(|host| entry(host))).collect();
+        Ok(Page { entries, has_more: stored.next().is_some() })
+    }
+
+    fn lines(&self, page: &Self::Output) -> Vec<String> {
+        let row = |entry: &DomainEntry| {
+            let state = entry
+                .step
+                .as_ref()
+                .map_or_else(|| entry.state.clone(), |step| format!("{} {step}", entry.state));
+            let or = |name: &Option<String>, other: &str| name.as_deref().unwrap_or(other).to_owned();
+            vec![entry.domain.clone(), state, or(&entry.profile, "[[host]]"), or(&entry.tenant, "-")]
+        };
+        table(&["DOMAIN", "STATE", "PROFILE", "TENANT"], &page.entries.iter().map(row).collect::<Vec<_>>())
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_pages(self, advance)
+    }
+}
+
+fn advance(list: &mut List, last: &DomainEntry) {
+    list.after = Some(last.domain.clone());
+}
+
+/// All domains of the server.
+pub(crate) fn all(terminal: &mut Terminal) -> Result<Vec<DomainEntry>, Failure> {
+    terminal.pages(&mut List { after: None }, advance)
+}
+
+/// Close a domain: end its sessions, and refuse logins and messages to it. Its data stays
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Close {
+    /// The domain
+    pub domain: Domain,
+}
+
+impl Operation for Close {
+    const ABOUT: About = About::new("domain.close", Role::Administer, Effect::Changes).long();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::server().detail(self.domain.to_string())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        context.keeper.close(&self.domain).await.and(Done::OK)
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the domain is closed".to_owned()]
+    }
+}
+
+/// Open a closed domain again
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Open {
+    /// The domain
+    pub domain: Domain,
+}
+
+impl Operation for Open {
+    const ABOUT: About = About::new("domain.open", Role::Administer, Effect::Changes).long();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::server().detail(self.domain.to_string())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        context.keeper.open(&self.domain).await.and(Done::OK)
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the domain is open".to_owned()]
+    }
+}
+
+/// Close a domain, and erase all its accounts, rooms, nodes and files. This cannot be undone
+///
+/// Messages that its users have sent are delivered first. Senders of messages that wait for its users get an error.
+/// The server does this in the background, and continues after a restart.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Remove {
+    /// The domain
+    pub domain: Domain,
+    /// Wait until the data is erased
+    #[arg(long)]
+    #[serde(default)]
+    pub wait: bool,
+}
+
+impl Operation for Remove {
+    const ABOUT: About = About::new("domain.remove", Role::Administer, Effect::Destroys).long();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::server().detail(self.domain.to_string())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        context.keeper.remove(&self.domain).await?;
+        let state = || Some(context.hosts().domains.stored_host(&self.domain)?.state);
+        while self.wait && matches!(state(), Some(State::Removing(_))) {
+            sleep(DOMAIN_RETRY_PAUSE).await;
+        }
+        Done::OK
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        let closed = "the domain is closed; `stentor domain list` shows it until its data is erased";
+        vec![if self.wait { "the domain is removed" } else { closed }.to_owned()]
+    }
+}
+
+fn entry(host: &Host) -> DomainEntry {
+    let (state, step) = match host.state {
+        State::Adding => ("adding", None),
+        State::Open => ("open", None),
+        State::Closed | State::Removed => ("closed", None),
+        State::Removing(RemovalStep::Accounts) => ("removing", Some("accounts")),
+        State::Removing(RemovalStep::Rooms) => ("removing", Some("rooms")),
+        State::Removing(RemovalStep::Nodes) => ("removing", Some("nodes")),
+        State::Removing(RemovalStep::Services) => ("removing", Some("services")),
+    };
+    DomainEntry {
+        domain: host.domain.to_string(),
+        state: state.to_owned(),
+        step: step.map(str::to_owned),
+        profile: host.profile_name().map(str::to_owned),
+        tenant: host.tenant.as_deref().map(str::to_owned),
+    }
+}
+
+/// Refuses a request that creates something in a domain that is not open.
+pub(crate) fn expect_open(host: &Host) -> Result<(), ControlError> {
+    if host.state == State::Open {
+        return Ok(());
+    }
+    let message =
+        format!("{} is not open: `stentor domain list` shows it as {}", host.domain, entry(host).state);
+    Err(ControlError::refused(message))
+}

@@ -1,0 +1,159 @@
+//! `stentor invite`: creates an invitation (XEP-0401).
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_config::Registration;
+use stentor_engine::{Command, Key, Reply};
+use stentor_entities::invitation_uri as uri;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, IqType, ns};
+
+use crate::inputs::{Account, Domain};
+use crate::qr::qr_lines;
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+
+const DAYS: u16 = 7;
+const DAYS_MAX: u16 = 365;
+
+/// Invite somebody: print a link and a QR code that create an account
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Invite {
+    /// The inviting account, which becomes the guest's first contact [default: none]
+    pub contact: Option<Account>,
+    /// The domain of the new account [default: that of the inviting account, else the first]
+    #[arg(long)]
+    pub host: Option<Domain>,
+    /// The name of the new account, which is reserved until then [default: the guest chooses]
+    #[arg(long)]
+    pub name: Option<String>,
+    /// Days until the invitation expires
+    #[arg(long, default_value_t = DAYS, value_parser = clap::value_parser!(u16).range(1..=i64::from(DAYS_MAX)))]
+    #[serde(default = "days")]
+    #[schemars(range(min = 1, max = DAYS_MAX))]
+    pub days: u16,
+}
+
+fn days() -> u16 {
+    DAYS
+}
+
+/// An invitation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct InvitationDetails {
+    /// The link that opens it in an app.
+    pub uri: String,
+    /// Its web page, from which guests get to an app. `None` if the server has no pages.
+    pub url: Option<String>,
+    /// Days for which it is valid.
+    pub days: u16,
+}
+
+impl Operation for Invite {
+    const ABOUT: About = About::new("invite", Role::Moderate, Effect::Changes).level(1);
+    type Output = InvitationDetails;
+
+    fn target(&self) -> Target {
+        let target = Target::filtered(self.host.as_deref().map(String::as_str)).detail(self.name.clone());
+        self.contact
+            .iter()
+            .fold(target, |target, contact| target.and_domain(contact.domain()).naming(contact))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<InvitationDetails> {
+        if !(1..=DAYS_MAX).contains(&self.days) {
+            return Err(ControlError::bad_request(format!(
+                "an invitation is valid for 1 to {DAYS_MAX} days"
+            )));
+        }
+        let Venue { host, is_open, url } = self.venue(context, caller)?;
+        if let Some(contact) = &self.contact {
+            context.ask(contact, Command::Describe).await?;
+        }
+        let name = match &self.name {
+            None => None,
+            Some(name) => Some(free_name(context, &host, name).await?),
+        };
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).map_err(ControlError::fault)?;
+        let token = data_encoding::HEXLOWER.encode(&random);
+        let ends = (Context::now() + u64::from(self.days) * 24 * 3_600_000).to_string();
+        let contact = self.contact.as_ref().map(|contact| contact.as_str());
+        if is_open {
+            let mut make = ElementBuilder::new("make", ns::STENTOR_INVITATIONS)
+                .attr("token", &token)
+                .attr("ends", &ends);
+            make = name.iter().fold(make, |make, name| make.attr("name", name));
+            make = contact.iter().fold(make, |make, contact| make.attr("contact", *contact));
+            context.request(Key::User(host.clone()), IqType::Set, &make.build()).await?;
+        }
+        if let Some(contact) = &self.contact {
+            let expect =
+                ElementBuilder::new("expect", ns::PARS).attr("token", &token).attr("ends", &ends).build();
+            context.request(Key::User(contact.0.clone()), IqType::Set, &expect).await?;
+        }
+        Ok(InvitationDetails {
+            uri: uri(host.as_str(), &token, name.as_deref(), contact, is_open),
+            url: url.filter(|_| is_open).map(|url| format!("{url}/invite/{host}/{token}")),
+            days: self.days,
+        })
+    }
+
+    fn created(invitation: &InvitationDetails) -> Option<String> {
+        stentor_net::invitation_label(invitation.uri.rsplit_once("preauth=")?.1).map(str::to_owned)
+    }
+
+    fn lines(&self, invitation: &InvitationDetails) -> Vec<String> {
+        let link = invitation.url.as_ref().unwrap_or(&invitation.uri);
+        let mut lines = qr_lines(link);
+        lines.push(link.clone());
+        lines.push(format!("valid for one account, and for {} days", invitation.days));
+        lines
+    }
+}
+
+/// The host to which an invitation leads.
+struct Venue {
+    host: BareJid,
+    /// True if guests can create accounts there.
+    is_open: bool,
+    /// The beginning of the address of its page. `None` if there are no pages.
+    url: Option<String>,
+}
+
+impl Invite {
+    /// The host that is named, that of the contact, that of the caller, or the first.
+    fn venue(&self, context: &Context, caller: &Caller) -> Answer<Venue> {
+        let (config, hosts, first) = (context.config(), context.hosts(), context.first_host());
+        let of_contact = self.contact.as_ref().map(|contact| contact.domain());
+        let named = self.host.as_deref().map(String::as_str);
+        let wanted = named.or(of_contact).or(caller.domain.as_deref()).unwrap_or(&first);
+        let host = hosts.domains.host(wanted).and_then(|served| Context::host_settings(&config, served.host));
+        let host = host.ok_or_else(|| ControlError::not_found(format!("{wanted} is not served here")))?;
+        context.expect_open(wanted)?;
+        let is_open = host.registration != Registration::Off;
+        if !is_open && self.contact.is_none() {
+            return Err(ControlError::refused(format!(
+                "nobody can create accounts on {}: write registration = \"invited\" below its domain, and run \
+                 `stentor reload`",
+                host.domain
+            )));
+        }
+        let url = (!config.web.listen.is_empty()).then(|| config.web.url(&host.domain));
+        Ok(Venue { host: BareJid::parse(&host.domain).map_err(ControlError::fault)?, is_open, url })
+    }
+}
+
+/// The prepared localpart that is reserved for a guest. Refused if an account has it.
+async fn free_name(context: &Context, host: &BareJid, name: &str) -> Answer<String> {
+    let account = BareJid::new(Some(name), host.domain());
+    let account = account.map_err(|error| ControlError::refused(format!("{name}: {error}")))?;
+    match context.administration.ask(Key::User(account.clone()), Command::Describe).await {
+        Some(Reply::NotFound) => Ok(account.local().unwrap_or_default().to_owned()),
+        Some(Reply::Account { .. }) => {
+            Err(ControlError::conflict(format!("there is an account {account} already")))
+        }
+        _ => Err(ControlError::failed()),
+    }
+}

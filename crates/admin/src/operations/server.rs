@@ -1,0 +1,216 @@
+//! `stentor status`, `reload` and `stop`: the process itself.
+
+use std::os::fd::OwnedFd;
+
+use clap::Args;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_config::{Change, Config, Diff};
+use stentor_runtime::Administration;
+
+use crate::cli::{Failure, Terminal, duration};
+use crate::limits::END_PATIENCE;
+use crate::{About, Answer, Caller, Context, Done, Effect, Operation, Phase, Role, Target};
+
+/// Show the state of the running server
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Status {}
+
+/// The state of the server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServerStatus {
+    /// The program's version.
+    pub version: String,
+    /// Its process.
+    pub process: u32,
+    /// Seconds since its start.
+    pub uptime_seconds: u64,
+    /// The domains of the hosts in the configuration.
+    pub hosts: Vec<String>,
+    /// The number of stored domains.
+    #[serde(default)]
+    pub stored_domains: u64,
+    /// The other domains in the configuration: those of rooms, nodes and components.
+    #[serde(default)]
+    pub services: Vec<String>,
+    /// True if the server is about to stop.
+    pub is_draining: bool,
+    /// The number of bound sessions. `None` if the build or the state of the server has no sessions.
+    pub sessions: Option<u64>,
+    /// The space for uploaded files. `None` if no host allows uploads.
+    pub uploads: Option<UploadStatus>,
+}
+
+/// The space for uploaded files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UploadStatus {
+    /// The size of all files.
+    pub used_bytes: u64,
+    /// The space for further files. `None` if nothing limits it.
+    pub free_bytes: Option<u64>,
+}
+
+impl UploadStatus {
+    /// The space for uploads. `None` if no host allows them.
+    pub fn of(administration: &Administration) -> Option<Self> {
+        let hosts = administration.hosts();
+        let has_uploads =
+            hosts.web.is_some() && hosts.domains.has_profile(|it| it.uploads.file_bytes_max > 0);
+        let space = Some(&hosts.upload_space).filter(|_| has_uploads)?;
+        Some(Self { used_bytes: space.used(), free_bytes: space.free() })
+    }
+}
+
+impl Operation for Status {
+    const ABOUT: About = About::new("status", Role::Read, Effect::Reads).level(1);
+    type Output = ServerStatus;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<ServerStatus> {
+        let (_, _, sessions) = context.administration.count().await;
+        let config = context.config();
+        Ok(ServerStatus {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            process: std::process::id(),
+            uptime_seconds: context.started.elapsed().as_secs(),
+            hosts: config.hosts.iter().map(|host| host.domain.clone()).collect(),
+            stored_domains: context.hosts().domains.stored_count() as u64,
+            services: services(&config),
+            is_draining: *context.phase.borrow() != Phase::Running,
+            sessions: Some(sessions as u64),
+            uploads: UploadStatus::of(&context.administration),
+        })
+    }
+
+    fn lines(&self, status: &ServerStatus) -> Vec<String> {
+        let state = if status.is_draining { "stopping" } else { "running" };
+        // Scripts read these labels, so they stay.
+        let mut lines = vec![
+            format!("stentor {} is {state}, process {}", status.version, status.process),
+            format!("since:     {}", duration(status.uptime_seconds)),
+            format!("hosts:     {}", status.hosts.join(", ")),
+        ];
+        let stored = status.stored_domains;
+        lines.extend((stored > 0).then(|| format!("domains:   {stored} more, see `stentor domain list`")));
+        lines.extend(status.sessions.map(|sessions| format!("sessions:  {sessions}")));
+        lines.extend(status.uploads.map(|uploads| {
+            let megabytes = |bytes: u64| format!("{:.1} MB", bytes as f64 / 1e6);
+            let free = uploads.free_bytes.map_or("no limit".to_owned(), |bytes| megabytes(bytes) + " free");
+            format!("uploads:   {} used, {free}", megabytes(uploads.used_bytes))
+        }));
+        lines
+    }
+}
+
+/// The domains of this server that are no hosts.
+fn services(config: &Config) -> Vec<String> {
+    let of_hosts = config.hosts.iter().flat_map(|host| [host.rooms_at(), host.pubsub_at()]).flatten();
+    let components = config.components.secrets.keys().chain(config.components.names.values().flatten());
+    of_hosts.chain(components.cloned()).collect()
+}
+
+/// Reload the running server's configuration, and list what changed
+///
+/// This also reads the files that the configuration names, even if no setting changed: certificates, keys, revocation
+/// lists and a cluster's gossip keys.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Reload {}
+
+/// The result of a reload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReloadReport {
+    /// The settings that changed.
+    #[schemars(with = "serde_json::Value")]
+    pub changes: Diff,
+    /// Warnings about the configuration, one on each line.
+    pub warnings: Vec<String>,
+}
+
+impl Operation for Reload {
+    const ABOUT: About = About::new("reload", Role::Administer, Effect::Changes).level(1).local();
+    type Output = ReloadReport;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<ReloadReport> {
+        context.process.reload().await
+    }
+
+    fn lines(&self, report: &ReloadReport) -> Vec<String> {
+        let line = |change: &Change| format!("  {}: {} -> {}", change.setting, change.old, change.new);
+        let mut lines = report.warnings.clone();
+        let (applied, waiting) = (&report.changes.applied, &report.changes.needs_restart);
+        if applied.is_empty() && waiting.is_empty() {
+            let read = "no setting has changed; the certificates and gossip keys were read again";
+            lines.push(read.to_owned());
+        }
+        if !applied.is_empty() {
+            lines.push("changed:".to_owned());
+            lines.extend(applied.iter().map(line));
+        }
+        if !waiting.is_empty() {
+            lines.push("needs a restart:".to_owned());
+            lines.extend(waiting.iter().map(line));
+        }
+        lines
+    }
+}
+
+/// Stop the running server, and wait until it has stopped
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Stop {
+    /// Do not wait until the clients have disconnected
+    #[arg(long)]
+    #[serde(default)]
+    pub now: bool,
+}
+
+impl Operation for Stop {
+    const ABOUT: About = About::new("stop", Role::Administer, Effect::Stops).level(1).long().local();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        context.phase.send_replace(if self.now { Phase::Ending } else { Phase::Draining });
+        Done::OK
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the server is stopping".to_owned()]
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        stop_and_wait(terminal, &self)
+    }
+}
+
+/// Asks the server to stop, and waits until its process has ended. Then another server can use its ports and its
+/// store.
+pub(super) fn stop_and_wait(terminal: &mut Terminal, operation: &impl Operation) -> Result<(), Failure> {
+    // This comes first, since another process may get the same number later.
+    let process = terminal.server_process()?;
+    terminal.call(operation)?;
+    let has_ended = process.is_some_and(|process| ends(&process));
+    terminal.output.print(&serde_json::json!({ "done": true, "has_ended": has_ended }), |_| {
+        vec![if has_ended { "the server has stopped" } else { "the server is stopping" }.to_owned()]
+    })
+}
+
+/// Waits until the process has ended. Returns false if that takes too long.
+fn ends(process: &OwnedFd) -> bool {
+    let patience = Timespec::try_from(END_PATIENCE).ok();
+    let mut waited = [PollFd::new(process, PollFlags::IN)];
+    poll(&mut waited, patience.as_ref()).is_ok_and(|count| count > 0)
+}

@@ -1,0 +1,229 @@
+//! `stentor user list` and `show`: the state of accounts.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_auth::{Hash, KnownClient};
+use stentor_engine::{Command, Key, Query, Reply, Rows};
+use stentor_entities::user::{DISABLED, collection};
+use stentor_runtime::Administration;
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{BareJid, IqType, ns};
+
+use super::devices::since;
+use super::sessions::{self, SessionEntry, show_sessions};
+use crate::cli::{Failure, Terminal, duration, table};
+use crate::inputs::{Account, Domain};
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Page, Role, Target, members};
+
+/// The record of the last logout (XEP-0012), in the collection `state`.
+const LAST: &str = "last";
+/// More devices than an account can have.
+const DEVICES_MAX: u32 = 1_000;
+
+/// List the accounts
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    /// List only the accounts of this domain
+    #[arg(long)]
+    pub host: Option<Domain>,
+    /// The last address of the previous page
+    #[arg(skip)]
+    pub after: Option<Account>,
+}
+
+/// An account in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UserEntry {
+    /// Its address.
+    pub jid: String,
+    /// Its bound sessions. Zero if they are not known.
+    pub sessions: u64,
+    /// True if the member that serves it did not answer. Only then is the key written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sessions_unknown: bool,
+    /// True if it is disabled.
+    #[serde(default)]
+    pub is_disabled: bool,
+    /// Seconds since its last login or logout. Zero while it has a session. `None` if neither is on record.
+    #[serde(default)]
+    pub seen_seconds: Option<u64>,
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("user.list", Role::Read, Effect::Reads).level(1);
+    type Output = Page<UserEntry>;
+
+    fn target(&self) -> Target {
+        Target::filtered(self.host.as_deref().map(String::as_str))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+        let administration = &context.administration;
+        let host = self.host.map(|host| host.0).or_else(|| caller.domain.clone());
+        if let Some(host) = &host {
+            context.expect_served(host)?;
+        }
+        let after = self.after.map(|after| after.0);
+        let owners = administration.accounts(host.as_deref(), after, CONTROL_PAGE_ENTRIES_MAX + 1).await;
+        let owners = owners.map_err(ControlError::fault)?;
+        let has_more = owners.len() > CONTROL_PAGE_ENTRIES_MAX;
+        let owners = owners.iter().take(CONTROL_PAGE_ENTRIES_MAX);
+        let accounts: Vec<_> = owners.filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
+        let sessions = members::count_sessions(administration, &accounts).await;
+        // All questions wait at the same time, so that the store answers many in one statement.
+        let read = |(jid, sessions)| {
+            let administration = administration.clone();
+            tokio::spawn(async move { entry(&administration, jid, sessions).await })
+        };
+        let reading: Vec<_> = accounts.into_iter().zip(sessions).map(read).collect();
+        let mut entries = Vec::with_capacity(reading.len());
+        for entry in reading {
+            entries.push(entry.await.map_err(ControlError::fault)??);
+        }
+        Ok(Page { entries, has_more })
+    }
+
+    fn lines(&self, page: &Self::Output) -> Vec<String> {
+        let rows: Vec<_> = page.entries.iter().map(user_row).collect();
+        table(&["ACCOUNT", "SESSIONS", "STATE", "LAST SEEN"], &rows)
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_pages(self, |list, last| list.after = BareJid::parse(&last.jid).ok().map(Account))
+    }
+}
+
+/// The entry of an account that has so many sessions, if that is known. It is read from the store, so that a list
+/// loads no account.
+async fn entry(administration: &Administration, jid: BareJid, sessions: Option<u64>) -> Answer<UserEntry> {
+    let state = |key: &str| Query::Record { collection: collection::STATE, key: key.into() };
+    let devices = Query::Records { collection: collection::CLIENTS, after: None, limit: DEVICES_MAX };
+    let rows = administration.read(Key::User(jid.clone()), vec![state(DISABLED), state(LAST), devices]).await;
+    let [Rows::Record(disabled), Rows::Record(last), Rows::Records(devices)] = rows.as_slice() else {
+        return Err(ControlError::fault(format!("the store could not read {jid}")));
+    };
+    let last = last.as_ref().and_then(|last| serde_json::from_slice::<serde_json::Value>(&last.value).ok());
+    let logins = devices.iter().filter_map(|device| Some(KnownClient::from_json(&device.value)?.seen));
+    let seen = logins.chain(last.and_then(|last| last.get("at")?.as_u64())).max();
+    let now = Context::now();
+    let (is_sessions_unknown, sessions) = (sessions.is_none(), sessions.unwrap_or_default());
+    let seen_seconds = if sessions > 0 { Some(0) } else { seen.map(|seen| now.saturating_sub(seen) / 1_000) };
+    Ok(UserEntry {
+        jid: jid.to_string(),
+        sessions,
+        is_sessions_unknown,
+        is_disabled: disabled.is_some(),
+        seen_seconds,
+    })
+}
+
+fn user_row(user: &UserEntry) -> Vec<String> {
+    let state = if user.is_disabled { "disabled" } else { "enabled" };
+    let seen = match user.seen_seconds {
+        _ if user.sessions > 0 => "now".to_owned(),
+        Some(seconds) => format!("{} ago", duration(seconds)),
+        None => "-".to_owned(),
+    };
+    let sessions = if user.is_sessions_unknown { "?".to_owned() } else { user.sessions.to_string() };
+    vec![user.jid.clone(), sessions, state.to_owned(), seen]
+}
+
+/// Show one account
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Show {
+    /// The account's address
+    pub jid: Account,
+}
+
+/// One account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UserDetails {
+    /// Its address.
+    pub jid: String,
+    /// Set if the account is disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<DisabledEntry>,
+    /// The SASL mechanisms for which it has credentials.
+    pub mechanisms: Vec<String>,
+    /// Contacts on its roster.
+    pub contacts: u64,
+    /// Messages that wait for it.
+    pub offline_messages: u64,
+    /// Its bound sessions.
+    pub sessions: Vec<SessionEntry>,
+}
+
+/// When and why an account was disabled.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DisabledEntry {
+    /// The seconds since it was disabled.
+    pub age_seconds: u64,
+    /// The reason, if one was given.
+    pub reason: Option<String>,
+}
+
+impl Operation for Show {
+    const ABOUT: About = About::new("user.show", Role::Read, Effect::Reads).level(1);
+    type Output = UserDetails;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<UserDetails> {
+        let jid = self.jid.0;
+        let Reply::Account { contacts, waiting } = context.ask(&jid, Command::Describe).await? else {
+            return Err(ControlError::not_found(format!("there is no account {jid}")));
+        };
+        let sessions = sessions::of(context, &jid).await?.iter().map(SessionEntry::of).collect();
+        let disabled = disabled(context, &jid).await?;
+        let credential = context.services.credentials.credential(&jid).await.map_err(ControlError::fault)?;
+        let credential = credential.into_account();
+        let named =
+            [(Hash::Sha512, "SCRAM-SHA-512"), (Hash::Sha256, "SCRAM-SHA-256"), (Hash::Sha1, "SCRAM-SHA-1")];
+        let named = named.into_iter().filter(|(hash, _)| credential.as_ref().is_some_and(|it| it.has(*hash)));
+        let mechanisms = named.map(|(_, name)| name.to_owned()).collect();
+        Ok(UserDetails {
+            jid: jid.to_string(),
+            disabled,
+            mechanisms,
+            contacts,
+            offline_messages: waiting,
+            sessions,
+        })
+    }
+
+    fn lines(&self, user: &UserDetails) -> Vec<String> {
+        let mut lines = vec![
+            format!("account:           {}", user.jid),
+            format!("mechanisms:        {}", user.mechanisms.join(", ")),
+            format!("contacts:          {}", user.contacts),
+            format!("messages waiting:  {}", user.offline_messages),
+            format!("sessions:          {}", user.sessions.len()),
+        ];
+        if let Some(disabled) = &user.disabled {
+            let why = disabled.reason.iter().map(|reason| format!(": {reason}")).collect::<String>();
+            lines.push(format!("disabled:          {} ago{why}", duration(disabled.age_seconds)));
+        }
+        if !user.sessions.is_empty() {
+            lines.extend(show_sessions(&user.sessions).into_iter().map(|line| format!("  {line}")));
+        }
+        lines
+    }
+}
+
+/// `None` if the account is not disabled.
+async fn disabled(context: &Context, jid: &BareJid) -> Answer<Option<DisabledEntry>> {
+    let state = ElementBuilder::new("state", ns::STENTOR_CLIENTS).build();
+    let state = context.request(Key::User(jid.clone()), IqType::Get, &state).await?;
+    let state = state.as_ref().map(Element::root);
+    let entry = |state: Node<'_>| {
+        let age_seconds = since(state.attribute("disabled"))?;
+        Some(DisabledEntry { age_seconds, reason: state.attribute("reason").map(str::to_owned) })
+    };
+    Ok(state.and_then(entry))
+}

@@ -1,0 +1,129 @@
+//! The client side of the control socket. It blocks, since a command does one thing at a time.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::process::{PidfdFlags, pidfd_open};
+use serde_json::Value;
+
+use super::line::{Reply, decode_reply, encode_request};
+use crate::limits::{CONTROL_IDLE, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
+use crate::{About, ControlError};
+
+/// Why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientError {
+    /// No server listens on the socket.
+    #[error(
+        "no server is running: nothing answers on {}. To start it, run `stentor serve`, or `systemctl start stentor` if \
+         you installed the package",
+        path.display()
+    )]
+    NotRunning {
+        /// The socket.
+        path: PathBuf,
+    },
+    /// The socket belongs to another user.
+    #[error("{} belongs to another user: run this as the server's user or as root", path.display())]
+    Forbidden {
+        /// The socket.
+        path: PathBuf,
+    },
+    /// The server accepts requests, but does not answer.
+    #[error(
+        "the server has not answered for {0} seconds: it hangs, or is paused. See its log. If somebody has \
+         paused it, `kill -CONT` lets it continue"
+    )]
+    Silent(u64),
+    /// The connection broke. The request may have been carried out or not.
+    #[error("the server did not answer: {0}")]
+    Broken(#[from] io::Error),
+    /// The server refused the request.
+    #[error("{0}")]
+    Refused(#[from] ControlError),
+}
+
+/// A connection to the running server.
+#[derive(Debug)]
+pub struct ControlClient {
+    stream: BufReader<UnixStream>,
+}
+
+impl ControlClient {
+    /// Connects to the server that listens on `path`.
+    ///
+    /// # Errors
+    /// `NotRunning` and `Forbidden`, with what to do; `Broken` for anything else.
+    pub fn connect(path: &Path) -> Result<Self, ClientError> {
+        let stream = UnixStream::connect(path).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
+                ClientError::NotRunning { path: path.to_owned() }
+            }
+            io::ErrorKind::PermissionDenied => ClientError::Forbidden { path: path.to_owned() },
+            _ => ClientError::Broken(error),
+        })?;
+        stream.set_write_timeout(Some(CONTROL_IDLE))?;
+        Ok(Self { stream: BufReader::new(stream) })
+    }
+
+    /// The process that listens, if the system knows it. The server itself is not asked, since it cannot answer while
+    /// it waits for its store.
+    pub fn server_process(&self) -> Option<OwnedFd> {
+        let credentials = rustix::net::sockopt::socket_peercred(self.stream.get_ref()).ok()?;
+        pidfd_open(credentials.pid, PidfdFlags::empty()).ok()
+    }
+
+    /// Sends a request, and waits for the answer as long as the server may take.
+    ///
+    /// # Errors
+    /// `Refused` if the server answered with an error, otherwise `Broken`.
+    pub fn ask(
+        &mut self,
+        about: &About,
+        input: Value,
+        progress: &dyn Fn(&str),
+    ) -> Result<Value, ClientError> {
+        let request = encode_request(about.name, input);
+        if request.len() > CONTROL_REQUEST_BYTES_MAX {
+            let message = format!("the input is larger than {} MiB", CONTROL_REQUEST_BYTES_MAX >> 20);
+            return Err(ControlError::refused(message).into());
+        }
+        let patience = about.time_limit + CONTROL_IDLE;
+        let stream = self.stream.get_mut();
+        stream.set_read_timeout(Some(patience))?;
+        stream.write_all(&request)?;
+        loop {
+            match decode_reply(about.name, &self.line(patience)?)? {
+                Reply::Progress(text) => progress(&text),
+                Reply::Output(output) => return Ok(output),
+            }
+        }
+    }
+
+    fn line(&mut self, patience: Duration) -> Result<Vec<u8>, ClientError> {
+        let mut line = Vec::new();
+        // One byte more than allowed distinguishes a line that is too long from one that just fits.
+        let mut reply = self.stream.by_ref().take(CONTROL_REPLY_BYTES_MAX as u64 + 1);
+        reply.read_until(b'\n', &mut line).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => ClientError::Silent(patience.as_secs()),
+            _ => ClientError::Broken(error),
+        })?;
+        if line.is_empty() {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
+        Ok(line)
+    }
+
+    /// The bytes that follow a reply, up to the end of the connection.
+    ///
+    /// # Errors
+    /// The connection is broken.
+    pub fn into_rest(self) -> Result<impl BufRead, ClientError> {
+        // A backup waits for another one that is being written.
+        self.stream.get_ref().set_read_timeout(Some(crate::limits::CONTROL_LONG))?;
+        Ok(self.stream)
+    }
+}

@@ -1,0 +1,134 @@
+//! Requests and replies as lines.
+//!
+//! Each is one line of JSON. A request looks like
+//! `{"version":1,"request":{"call":{"operation":"domain.close","input":{"domain":"example.org"}}}}`. The reply is
+//! `{"version":1,"response":...}` or `{"version":1,"error":{"kind":"not-found","message":"..."}}`. Lines with
+//! `"progress"` may come before it. The operations of `released.rs` have other requests and responses, and no progress.
+//! The version is that of this format. An unknown one is an error with a clear message.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::released::Form;
+use crate::limits::{CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
+use crate::{Answer, ControlError};
+
+/// The version of the form of requests and replies.
+pub const PROTOCOL_VERSION: u16 = 1;
+
+/// A request that was read.
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+pub(super) struct Request {
+    pub(super) operation: String,
+    pub(super) input: Value,
+    /// The released form in which it came.
+    #[serde(skip)]
+    pub(super) form: Option<&'static Form>,
+}
+
+/// A line from the server that is no error.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Reply {
+    Progress(String),
+    Output(Value),
+}
+
+#[derive(Deserialize)]
+struct Line {
+    version: u16,
+    request: Option<Value>,
+    // An output may be null.
+    #[serde(default)]
+    response: Value,
+    progress: Option<String>,
+    error: Option<Value>,
+}
+
+pub(super) fn encode_request(operation: &str, input: Value) -> Vec<u8> {
+    let request = match Form::of(operation) {
+        Some(form) => form.request(input),
+        None => json!({ "call": { "operation": operation, "input": input } }),
+    };
+    line("request", &request)
+}
+
+pub(super) fn decode_request(line: &[u8]) -> Answer<Request> {
+    let mut request = decode(line, CONTROL_REQUEST_BYTES_MAX)?.request.unwrap_or_default();
+    if let Some(call) = request.get_mut("call") {
+        return serde_json::from_value(call.take()).map_err(ControlError::bad_request);
+    }
+    let (form, input) = Form::read(request).ok_or_else(|| ControlError::bad_request("unknown request"))?;
+    Ok(Request { operation: form.operation.to_owned(), input, form: Some(form) })
+}
+
+pub(super) fn encode_progress(text: &str) -> Vec<u8> {
+    line("progress", &text.into())
+}
+
+/// A reply as a line. If it is too large, its list of mistakes is left out. If that is not enough, it becomes a
+/// `Fault`.
+pub(super) fn encode_reply(form: Option<&Form>, answer: Answer<Value>) -> Vec<u8> {
+    let (encoded, error) = match (answer, form) {
+        (Ok(output), Some(form)) => (line("response", &form.response(output)), None),
+        (Ok(output), None) => (line("response", &output), None),
+        (Err(error), _) => (line("error", &json!(error)), Some(error)),
+    };
+    if encoded.len() <= CONTROL_REPLY_BYTES_MAX {
+        return encoded;
+    }
+    let error = match error {
+        Some(error) if !error.mistakes.is_empty() => ControlError { mistakes: Vec::new(), ..error },
+        _ => ControlError::fault("the answer is too large"),
+    };
+    encode_reply(form, Err(error))
+}
+
+/// The reply to this operation in a line. The error is the server's, or `BadRequest` if the line is no reply.
+pub(super) fn decode_reply(operation: &str, line: &[u8]) -> Answer<Reply> {
+    let Line { response, progress, error, .. } = decode(line, CONTROL_REPLY_BYTES_MAX)?;
+    if let Some(error) = error {
+        let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
+        // This is how a released server refuses an operation that it does not have.
+        let is_old = error.message.starts_with("unknown variant `call`");
+        let old = "the running server is older than this command, and does not know it: restart the server";
+        return Err(if is_old { ControlError::unavailable(old) } else { error });
+    }
+    match (progress, Form::of(operation)) {
+        (Some(text), _) => Ok(Reply::Progress(text)),
+        (None, None) => Ok(Reply::Output(response)),
+        (None, Some(form)) => form
+            .output(response)
+            .map(Reply::Output)
+            .ok_or_else(|| ControlError::fault("the server answered another request")),
+    }
+}
+
+fn line(key: &str, value: &Value) -> Vec<u8> {
+    format!("{{\"version\":{PROTOCOL_VERSION},\"{key}\":{value}}}\n").into_bytes()
+}
+
+fn decode(line: &[u8], bytes_max: usize) -> Answer<Line> {
+    if line.len() > bytes_max {
+        return Err(ControlError::bad_request(format!("longer than {bytes_max} bytes")));
+    }
+    let line: Line = serde_json::from_slice(line).map_err(ControlError::bad_request)?;
+    match line.version {
+        PROTOCOL_VERSION => Ok(line),
+        version => Err(ControlError::bad_request(format!(
+            "version {version}, but only {PROTOCOL_VERSION} is known here"
+        ))),
+    }
+}
+
+/// The fuzz body: every line gets an answer. A request names the same operation after it was encoded and decoded again.
+pub fn fuzz(line: &[u8]) {
+    if let Ok(Request { operation, input, .. }) = decode_request(line)
+        && let Ok(entry) = crate::Entry::named(&operation)
+        && let Ok(call) = (entry.parse)(input.clone())
+    {
+        call.touches();
+        assert_eq!(decode_request(&encode_request(&operation, input)).map(|it| it.operation), Ok(operation));
+    }
+    // A reply is either read or an error. In both cases it is not trusted.
+    let _ = decode_reply("status", line);
+}

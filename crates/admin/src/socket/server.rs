@@ -1,0 +1,226 @@
+//! The server side of the control socket.
+
+use std::fs::Permissions;
+use std::future::Future;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use stentor_config::limits::SOCKET_NEW;
+use stentor_runtime::Rarely;
+use stentor_store::Store;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::line::{Request, decode_request, encode_progress, encode_reply};
+use crate::limits::{
+    BACKUP_STALL, CONTROL_CONNECTIONS_MAX, CONTROL_IDLE, CONTROL_LINGER, CONTROL_REQUEST_BYTES_MAX,
+    PROGRESS_PAUSE,
+};
+use crate::operations::backup::Stream;
+use crate::{Answer, Caller, ControlError, ControlErrorKind, Operation};
+
+/// The answer to a request, as a future.
+pub type ControlFuture<'a> = Pin<Box<dyn Future<Output = Answer<Value>> + Send + 'a>>;
+
+/// Carries out requests.
+pub trait ControlHandler: Send + Sync + 'static {
+    /// Carries out one request.
+    fn handle<'a>(&'a self, caller: &'a Caller, operation: &'a str, input: Value) -> ControlFuture<'a>;
+
+    /// The store to send, after [`Stream`] was granted.
+    fn store(&self) -> Option<Store> {
+        None
+    }
+}
+
+/// Why there is no control socket.
+#[derive(Debug, thiserror::Error)]
+pub enum BindError {
+    /// A running server uses it already.
+    #[error("a server is already running: it answers on {}", path.display())]
+    Running {
+        /// The socket.
+        path: PathBuf,
+    },
+    /// The system refused.
+    #[error("cannot listen on {}: {source}", path.display())]
+    Io {
+        /// The socket.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+}
+
+/// A control socket that listens. Its file is removed with it.
+#[derive(Debug)]
+pub struct ControlServer {
+    listener: UnixListener,
+    path: PathBuf,
+}
+
+impl ControlServer {
+    /// Listens on `path`, with mode 0600. This replaces the socket of a server that has ended.
+    ///
+    /// # Errors
+    /// The socket of a running server is not replaced.
+    pub fn bind(path: &Path) -> Result<Self, BindError> {
+        if std::os::unix::net::UnixStream::connect(path).is_ok() {
+            return Err(BindError::Running { path: path.to_owned() });
+        }
+        let listener = listen(path).map_err(|source| BindError::Io { path: path.to_owned(), source })?;
+        Ok(Self { listener, path: path.to_owned() })
+    }
+
+    /// Answers requests until `stop` is ready. Then open requests get [`CONTROL_LINGER`] to finish.
+    pub async fn run(self, handler: Arc<impl ControlHandler>, stop: impl Future<Output = ()>) {
+        let mut connections = JoinSet::new();
+        let mut failed = Rarely::default();
+        let mut stop = std::pin::pin!(stop);
+        loop {
+            tokio::select! {
+                () = &mut stop => break,
+                Some(ended) = connections.join_next(), if !connections.is_empty() => report(ended),
+                accepted = self.listener.accept(), if connections.len() < CONTROL_CONNECTIONS_MAX => match accepted {
+                    Ok((stream, _)) => {
+                        connections.spawn(converse(stream, Arc::clone(&handler)));
+                    }
+                    Err(error) => {
+                        // Most likely, there are no descriptors left. Trying again at once would only waste processor
+                        // time.
+                        if let Some(unsaid) = failed.happened(Instant::now()) {
+                            tracing::warn!(%error, unsaid, "control connection not accepted");
+                        }
+                        sleep(Duration::from_millis(100)).await;
+                    }
+                },
+            }
+        }
+        let ended = async { while connections.join_next().await.is_some() {} };
+        if timeout(CONTROL_LINGER, ended).await.is_err() {
+            tracing::warn!("some control requests had not finished and were cut off");
+        }
+    }
+}
+
+impl Drop for ControlServer {
+    fn drop(&mut self) {
+        // The file may not exist any more. If it stays, the next server replaces it.
+        let _ = std::fs::remove_file(&self.path);
+    }
+}
+
+/// The socket gets its name after its mode is set, so nobody else can ever connect.
+fn listen(path: &Path) -> io::Result<UnixListener> {
+    let mut new = path.as_os_str().to_owned();
+    new.push(SOCKET_NEW);
+    let new = PathBuf::from(new);
+    if new.exists() {
+        std::fs::remove_file(&new)?;
+    }
+    let listener = UnixListener::bind(&new)?;
+    std::fs::set_permissions(&new, Permissions::from_mode(0o600))?;
+    std::fs::rename(&new, path)?;
+    Ok(listener)
+}
+
+fn report(ended: Result<(), tokio::task::JoinError>) {
+    if let Err(error) = ended {
+        tracing::error!(%error, "control connection failed");
+    }
+}
+
+async fn converse(stream: UnixStream, handler: Arc<impl ControlHandler>) {
+    let mut stream = BufReader::new(stream);
+    if let Err(error) = check_peer(stream.get_ref()) {
+        send(&mut stream, &encode_reply(None, Err(error))).await;
+        return;
+    }
+    while let Some(request) = read_request(&mut stream).await {
+        let request = match request {
+            Ok(request) => request,
+            Err(error) => {
+                // After a line that is too long, the start of the next request is unknown.
+                send(&mut stream, &encode_reply(None, Err(error))).await;
+                return;
+            }
+        };
+        let (form, is_backup) = (request.form, request.operation == Stream::ABOUT.name);
+        let answer = carry_out(request, &*handler, &mut stream).await;
+        let store = handler.store().filter(|_| is_backup && answer.is_ok());
+        if !send(&mut stream, &encode_reply(form, answer)).await {
+            return;
+        }
+        if let Some(store) = store {
+            if let Err(error) = send_backup(store, stream.into_inner()).await {
+                tracing::warn!(%error, "could not send a whole backup");
+            }
+            return;
+        }
+    }
+}
+
+async fn send_backup(store: Store, stream: UnixStream) -> io::Result<()> {
+    let mut stream = stream.into_std()?;
+    stream.set_nonblocking(false)?;
+    stream.set_write_timeout(Some(BACKUP_STALL))?;
+    tokio::task::spawn_blocking(move || store.export(&mut stream).map(drop).map_err(io::Error::other)).await?
+}
+
+/// The socket's mode already keeps others out, but some file systems ignore modes.
+fn check_peer(stream: &UnixStream) -> Result<(), ControlError> {
+    let peer = stream.peer_cred().map(|peer| peer.uid());
+    let own = rustix::process::geteuid().as_raw();
+    match peer {
+        Ok(uid) if uid == own || uid == 0 => Ok(()),
+        _ => Err(ControlError::new(ControlErrorKind::Forbidden, "only root and the server's user may ask")),
+    }
+}
+
+/// The next request. `None` if the peer has closed the connection, failed, or was silent for too long.
+async fn read_request(stream: &mut BufReader<UnixStream>) -> Option<Answer<Request>> {
+    let mut line = Vec::new();
+    // One byte more than allowed distinguishes a line that is too long from one that just fits.
+    let limit = CONTROL_REQUEST_BYTES_MAX as u64 + 1;
+    let mut limited = stream.take(limit);
+    let read = timeout(CONTROL_IDLE, limited.read_until(b'\n', &mut line)).await;
+    let is_complete = line.ends_with(b"\n") || line.len() > CONTROL_REQUEST_BYTES_MAX;
+    match read {
+        Ok(Ok(_)) if is_complete => Some(decode_request(&line)),
+        _ => None,
+    }
+}
+
+/// Carries out a request, and sends its progress meanwhile.
+async fn carry_out(
+    request: Request,
+    handler: &impl ControlHandler,
+    stream: &mut BufReader<UnixStream>,
+) -> Answer<Value> {
+    let (sender, mut progress) = watch::channel(String::new());
+    let caller = Caller { progress: Some(sender), ..Caller::operator() };
+    let mut answer = handler.handle(&caller, &request.operation, request.input);
+    let mut is_heard = request.form.is_none();
+    loop {
+        tokio::select! {
+            answer = &mut answer => return answer,
+            () = sleep(PROGRESS_PAUSE), if is_heard => if progress.has_changed().unwrap_or(false) {
+                let line = encode_progress(&progress.borrow_and_update());
+                is_heard = send(stream, &line).await;
+            },
+        }
+    }
+}
+
+/// Writes a line. Returns whether that was possible.
+async fn send(stream: &mut BufReader<UnixStream>, line: &[u8]) -> bool {
+    matches!(timeout(CONTROL_IDLE, stream.get_mut().write_all(line)).await, Ok(Ok(())))
+}

@@ -1,0 +1,182 @@
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+use tokio::sync::oneshot;
+
+use super::line::{decode_reply, encode_reply};
+use super::*;
+use crate::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
+use crate::{Caller, ControlError, ControlErrorKind, Entry};
+
+/// Remembers its requests. It never answers a request to remove a domain.
+#[derive(Default)]
+struct Fake {
+    asked: Mutex<Vec<(String, Value)>>,
+}
+
+impl ControlHandler for Fake {
+    fn handle<'a>(&'a self, caller: &'a Caller, operation: &'a str, input: Value) -> ControlFuture<'a> {
+        self.asked.lock().expect("no panic holds it").push((operation.to_owned(), input));
+        Box::pin(async move {
+            match operation {
+                "user.add" | "domain.close" => Ok(json!({ "done": true })),
+                "session.kick" => Ok(json!({ "ended": 2 })),
+                "domain.remove" => {
+                    caller.report("half done");
+                    std::future::pending().await
+                }
+                _ => Err(ControlError::not_found("no such account")),
+            }
+        })
+    }
+}
+
+struct Server {
+    folder: tempfile::TempDir,
+    handler: Arc<Fake>,
+    stop: oneshot::Sender<()>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl Server {
+    fn start() -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        let handler = Arc::new(Fake::default());
+        let server = ControlServer::bind(&folder.path().join("s")).expect("bound");
+        let (stop, stopped) = oneshot::channel();
+        let stopped = async {
+            let _ = stopped.await;
+        };
+        let task = tokio::spawn(server.run(Arc::clone(&handler), stopped));
+        Self { folder, handler, stop, task }
+    }
+
+    fn path(&self) -> PathBuf {
+        self.folder.path().join("s")
+    }
+
+    /// Sends `bytes` on a connection of its own. Reads until the server closes the connection, or answers with a
+    /// line.
+    async fn raw(&self, bytes: &[u8]) -> String {
+        let mut stream = UnixStream::connect(self.path()).await.expect("connected");
+        stream.write_all(bytes).await.expect("written");
+        let mut answer = Vec::new();
+        while !answer.ends_with(b"\n") && stream.read_buf(&mut answer).await.expect("read") > 0 {}
+        String::from_utf8(answer).expect("UTF-8")
+    }
+}
+
+#[tokio::test]
+async fn requests_are_carried_out_and_answered() {
+    let server = Server::start();
+    let path = server.path();
+    let mode = std::fs::metadata(&path).expect("the socket").permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+
+    let requests = [
+        ("user.add", json!({ "jid": "a@b", "password": "secret" })),
+        ("session.kick", json!({ "jid": "a@b", "reason": "line\nbreak" })),
+        ("domain.close", json!({ "domain": "b" })),
+        ("user.show", json!({ "jid": "a@b" })),
+    ];
+    let asked = requests.clone().map(|(name, input)| (name.to_owned(), input));
+    let answers = tokio::task::spawn_blocking(move || {
+        let mut client = ControlClient::connect(&path).expect("connected");
+        requests.map(|(name, input)| {
+            let about = &Entry::named(name).expect("it is in the table").about;
+            client.ask(about, input, &|_| {}).map_err(|error| error.to_string())
+        })
+    });
+    let done = Ok(json!({ "done": true }));
+    let expected = [done.clone(), Ok(json!({ "ended": 2 })), done, Err("no such account".to_owned())];
+    assert_eq!(answers.await.expect("no panic"), expected);
+    assert_eq!(*server.handler.asked.lock().expect("no panic"), asked);
+
+    let path = server.path();
+    server.stop.send(()).expect("it runs");
+    server.task.await.expect("it ends");
+    assert!(!path.exists());
+}
+
+#[tokio::test]
+async fn invalid_request_is_refused() {
+    let server = Server::start();
+    let long = "x".repeat(CONTROL_REQUEST_BYTES_MAX + 1);
+    let cases: [(&[u8], &str); 7] = [
+        (b"\n", "EOF while parsing"),
+        (b"nonsense\n", "expected"),
+        (b"\xff\xfe\n", "expected"),
+        (b"{\"version\":2,\"request\":\"status\"}\n", "version 2, but only 1 is known here"),
+        (b"{\"request\":\"status\"}\n", "missing field `version`"),
+        (b"{\"version\":1,\"request\":\"explode\"}\n", "unknown request"),
+        (long.as_bytes(), "longer than "),
+    ];
+    for (line, expected) in cases {
+        let answer = server.raw(line).await;
+        assert!(answer.starts_with("{\"version\":1,\"error\":{\"kind\":\"bad-request\""), "{answer}");
+        assert!(answer.contains(expected), "{answer} has no {expected}");
+    }
+    assert_eq!(*server.handler.asked.lock().expect("no panic"), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_peer_is_left_and_progress_is_sent() {
+    let server = Server::start();
+    assert_eq!(server.raw(b"{\"version\":1,").await, "", "a silent peer is left");
+    let request =
+        json!({ "version": 1, "request": { "call": { "operation": "domain.remove", "input": {} } } });
+    let answer = server.raw(format!("{request}\n").as_bytes()).await;
+    assert_eq!(answer, "{\"version\":1,\"progress\":\"half done\"}\n");
+}
+
+#[tokio::test]
+async fn connections_beyond_the_limit_wait() {
+    let server = Server::start();
+    let mut held = Vec::new();
+    for _ in 0..CONTROL_CONNECTIONS_MAX {
+        let mut stream = UnixStream::connect(server.path()).await.expect("connected");
+        // An answer shows that this connection is served, and does not only wait in the backlog.
+        stream.write_all(b"{\"version\":1,\"request\":\"reload\"}\n").await.expect("written");
+        assert!(stream.read_u8().await.is_ok());
+        held.push(stream);
+    }
+    let mut waiting = UnixStream::connect(server.path()).await.expect("in the backlog");
+    waiting.write_all(b"{\"version\":1,\"request\":\"status\"}\n").await.expect("written");
+    let asked = || server.handler.asked.lock().expect("no panic").len();
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(asked(), CONTROL_CONNECTIONS_MAX);
+    held.pop();
+    assert!(waiting.read_u8().await.is_ok());
+    assert_eq!(asked(), CONTROL_CONNECTIONS_MAX + 1);
+}
+
+#[tokio::test]
+async fn only_a_dead_socket_is_replaced() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("s");
+    drop(std::os::unix::net::UnixListener::bind(&path).expect("bound"));
+    assert!(matches!(ControlClient::connect(&path), Err(ClientError::NotRunning { .. })));
+    let server = ControlServer::bind(&path).expect("the dead one is replaced");
+    assert!(matches!(ControlServer::bind(&path), Err(BindError::Running { .. })));
+    assert!(path.exists());
+    drop(server);
+    assert!(matches!(ControlClient::connect(&path), Err(ClientError::NotRunning { .. })));
+    assert!(matches!(ControlServer::bind(Path::new("/nowhere/s")), Err(BindError::Io { .. })));
+}
+
+#[test]
+fn too_large_answer_becomes_an_error() {
+    let line = encode_reply(None, Ok("x".repeat(CONTROL_REPLY_BYTES_MAX).into()));
+    let error = decode_reply("status", &line).expect_err("too large");
+    assert_eq!((error.kind, error.message.as_str()), (ControlErrorKind::Fault, "the answer is too large"));
+    let told = ControlError::refused("mistakes");
+    let mistakes = vec!["x".repeat(CONTROL_REPLY_BYTES_MAX).into()];
+    let line = encode_reply(None, Err(ControlError { mistakes, ..told.clone() }));
+    assert_eq!(decode_reply("status", &line), Err(told), "the text of it is worth more");
+}

@@ -1,0 +1,173 @@
+//! The configuration of a running server, and its reload.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use stentor_admin::domains::{Keeper, check_configuration};
+use stentor_admin::operations::server::ReloadReport;
+use stentor_admin::{Answer, ControlError, ControlErrorKind, Phase, Process};
+use stentor_config::{Config, Diff, settings_digest};
+use stentor_entities::Hosts;
+use stentor_net::Services;
+use stentor_net::federation::Federation;
+use stentor_runtime::Derive;
+use stentor_runtime::cluster::ClusterHandle;
+use stentor_upload::SlotKey;
+use tokio::sync::watch;
+
+use crate::cli::ConfigSource;
+use crate::process::{self, LogControl, State};
+use crate::wiring;
+
+/// A running server.
+pub(crate) struct Server {
+    source: ConfigSource,
+    config: Mutex<Arc<Config>>,
+    logs: LogControl,
+    keeper: Arc<Keeper>,
+    connections: Connections,
+    phase: watch::Sender<Phase>,
+    cluster: Option<ClusterHandle>,
+}
+
+/// Data that connections use, and that a reload renews.
+pub(crate) struct Connections {
+    /// For connections of clients.
+    pub(crate) services: Arc<Services>,
+    /// For connections with other servers.
+    pub(crate) federation: Option<Arc<Federation>>,
+}
+
+impl Server {
+    pub(crate) fn new(
+        config: Config,
+        source: ConfigSource,
+        logs: LogControl,
+        keeper: Arc<Keeper>,
+        connections: Connections,
+        cluster: Option<ClusterHandle>,
+        phase: watch::Sender<Phase>,
+    ) -> Self {
+        let config = Mutex::new(Arc::new(config));
+        Self { source, config, logs, keeper, connections, phase, cluster }
+    }
+
+    /// How long sessions may take to end.
+    pub(crate) fn drain_time(&self) -> Duration {
+        Duration::from_secs(self.config().control.drain_seconds)
+    }
+
+    pub(crate) fn end(&self, phase: Phase) {
+        self.phase.send_replace(phase);
+    }
+
+    /// Reads the configuration again and applies what can change at run time.
+    async fn apply_file(&self) -> Result<ReloadReport, ControlError> {
+        process::notify(State::Reloading);
+        let reloaded = match self.read_again() {
+            Ok((mut report, hosts, derive)) => {
+                let digest = settings_digest(&self.config());
+                if let Some(warning) = self.keeper.reload(hosts, derive, digest).await {
+                    tracing::warn!(warning, "the reload waits for other members");
+                    report.warnings.push(warning);
+                }
+                Ok(report)
+            }
+            Err(error) => {
+                tracing::error!(%error, "could not reload the configuration; the old one stays in force");
+                Err(error)
+            }
+        };
+        process::notify(State::Reloaded);
+        reloaded
+    }
+
+    /// Reads and applies the configuration, except for the entities. The caller passes the returned data to them.
+    fn read_again(&self) -> Result<(ReloadReport, Hosts, Derive), ControlError> {
+        let refused = |message: String| ControlError::new(ControlErrorKind::Refused, message);
+        let loaded = self
+            .source
+            .load()
+            .map_err(|failure| ControlError { mistakes: failure.mistakes, ..refused(failure.message) })?;
+        // Nothing below leaves the configuration half changed.
+        let mut config = self.config.lock().unwrap_or_else(PoisonError::into_inner);
+        let changes = Config::diff(&config, &loaded.config);
+        let next = config.reloaded(&loaded.config);
+        let table = wiring::Table(self.connections.services.administration.clone());
+        let certificates = wiring::load_certificates(&next, &table);
+        let certificates = certificates.map_err(|error| refused(error.to_string()))?;
+        let secret = self.connections.services.settings.load().secret().clone();
+        let slots = SlotKey::derive(&secret.derive("uploads"));
+        let hosts = wiring::hosts(&next, &slots).map_err(|error| refused(error.to_string()))?;
+        check_configuration(&hosts, &hosts.domains.clone().instead_of(&self.hosts().domains))
+            .map_err(refused)?;
+        let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
+        let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
+        if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
+            wiring::renew_member(handle, config).map_err(|error| refused(error.to_string()))?;
+        }
+        // The filter was checked with the configuration. So this only fails if the log does not exist any more.
+        self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
+        let Connections { services, federation } = &self.connections;
+        services.certificates.replace(certificates);
+        if let (Some(federation), Some(tls)) = (federation, peer_tls) {
+            federation.tls.store(Arc::new(tls));
+            federation.replace_settings(wiring::federation_settings(
+                &next,
+                Arc::new(table.clone()),
+                secret.dialback(),
+            ));
+        }
+        services.settings.store(Arc::new(wiring::stream_settings(&next, &table, secret)));
+        services.limits.store(Arc::new(wiring::session_limits(&next)));
+        services.addresses.set_limits(wiring::address_limits(&next));
+        let derive = wiring::derive(&next);
+        *config = Arc::new(next);
+        loaded.warnings.log();
+        self.log_reload(&changes);
+        Ok((ReloadReport { changes, warnings: loaded.warnings.lines() }, hosts, derive))
+    }
+
+    /// Loads renewed certificates, and warns of those that expire.
+    pub(crate) fn check_certificates(&self) {
+        wiring::check_certificates(&self.config(), &self.connections);
+    }
+
+    /// Logs a reload even if nothing has changed. Somebody who has renewed a certificate and sent a signal gets no
+    /// other confirmation.
+    fn log_reload(&self, changes: &Diff) {
+        for change in &changes.applied {
+            tracing::info!(setting = change.setting, old = change.old, new = change.new, "setting changed");
+        }
+        for change in &changes.needs_restart {
+            tracing::warn!(
+                setting = change.setting,
+                old = change.old,
+                new = change.new,
+                "setting needs a restart"
+            );
+        }
+        let waiting: Vec<_> = changes.needs_restart.iter().map(|change| change.setting.as_str()).collect();
+        let needs_restart = (!waiting.is_empty()).then(|| waiting.join(", "));
+        if self.cluster.is_some() {
+            tracing::info!(needs_restart, "reloaded the configuration, the certificates and the gossip keys");
+        } else {
+            tracing::info!(needs_restart, "reloaded the configuration and the certificates");
+        }
+    }
+
+    fn hosts(&self) -> Arc<Hosts> {
+        self.connections.services.administration.hosts()
+    }
+}
+
+impl Process for Server {
+    fn config(&self) -> Arc<Config> {
+        Arc::clone(&self.config.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>> {
+        Box::pin(self.apply_file())
+    }
+}
