@@ -47,14 +47,8 @@ impl Start {
 
 impl LookUp {
     pub(crate) fn credentials(self, found: Found) -> (State, Step) {
-        let [preferred, ..] = HASHES;
-        let fake = self.start.secret.fake_keys(preferred, &self.identity, self.start.iterations);
-        let (credential, exists) = found.into_parts();
-        let real = HASHES.into_iter().find_map(|hash| Some((hash, credential.keys(hash)?)));
-        let real = real.filter(|_| exists);
-        let is_known = real.is_some();
-        let (hash, keys) = real.unwrap_or((preferred, &fake));
-        let check = PlainCheck { password: self.password, hash, keys: keys.clone(), is_known };
+        let Start { secret, iterations, .. } = &self.start;
+        let check = PlainCheck::new(found, &self.identity, self.password, secret, *iterations);
         (State::PlainCheck(self.identity), Step::Verify(check))
     }
 }
@@ -69,6 +63,24 @@ pub struct PlainCheck {
 }
 
 impl PlainCheck {
+    /// The check of a prepared password. An account that does not exist gets false keys with so many iterations.
+    pub fn new(
+        found: Found,
+        account: &BareJid,
+        password: Zeroizing<String>,
+        secret: &ServerSecret,
+        iterations: Iterations,
+    ) -> Self {
+        let [preferred, ..] = HASHES;
+        let fake = secret.fake_keys(preferred, account, iterations);
+        let (credential, exists) = found.into_parts();
+        let real = HASHES.into_iter().find_map(|hash| Some((hash, credential.keys(hash)?)));
+        let real = real.filter(|_| exists);
+        let is_known = real.is_some();
+        let (hash, keys) = real.unwrap_or((preferred, &fake));
+        Self { password, hash, keys: keys.clone(), is_known }
+    }
+
     /// Checks the password. This takes the same time for an account that does not exist.
     pub fn run(self) -> PlainVerdict {
         let (salt, iterations) = (self.keys.salt.clone(), self.keys.iterations);
@@ -88,6 +100,13 @@ impl std::fmt::Debug for PlainCheck {
 #[derive(Debug)]
 pub struct PlainVerdict {
     is_right: bool,
+}
+
+impl PlainVerdict {
+    /// True if the account exists, and has this password.
+    pub fn is_right(&self) -> bool {
+        self.is_right
+    }
 }
 
 pub(crate) fn verified(identity: BareJid, verdict: PlainVerdict) -> Result<(State, Step), SaslFailure> {

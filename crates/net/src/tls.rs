@@ -157,7 +157,7 @@ impl Certificates {
     }
 
     /// For HTTP.
-    pub(crate) fn web(&self) -> Arc<ServerConfig> {
+    pub fn web(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.load().web)
     }
 }
