@@ -4,7 +4,7 @@ use crate::{Append, Collection, Event, Expect, PeerOrder, Query, Reply, SessionK
 use crate::{Ask, Key, LogId};
 use bytes::Bytes;
 use std::fmt;
-use stentor_xmpp::{BareJid, Jid};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// An effect that leaves the entity, after the writes on which it depends are on disk.
 #[derive(Debug)]
@@ -19,6 +19,8 @@ pub enum Sent {
     Query(u64, Vec<Query>),
     /// Derive the keys of a password, which takes long. They return as [`Event::Derived`] with this token.
     Derive(u64, Password),
+    /// A client's request that the server answers outside the entities. The answer comes as [`Event::Relay`].
+    Call(Stanza),
     /// An order for a connection to another server. News come back as [`Event::Peer`].
     Peer(PeerOrder),
     /// A user has reported an address to the operator. The server logs and counts it.
@@ -149,6 +151,11 @@ impl Effects {
     /// Orders the keys of a password. They return as an event with `token`.
     pub fn derive(&mut self, token: u64, password: String) {
         self.sent.push(Sent::Derive(token, Password(password)));
+    }
+
+    /// Passes a client's request to the server.
+    pub fn call(&mut self, request: Stanza) {
+        self.sent.push(Sent::Call(request));
     }
 
     /// Sends an order for a connection to another server.

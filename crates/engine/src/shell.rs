@@ -282,6 +282,7 @@ impl Lost {
             Sent::Event(..)
             | Sent::Query(..)
             | Sent::Derive(..)
+            | Sent::Call(_)
             | Sent::Peer(_)
             | Sent::Reported(_)
             | Sent::LimitReached(_)

@@ -74,7 +74,7 @@ impl Hosts {
 
     /// The entity that handles this stanza. `key` answers for the stanza's address. At a publish-subscribe service,
     /// the node or the part that the stanza names handles it.
-    pub(crate) fn named_in(&self, stanza: &Stanza, key: Key) -> Key {
+    pub fn named_in(&self, stanza: &Stanza, key: Key) -> Key {
         match &key {
             Key::Service(service) if self.has_nodes(service.domain()) => {
                 let part = || parts::key(service, parts::named_in(stanza));

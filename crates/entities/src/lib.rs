@@ -18,6 +18,7 @@ mod kinds;
 mod limit;
 mod mail;
 mod pubsub;
+pub mod registry;
 mod remote;
 mod room;
 mod room_service;
@@ -26,6 +27,7 @@ pub mod specifications;
 mod stanza;
 mod stay;
 mod stored;
+pub mod submission;
 pub mod user;
 mod xep_0115_caps;
 

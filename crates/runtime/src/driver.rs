@@ -195,6 +195,11 @@ impl Driver for Local {
                 self.tally(Figure::Stale, 1);
                 tracing::debug!(member = member.0, "dropped what an owner of before said");
             }
+            Noted::Called(request) => {
+                if let Some(receiver) = self.shared.called.get() {
+                    receiver(request);
+                }
+            }
             Noted::Withheld => self.tally(Figure::Withheld, 1),
             Noted::Released => self.tally(Figure::Released, 1),
             Noted::Reported(AbuseReport { reporter, reported, reason, messages }) => {

@@ -10,6 +10,7 @@
 
 mod asks;
 mod backlog;
+mod calls;
 pub mod cluster;
 mod credentials;
 mod driver;
@@ -35,6 +36,7 @@ mod start;
 mod timers;
 
 pub use backlog::is_behind;
+pub use calls::OnCall;
 pub use credentials::StoreCredentials;
 pub use federation::{Dialler, Home};
 pub use local::{

@@ -44,6 +44,7 @@ pub struct Shared {
     pub(crate) answering: Answering,
     pub(crate) relayed: Relayed,
     pub(crate) removed: crate::removals::Receiver,
+    pub(crate) called: OnceLock<crate::OnCall>,
     pub(crate) waking: Waking,
     /// The first table. `peers` sends messages to other members, and is `None` without a cluster.
     table: Arc<Table>,
@@ -314,6 +315,7 @@ impl Runtime {
             answering: Answering::new(),
             relayed: Relayed::new(),
             removed: OnceLock::new(),
+            called: OnceLock::new(),
             waking: Waking::default(),
             table,
             peers,

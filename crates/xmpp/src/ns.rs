@@ -211,3 +211,5 @@ pub const DELEGATION: &str = "urn:xmpp:delegation:2";
 pub const PRIVILEGE: &str = "urn:xmpp:privilege:2";
 /// Requests of administrators to the entity of a remote domain.
 pub const STENTOR_DOMAINS: &str = "urn:stentor:domains:1";
+/// Requests about tokens, roles and the audit log, and stanzas that a backend submits.
+pub const STENTOR_ADMIN: &str = "urn:stentor:admin:1";

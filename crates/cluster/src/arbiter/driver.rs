@@ -10,7 +10,7 @@ use stentor_engine::{
     AbuseReport, Ask, Epoch, Event, Key, Mail, MemberId, Password, PeerOrder, Query, Refused, Reply, Sent,
     SessionKey, Slot, Table, ToSession, Unreadable, WriteSet,
 };
-use stentor_xmpp::Jid;
+use stentor_xmpp::{Jid, Stanza};
 
 /// The operations that the server and the simulator implement differently: mailboxes, clocks, the store, and sending
 /// to other arbiters and members.
@@ -249,6 +249,8 @@ pub enum Noted {
     Returned,
     /// Presence arrived too late, because the slot of its receiver had moved. Its sender sends it again.
     Overtaken,
+    /// An entity has passed a client's request to the server.
+    Called(Stanza),
     /// An effect waits until the lease is renewed.
     Withheld,
     /// An effect that waited for the lease was sent.

@@ -53,6 +53,7 @@ impl<D: Driver> Arbiter<'_, D> {
             Sent::Query(token, queries) => self.0.ask_store(owner, epoch, queries, Some(token)),
             Sent::Peer(order) => self.0.order(owner, epoch, order),
             Sent::Derive(token, password) => self.0.derive(owner, epoch, token, password),
+            Sent::Call(request) => self.0.note(Noted::Called(request)),
             Sent::Unreadable(value) => self.0.note(Noted::Unreadable(owner.clone(), value)),
             Sent::LimitReached(text) => self.0.note(Noted::LimitReached(owner.clone(), text)),
             Sent::Reported(report) => self.0.note(Noted::Reported(report)),

@@ -21,6 +21,7 @@ use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
 use crate::stored::{self, ROWS_MAX};
+use crate::submission::Submission;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Effects, LOG, LogId, LogRow, Now, Query, Record, Reply, Rows, Write};
@@ -339,6 +340,7 @@ impl Room {
             Command::Request(it) if crate::erasure::is_request(&it) => {
                 self.erase_with_host(now, &it, effects)
             }
+            Command::Request(it) if Submission::is_in(&it) => self.submitted(now, &it, effects),
             Command::Request(stanza) => {
                 let found = stanza.child("found", ns::STENTOR_ROOMS);
                 let owner = found.and_then(|found| BareJid::parse(found.attribute("owner")?).ok());

@@ -45,6 +45,7 @@ mod renewals;
 mod requests;
 mod resting;
 mod restored;
+mod submitted;
 mod unconfirmed;
 mod voice;
 mod xep_0313_archive;

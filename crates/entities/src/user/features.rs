@@ -16,6 +16,7 @@ pub(crate) const FEATURES: &[&Feature] = &[
     &pep::VCARD,
     &account::REGISTRATION,
     &services::VERSION,
+    &services::ADMINISTRATION,
     &rooms::MUC,
     &pep::PEP,
     &services::PING,

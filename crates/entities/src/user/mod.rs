@@ -59,7 +59,7 @@ pub(crate) use foreign::changes_subscription;
 pub(crate) use messages::{add_stanza_id, strip_own};
 pub(crate) use pep::KnownHashes;
 pub(crate) use services::server_info;
-pub use services::{CallServer, CallServers, Uploads};
+pub use services::{CallServer, CallServers, OPERATION_NODES, ROLE, STANDARD_NODES, Uploads};
 pub use sessions::RESTING;
 
 /// Collections of a user's records, besides those of its mail.
@@ -95,6 +95,8 @@ pub struct User {
     account: Option<Account>,
     /// An operator has disabled the account.
     disabled: Option<Box<Disabled>>,
+    /// True if an operator has given the account a role (XEP-0133).
+    has_role: bool,
     roster: Roster,
     resources: Vec<Resource>,
     /// Set while sessions of the previous user are expected to attach.
@@ -160,6 +162,7 @@ impl Entity for User {
             host,
             account: None,
             disabled: None,
+            has_role: false,
             roster: Roster::default(),
             resources: Vec::new(),
             gathering: None,

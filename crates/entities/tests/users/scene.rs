@@ -397,6 +397,7 @@ impl Scene {
                 self.records_read += rows.iter().map(count).sum::<usize>();
                 self.events.push_back((key.clone(), Event::Rows(token, rows)));
             }
+            Sent::Call(request) => panic!("no account here has a role: {request:?}"),
             Sent::Derive(token, _) => {
                 self.events.push_back((key.clone(), Event::Derived(token, Some("{\"new\":1}".into()))));
             }

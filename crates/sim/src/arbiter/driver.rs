@@ -208,6 +208,8 @@ impl Driver for Turn<'_> {
             Noted::StreamMoved => coverage.streams_moved += 1,
             Noted::StreamCut => coverage.streams_cut += 1,
             Noted::Unreadable(owner, value) => panic!("{owner:?} cannot read what it stored: {value:?}"),
+            // No simulated account has a role.
+            Noted::Called(_) => {}
             Noted::FromMembers(_) | Noted::Released | Noted::Reported(_) | Noted::LimitReached(..) => {}
         }
     }

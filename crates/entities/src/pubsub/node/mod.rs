@@ -24,12 +24,14 @@ mod read;
 mod relation;
 mod repeats;
 mod requests;
+mod submitted;
 mod subscribe;
 mod subscribers;
 
 use super::model::{Affiliation, Node, address};
 use super::service::{parts, reports};
 use crate::mail::{Mail, REPEAT};
+use crate::submission::Submission;
 use crate::{Hosts, erasure};
 use expiry::Expiry;
 use items::Items;
@@ -148,6 +150,10 @@ impl Entity for ServiceNode {
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
             Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
                 let reply = self.erase(now, &request, effects);
+                effects.reply(ask, reply);
+            }
+            Event::Command(ask, Command::Request(request)) if Submission::is_in(&request) => {
+                let reply = self.submitted(now, &request, effects);
                 effects.reply(ask, reply);
             }
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),

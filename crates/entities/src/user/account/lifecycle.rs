@@ -1,6 +1,7 @@
 //! The account itself, and commands of operators.
 
 use crate::erasure;
+use crate::submission::Submission;
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::{Item, Roster, State};
 use crate::user::messages::Inbox;
@@ -26,6 +27,9 @@ impl User {
             Command::Request(request) if erasure::is_request(&request) => self.erase(now, request, effects),
             // The entity of a host has no account, but handles requests about its invitations.
             Command::Request(_) if self.is_vacant() => Reply::NotFound,
+            Command::Request(request) if Submission::is_in(&request) => {
+                self.submitted(now, &request, effects)
+            }
             Command::Request(stanza) => return self.serve_operator(now, ask, stanza, effects),
             // XEP-0175 2: a guest's name is valid for one login only.
             Command::CreateAccount(_) if stentor_xmpp::is_guest(&self.jid) => Reply::Exists,

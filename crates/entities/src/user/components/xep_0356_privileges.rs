@@ -181,7 +181,7 @@ impl User {
     }
 
     /// Sends a message as if a client of the user had sent it. It is archived, and the user's clients get copies.
-    fn say_on_behalf(
+    pub(crate) fn say_on_behalf(
         &mut self,
         now: Now,
         mut said: Stanza,

@@ -23,7 +23,7 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Account, ns::DISCO_INFO, User::account_info),
         (Asked::Account, ns::DISCO_ITEMS, |user, request, _| user.account_items(request)),
         (Asked::Server, ns::DISCO_INFO, User::server_info),
-        (Asked::Server, ns::DISCO_ITEMS, |user, request, _| user.server_items(request)),
+        (Asked::Server, ns::DISCO_ITEMS, |user, request, effects| user.server_items(request, effects)),
     ],
     ..Feature::named("XEP-0030", "Service Discovery", "2.5.0")
 };
@@ -65,9 +65,9 @@ impl User {
     }
 
     /// The services of the host to which the request was sent.
-    fn server_items(&self, request: &Request<'_>) -> Answer {
+    fn server_items(&self, request: &Request<'_>, effects: &mut Effects) -> Answer {
         if request.payload.attribute("node") == Some(ns::COMMANDS) {
-            return commands::menu(self, request);
+            return commands::menu(self, request, effects);
         }
         // The server has no other nodes.
         if request.kind != IqType::Get || request.payload.attribute("node").is_some() {
@@ -84,7 +84,7 @@ impl User {
     /// The identity, features and contact addresses of the host to which the request was sent.
     fn server_info(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
         let node = request.payload.attribute("node");
-        if let Some(answer) = node.and_then(|node| commands::about(self, request, node)) {
+        if let Some(answer) = node.and_then(|node| commands::about(self, request, node, effects)) {
             return answer;
         }
         let host = self.hosts.get(request.to_domain).ok_or(Condition::ItemNotFound)?;

@@ -4,9 +4,11 @@
 //! server sends the form. If it comes with the form, the server runs it. So no command can expire, and a client
 //! cannot go back to an earlier stage. All texts are in English, whatever language the client asks for.
 
+use super::xep_0133_administration as administration;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Handler, Reply, Request, only_get};
 use crate::user::{User, account};
+use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, StanzaError, ns};
 
@@ -37,7 +39,7 @@ fn is_served(user: &User, request: &Request<'_>) -> bool {
 }
 
 /// 2.2: the list of commands.
-pub(super) fn menu(user: &User, request: &Request<'_>) -> Answer {
+pub(super) fn menu(user: &User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     only_get(request)?;
     let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
     let commands = COMMANDS.iter().filter(|_| is_served(user, request));
@@ -45,16 +47,21 @@ pub(super) fn menu(user: &User, request: &Request<'_>) -> Answer {
         let item = query.open("item", ns::DISCO_ITEMS).attr("jid", user.jid.domain());
         item.attr("node", command.node).attr("name", command.name).close()
     });
+    if user.has_role && is_served(user, request) {
+        return administration::pass_on(user, request, Some(&menu.build()), effects);
+    }
     Ok(Reply::With(menu.build()))
 }
 
 /// 2.2: service discovery about the list of commands, or about one command. `None` for any other node.
-pub(super) fn about(user: &User, request: &Request<'_>, node: &str) -> Option<Answer> {
+pub(super) fn about(user: &User, request: &Request<'_>, node: &str, effects: &mut Effects) -> Option<Answer> {
     let (kind, name) = match COMMANDS.iter().find(|command| command.node == node) {
         Some(_) if !is_served(user, request) => return Some(Err(Condition::Forbidden.into())),
         Some(command) => ("command-node", command.name),
         None if node == ns::COMMANDS => ("command-list", "Commands"),
-        None => return None,
+        None if !administration::is_node(node) => return None,
+        None if !is_served(user, request) => return Some(Err(Condition::Forbidden.into())),
+        None => return Some(administration::pass_on(user, request, None, effects)),
     };
     let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", node);
     let query = query.open("identity", ns::DISCO_INFO).attr("category", "automation");
@@ -67,12 +74,15 @@ pub(super) fn about(user: &User, request: &Request<'_>, node: &str) -> Option<An
 }
 
 /// 2.4
-fn run(user: &mut User, request: &Request<'_>, effects: &mut stentor_engine::Effects) -> Answer {
+fn run(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     if !is_served(user, request) {
         return Err(Condition::Forbidden.into());
     }
     let node = request.payload.attribute("node").filter(|_| request.kind == IqType::Set);
     let node = node.ok_or(Condition::BadRequest)?;
+    if administration::is_node(node) {
+        return administration::pass_on(user, request, None, effects);
+    }
     let command = COMMANDS.iter().find(|command| command.node == node).ok_or(Condition::ItemNotFound)?;
     match request.payload.attribute("action") {
         None | Some("execute" | "next" | "complete") => (command.run)(user, request, effects),

@@ -235,6 +235,7 @@ impl Scene {
                 self.events.push_back((key.clone(), Event::Derived(token, keys)));
             }
             Sent::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
+            Sent::Call(request) => panic!("no account here has a role: {request:?}"),
             Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) | Sent::LimitReached(_) => {}
         }
     }

@@ -1,0 +1,40 @@
+//! Messages that a backend posts in the room without entering it.
+
+use super::Room;
+use super::load::Stage;
+use super::xep_0421_occupant_ids::stamp;
+use crate::stanza::xep_0334_hints;
+use crate::submission::Submission;
+use crate::user;
+use stentor_engine::{Effects, Now, Reply};
+use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};
+
+impl Room {
+    /// Stores a submitted message, and sends it to all occupants. The room itself counts as its author. The answer has
+    /// its id in the archive.
+    pub(super) fn submitted(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
+        if !self.stage.exists() || matches!(self.stage, Stage::Locked) {
+            return Reply::NotFound;
+        }
+        Submission::decide(now, request, effects, |mut message, effects| {
+            let (room, nick) = (self.jid.clone(), message.from().and_then(Jid::resource).unwrap_or_default());
+            if self.occupants.is_anothers(nick, &room) || self.affiliations.is_reserved(nick, &room) {
+                return Err(
+                    StanzaError::new(Condition::Conflict).with_text("somebody in the room has this nickname")
+                );
+            }
+            if !xep_0334_hints::is_lasting(&message) {
+                return Err(
+                    StanzaError::new(Condition::NotAllowed).with_text("a hint forbids to store the message")
+                );
+            }
+            message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
+            user::strip_own(&mut message, &room);
+            stamp(&mut message, self.secret.id_of(&room));
+            let id = self.mail.next_id(now.unix);
+            let message = self.publish(now, id, &room, message, effects);
+            self.notify_mentioned(now, &message, effects);
+            Ok(self.ids.text(id).to_string())
+        })
+    }
+}

@@ -1,0 +1,60 @@
+//! XEP-0133 Service Administration, version 1.3.1: the account's side. The crate `admin` has the commands.
+//!
+//! An account that an operator has given a role has a record, so the role ends with the account. Such an account passes
+//! its administrators' commands to the server, which checks the role, and answers the client.
+
+use crate::user::User;
+use crate::user::collection::STATE;
+use crate::user::feature::{Asked, Feature};
+use crate::user::iq::{Answer, Reply, Request};
+use stentor_engine::Effects;
+use stentor_xml::Element;
+use stentor_xmpp::{Condition, ns};
+
+/// See the module.
+pub(crate) const FEATURE: Feature = Feature {
+    requests: &[(Asked::Operator, ns::STENTOR_ADMIN, set_role)],
+    records: &[(ROLE, |user, _| user.has_role = true)],
+    on_removed: |user, _, _| user.has_role = false,
+    ..Feature::named("XEP-0133", "Service Administration", "1.3.1")
+};
+
+/// The name of the record, in the collection `state`.
+pub const ROLE: &str = "role";
+/// The beginning of the nodes of this specification's commands.
+pub const STANDARD_NODES: &str = "http://jabber.org/protocol/admin#";
+/// The beginning of the nodes that are named by an operation.
+pub const OPERATION_NODES: &str = "urn:stentor:operation#";
+
+/// An operator stores the record, which is the text of the payload. Without a text, the role ends.
+fn set_role(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    let record = request.payload.root().text();
+    user.has_role = !record.is_empty();
+    match user.has_role {
+        true => effects.put(STATE, ROLE, record),
+        false => effects.delete(STATE, ROLE),
+    }
+    Ok(Reply::Done)
+}
+
+/// True if a node is that of an administrators' command.
+pub(super) fn is_node(node: &str) -> bool {
+    node.starts_with(STANDARD_NODES) || node.starts_with(OPERATION_NODES)
+}
+
+/// Passes a request of one of the account's clients to the server. That for the menu carries the account's own one.
+pub(super) fn pass_on(
+    user: &User,
+    request: &Request<'_>,
+    menu: Option<&Element>,
+    effects: &mut Effects,
+) -> Answer {
+    // 6
+    if !user.has_role {
+        return Err(Condition::Forbidden.into());
+    }
+    let mut stanza = request.stanza.clone();
+    menu.into_iter().for_each(|menu| stanza.push(menu));
+    effects.call(stanza);
+    Ok(Reply::Itself)
+}
