@@ -1,38 +1,176 @@
-//! A line in the log for each operation that changes something, or reads private data. Of the input, it has only the
-//! [`Target`].
+//! The audit log: who has changed something or read private data, what, and when. Of the input, it has only the
+//! [`Target`]. Each entry is stored, and is also a line in the process's log.
+//!
+//! For a caller from the network, the entry is on disk before the operation begins, and gets its outcome afterwards.
+//! The operator at the socket must be able to work while the store is away. So that entry is written once, after the
+//! operation, and the answer waits only a moment for it.
 
-use crate::{About, Caller, ControlError, Target};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::limits::CONTACT_BYTES_MAX;
+use stentor_entities::registry::{self, Change};
+use tokio::time::timeout;
 
-/// Logs an operation with its result: the name of what it has created, or why it failed.
-pub(crate) fn log(
-    about: &About,
-    caller: &Caller,
-    target: &Target,
-    result: Result<Option<&str>, &ControlError>,
-) {
-    let (command, by) = (about.command(), caller.identity.to_string());
-    let Target { account, room, detail, .. } = target;
-    match result {
-        Ok(created) => {
-            let (invitation, created) = if command == "invite" { (created, None) } else { (None, created) };
-            tracing::info!(
-                command,
-                by,
-                account,
-                room,
-                detail,
-                invitation,
-                created,
-                "the operator ran a command"
-            );
-        }
-        Err(error) => {
-            tracing::info!(command, by, account, room, detail, %error, "a command of the operator failed");
-        }
+use crate::limits::{AUDIT_LEVEL, AUDIT_PATIENCE, AUDIT_TEXT_CHARS_MAX};
+use crate::registry::VERSION;
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Identity, Target};
+
+/// What somebody did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Deed {
+    /// The caller: `operator` for the command line, a token, or an account.
+    pub by: String,
+    /// The name of the operation.
+    pub operation: String,
+    /// The account that it was about.
+    pub account: Option<String>,
+    /// The room that it was about.
+    pub room: Option<String>,
+    /// More about its input.
+    pub detail: Option<String>,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// The name of what it has created, such as a token's id.
+    pub created: Option<String>,
+    /// Why it failed.
+    pub error: Option<String>,
+}
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    /// It still runs, or its member ended meanwhile.
+    Begun,
+    /// It was carried out.
+    Done,
+    /// It ended with an error.
+    Failed,
+}
+
+/// An entry as it is stored.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    v: u8,
+    /// When the operation began, in milliseconds since 1970 UTC.
+    pub(crate) at: u64,
+    pub(crate) deed: Deed,
+}
+
+/// The entry of an operation under way.
+pub(crate) struct Audit<'a> {
+    context: &'a Context,
+    about: &'a About,
+    entry: Stored,
+    domain: Option<String>,
+    /// Its id, once it is stored.
+    id: Option<u64>,
+}
+
+/// The name by which a domain's entries are found.
+pub(crate) fn index(domain: &str) -> String {
+    if domain.len() > CONTACT_BYTES_MAX { crate::tokens::digest(domain) } else { domain.to_owned() }
+}
+
+fn shortened(text: String) -> String {
+    match text.char_indices().nth(AUDIT_TEXT_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
+        None => text,
     }
 }
 
-/// Logs an operation for which the caller lacks the rights.
+impl<'a> Audit<'a> {
+    /// Begins the entry. `None` if the operation has none.
+    ///
+    /// # Errors
+    /// The entry of a caller from the network could not be stored. The operation must not run.
+    pub(crate) async fn begin(
+        context: &'a Context,
+        about: &'a About,
+        caller: &Caller,
+        target: Target,
+    ) -> Answer<Option<Self>> {
+        let is_local = caller.identity == Identity::Operator;
+        if about.effect == Effect::Reads || is_local && target.is_continued {
+            return Ok(None);
+        }
+        let domain = caller.domain.clone().or_else(|| context.host_of(target.domains.first()?));
+        let deed = Deed {
+            by: caller.identity.to_string(),
+            operation: about.name.to_owned(),
+            account: target.account,
+            room: target.room,
+            detail: target.detail.map(shortened),
+            outcome: Outcome::Begun,
+            created: None,
+            error: None,
+        };
+        let entry = Stored { v: VERSION, at: Context::now(), deed };
+        let mut audit = Self { context, about, entry, domain, id: None };
+        if about.effect == Effect::Stops {
+            // Afterwards the store may be closed.
+            audit.entry.deed.outcome = Outcome::Done;
+        }
+        match (is_local, about.effect) {
+            (false, _) => audit.store().await?,
+            (true, Effect::Stops) => audit.try_to_store().await,
+            (true, _) => {}
+        }
+        Ok(Some(audit))
+    }
+
+    /// Ends the entry with the name of what the operation has created, or with its error.
+    pub(crate) async fn end(mut self, result: Result<Option<String>, ControlError>) {
+        let command = self.about.command();
+        let Deed { by, account, room, detail, outcome, created, error, .. } = &mut self.entry.deed;
+        match result {
+            Ok(name) => {
+                let (invitation, made) = if command == "invite" { (&name, &None) } else { (&None, &name) };
+                tracing::info!(
+                    command,
+                    by,
+                    account,
+                    room,
+                    detail,
+                    invitation,
+                    created = made,
+                    "the operator ran a command"
+                );
+                (*outcome, *created) = (Outcome::Done, name);
+            }
+            Err(why) => {
+                tracing::info!(command, by, account, room, detail, error = %why, "a command of the operator failed");
+                (*outcome, *error) = (Outcome::Failed, Some(shortened(why.message)));
+            }
+        }
+        if self.about.effect != Effect::Stops || *outcome == Outcome::Failed {
+            self.try_to_store().await;
+        }
+    }
+
+    async fn try_to_store(&mut self) {
+        // After a time-out the write is still under way.
+        if let Ok(Err(error)) = timeout(AUDIT_PATIENCE, self.store()).await {
+            tracing::warn!(operation = self.about.name, %error, "could not store an entry of the audit log");
+        }
+    }
+
+    async fn store(&mut self) -> Answer<()> {
+        if self.context.level() < AUDIT_LEVEL {
+            return Ok(());
+        }
+        let value = serde_json::to_string(&self.entry).map_err(ControlError::fault)?;
+        let change = match self.id {
+            Some(id) => Change::Amend(id, value),
+            None => Change::Append { domain: self.domain.as_deref().map(index), value },
+        };
+        self.id = registry::appended(&self.context.register(change).await?).or(self.id);
+        Ok(())
+    }
+}
+
+/// Logs an operation for which the caller lacks the rights. It is not stored, since a reader could push all other
+/// entries out of the log that way.
 pub(crate) fn log_refusal(about: &About, caller: &Caller, error: &ControlError) {
     let (command, by) = (about.command(), caller.identity.to_string());
     tracing::info!(command, by, %error, "a command was refused");

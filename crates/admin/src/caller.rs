@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use stentor_xmpp::BareJid;
 use tokio::sync::watch;
 
+use crate::{About, Answer, ControlError, audit};
+
 /// A set of rights. Each role has those of the roles before it.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum, Serialize, Deserialize, JsonSchema,
@@ -19,6 +21,13 @@ pub enum Role {
     Moderate,
     /// Everything
     Administer,
+}
+
+impl Role {
+    /// The role with its domain, for people.
+    pub fn within(self, domain: Option<&str>) -> String {
+        domain.map_or_else(|| self.to_string(), |domain| format!("{self} in {domain}"))
+    }
 }
 
 impl fmt::Display for Role {
@@ -89,7 +98,26 @@ impl Caller {
     }
 
     /// True if its role, and the way by which it has come, allow such an operation. The domain depends on the input.
-    pub fn may_call(&self, about: &crate::About) -> bool {
+    pub fn may_call(&self, about: &About) -> bool {
         self.role >= about.role && (!about.is_local || self.identity == Identity::Operator)
+    }
+
+    /// True if it has at least these rights.
+    pub fn covers(&self, role: Role, domain: Option<&str>) -> bool {
+        self.role >= role && self.domain.as_deref().is_none_or(|own| Some(own) == domain)
+    }
+
+    /// Refuses, and logs, an operation that [`Self::may_call`] does not allow.
+    pub(crate) fn expect_role(&self, about: &About) -> Answer<()> {
+        if self.may_call(about) {
+            return Ok(());
+        }
+        let (command, needed, role) = (about.command(), about.role, self.role);
+        let error = ControlError::forbidden(match about.is_local {
+            true => format!("`{command}` works only on the server's own machine"),
+            false => format!("`{command}` needs the role {needed}, but you have the role {role}"),
+        });
+        audit::log_refusal(about, self, &error);
+        Err(error)
     }
 }

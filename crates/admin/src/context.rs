@@ -133,6 +133,12 @@ impl Context {
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
     }
 
+    /// Such a time in the format of RFC 3339, to the second.
+    pub fn timestamp(milliseconds: u64) -> String {
+        let time = jiff::Timestamp::from_second((milliseconds / 1_000) as i64);
+        time.map(|time| time.to_string()).unwrap_or_default()
+    }
+
     /// All settings of a host: its own section, or its profile.
     pub fn host_settings(config: &Config, host: &Host) -> Option<HostConfig> {
         match host.profile_name() {

@@ -3,10 +3,11 @@
 use serde_json::Value;
 use tokio::time::timeout;
 
+use crate::audit::Audit;
 use crate::entry::Call;
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Entry, Identity, Operation,
-    Target, audit,
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Entry, Operation, Role, Target,
+    audit,
 };
 
 impl Context {
@@ -18,11 +19,12 @@ impl Context {
         let entry = Entry::named(name)?;
         let about = &entry.about;
         let refused = |error: &ControlError| audit::log_refusal(about, caller, error);
-        check_role(about, caller).inspect_err(refused)?;
+        caller.expect_role(about)?;
         let call = (entry.parse)(input).map_err(ControlError::bad_request)?;
         let target = call.touches();
         self.check_domain(caller, &target).inspect_err(refused)?;
         self.check_level(about)?;
+        self.check_rank(about, caller, &target).await.inspect_err(refused)?;
         let (context, caller) = (self.clone(), caller.clone());
         let running = tokio::spawn(async move { context.carry_out(about, &caller, call, target).await });
         running.await.map_err(|_| ControlError::failed())?
@@ -47,6 +49,18 @@ impl Context {
         Err(ControlError::forbidden(format!("your rights are limited to the domain {own}")))
     }
 
+    /// Otherwise a domain's administrator could set the password of the server's, or a moderator lock one out.
+    async fn check_rank(&self, about: &About, caller: &Caller, target: &Target) -> Answer<()> {
+        let is_harmless = about.effect == Effect::Reads || caller.covers(Role::Administer, None);
+        let Some(subject) = target.subject.as_ref().filter(|_| !is_harmless) else { return Ok(()) };
+        match self.grant_of(subject).await? {
+            Some((grant, _)) if !caller.covers(grant.role, grant.domain.as_deref()) => {
+                Err(ControlError::forbidden(format!("{subject} has rights that you do not have")))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn check_level(&self, about: &About) -> Answer<()> {
         let (needed, level) = (about.level, self.level());
         if needed <= level {
@@ -65,26 +79,14 @@ impl Context {
         call: Box<dyn Call>,
         target: Target,
     ) -> Answer<Value> {
-        let is_local = caller.identity == Identity::Operator;
-        let is_audited = about.effect != Effect::Reads && !(is_local && target.is_continued);
+        let audit = Audit::begin(self, about, caller, target).await?;
         let answer = timeout(about.time_limit, call.start(self, caller)).await.unwrap_or_else(|_| {
             let message = format!("not done after {} seconds", about.time_limit.as_secs());
             Err(ControlError::new(ControlErrorKind::TimedOut, message))
         });
-        if is_audited {
-            audit::log(about, caller, &target, answer.as_ref().map(|(_, created)| created.as_deref()));
+        if let Some(audit) = audit {
+            audit.end(answer.as_ref().map(|(_, created)| created.clone()).map_err(Clone::clone)).await;
         }
         answer.map(|(output, _)| output)
     }
-}
-
-fn check_role(about: &About, caller: &Caller) -> Answer<()> {
-    if caller.may_call(about) {
-        return Ok(());
-    }
-    let (command, needed, role) = (about.command(), about.role, caller.role);
-    Err(ControlError::forbidden(match about.is_local {
-        true => format!("`{command}` works only on the server's own machine"),
-        false => format!("`{command}` needs the role {needed}, but you have the role {role}"),
-    }))
 }

@@ -1,9 +1,12 @@
 //! Administration: everything that operators and backends can ask of a running server.
 //!
-//! Each request is an [`Operation`]: one struct, and one line in [`OPERATIONS`]. The command line and the control
-//! socket are loops over that table. Every call passes [`Context::dispatch`], which checks the [`Caller`]'s rights and
+//! Each request is an [`Operation`]: one struct, and one line in [`OPERATIONS`]. The command line, the HTTP API
+//! and the ad-hoc commands are loops over that table. Every call passes [`Context::dispatch`], which checks the [`Caller`]'s rights and
 //! writes the audit log.
 
+pub mod ad_hoc;
+mod administrators;
+mod api;
 mod audit;
 mod caller;
 pub mod cli;
@@ -15,14 +18,20 @@ mod error;
 mod fields;
 pub mod inputs;
 pub mod limits;
+pub mod listener;
 pub mod members;
 mod operation;
 pub mod operations;
 pub mod qr;
+mod range;
+mod registry;
 mod requests;
 pub mod socket;
+mod submit;
 mod target;
+mod tokens;
 
+pub use audit::{Deed, Outcome};
 pub use caller::{Caller, Identity, Role};
 pub use context::{Context, Phase, Process};
 pub use entry::Entry;
@@ -30,4 +39,6 @@ pub use error::{ControlError, ControlErrorKind};
 pub use fields::{Field, FieldKind};
 pub use operation::{About, Answer, Done, Effect, Operation, Page};
 pub use operations::OPERATIONS;
+pub use submit::Accepted;
 pub use target::Target;
+pub use tokens::Token;

@@ -98,3 +98,69 @@ pub const ERASING_PAUSE: Duration = Duration::from_millis(10);
 
 /// Attempts for an entity in one pass. They take up to 2.5 seconds.
 pub const ERASING_ATTEMPTS_MAX: u32 = 8;
+
+/// The format level from which the audit log is stored.
+pub const AUDIT_LEVEL: u16 = 2;
+
+/// How long an answer waits for an entry of the audit log that it can do without.
+pub const AUDIT_PATIENCE: Duration = Duration::from_secs(1);
+
+/// The longest detail or error in the audit log. A longer one ends with an ellipsis.
+pub const AUDIT_TEXT_CHARS_MAX: usize = 1_000;
+
+/// Tokens for the whole server, and those of one domain.
+pub const TOKENS_MAX: usize = 1_000;
+
+/// The longest name of a token. Each of its entries in the audit log has it.
+pub const TOKEN_NAME_CHARS_MAX: usize = 100;
+
+/// The longest time after which a token can expire.
+pub const TOKEN_DAYS_MAX: u16 = 3_650;
+
+/// Connections of the port for administration. Further ones are closed at once.
+pub const HTTP_CONNECTIONS_MAX: usize = 256;
+
+/// The same for one address, unless it is of loopback.
+pub const HTTP_ADDRESS_CONNECTIONS_MAX: usize = 64;
+
+/// The time limit for the TLS handshake, and for the head of the first request.
+pub const HTTP_HEAD_TIME: Duration = Duration::from_secs(10);
+
+/// The time limit for the body of a request. The largest takes so long at about two megabits a second.
+pub const HTTP_BODY_TIME: Duration = Duration::from_secs(60);
+
+/// How long a connection may stay without a request.
+pub const HTTP_IDLE: Duration = Duration::from_secs(30);
+
+/// How long a connection may take to close.
+pub const HTTP_LINGER: Duration = Duration::from_secs(1);
+
+/// The pause after a connection could not be accepted. Most likely there are no descriptors left.
+pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Operations of the API that run at the same time on one member, with those whose body is still arriving.
+pub const API_RUNNING_MAX: usize = 128;
+
+/// A sender may use the requests of so much time at once.
+pub const API_BURST: Duration = Duration::from_secs(5);
+
+/// Wrong tokens of one address. A token cannot be guessed, so this only protects the store.
+pub const WRONG_TOKENS_PER_SECOND_MAX: u64 = 20;
+
+/// Tokens, and addresses, whose rates are remembered.
+pub const API_RATES_MAX: usize = 4_096;
+
+/// The longest idempotency key.
+pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
+
+/// How long an idempotency key is remembered at least.
+pub const RECEIPT_TIME: Duration = Duration::from_secs(24 * 3_600);
+
+/// Receipts whose age is checked with each new one. So at most about one in so many is too old.
+pub const RECEIPTS_SWEPT: u32 = 8;
+
+/// Ad-hoc commands that run at the same time on one member.
+pub const AD_HOC_RUNNING_MAX: usize = 32;
+
+/// The text in the result of an ad-hoc command. Clients accept stanzas of this size.
+pub const AD_HOC_RESULT_BYTES_MAX: usize = 60 << 10;

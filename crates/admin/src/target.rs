@@ -11,6 +11,8 @@ pub struct Target {
     pub(crate) is_filtered: bool,
     /// True if it continues an operation that the audit log has already.
     pub(crate) is_continued: bool,
+    /// The account that it changes. A caller with fewer rights than this account is refused.
+    pub(crate) subject: Option<BareJid>,
     pub(crate) account: Option<String>,
     pub(crate) room: Option<String>,
     pub(crate) detail: Option<String>,
@@ -29,7 +31,7 @@ impl Target {
 
     /// An account.
     pub fn account(jid: &BareJid) -> Self {
-        Self::domain(jid.domain()).naming(jid)
+        Self { subject: Some(jid.clone()), ..Self::domain(jid.domain()).naming(jid) }
     }
 
     /// A room.

@@ -5,6 +5,7 @@
 //! component's table (`SETTINGS`): key, rule, and whether a reload applies it.
 
 mod access_key;
+mod admin;
 mod auth;
 mod by_domain;
 mod calls;
@@ -48,6 +49,7 @@ mod web;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+pub use admin::AdminConfig;
 pub use auth::{AuthConfig, Mechanism};
 pub use calls::{CallServerConfig, CallsConfig};
 pub use certificate::certificate_problems;
@@ -112,6 +114,8 @@ pub struct Config {
     pub control: ControlConfig,
     /// Health and metrics over HTTP.
     pub http: HttpConfig,
+    /// The HTTP API and the console.
+    pub admin: AdminConfig,
     /// The public HTTP port.
     pub web: WebConfig,
     /// The bucket for uploaded files.
@@ -143,6 +147,7 @@ impl Default for Config {
             log: LogConfig::default(),
             control: ControlConfig::default(),
             http: HttpConfig::default(),
+            admin: AdminConfig::default(),
             web: WebConfig::default(),
             s3: S3Config::default(),
             federation: FederationConfig::default(),
@@ -168,6 +173,7 @@ impl Component for Config {
         live("log", &At(|config: &mut Self| &mut config.log, Section)),
         live("control", &At(|config: &mut Self| &mut config.control, Section)),
         live("http", &At(|config: &mut Self| &mut config.http, Section)),
+        live("admin", &At(|config: &mut Self| &mut config.admin, Section)),
         live("web", &At(|config: &mut Self| &mut config.web, Section)),
         live("s3", &At(|config: &mut Self| &mut config.s3, Section)),
         live("federation", &At(|config: &mut Self| &mut config.federation, Section)),

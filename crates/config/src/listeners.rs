@@ -32,7 +32,7 @@ impl Config {
     pub fn listeners(&self) -> Vec<Listener> {
         let link = self.cluster.as_ref().map(|cluster| cluster.link);
         let federated = |addresses| if self.federation.enabled { addresses } else { &[][..] };
-        let all: [(_, _, &[SocketAddr]); 9] = [
+        let all: [(_, _, &[SocketAddr]); 10] = [
             ("listen.c2s", "clients", &self.listen.c2s),
             ("listen.c2s_tls", "clients", &self.listen.c2s_tls),
             ("web.listen", "browsers and uploads", &self.web.listen),
@@ -41,6 +41,7 @@ impl Config {
             ("components.listen", "components", &self.components.listen),
             ("components.listen_tls", "components", &self.components.listen_tls),
             ("http.listen", "health and metrics", &self.http.listen),
+            ("admin.listen", "administrators", &self.admin.listen),
             ("cluster.link", "members", link.as_slice()),
         ];
         let open = all.into_iter().filter(|(.., addresses)| !addresses.is_empty());

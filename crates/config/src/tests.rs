@@ -23,6 +23,7 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.resolve(Path::new("/etc"));
     // These have no defaults, but the example shows some values.
     expected.web.public_url.clone_from(&config.web.public_url);
+    expected.admin.public_url.clone_from(&config.admin.public_url);
     expected.web.disk_reserve_bytes = config.web.disk_reserve_bytes;
     expected.calls.secret_file.clone_from(&config.calls.secret_file);
     expected.s3.clone_from(&config.s3);

@@ -133,7 +133,7 @@ impl Rule<Proxy> for ProxyAddress {
 }
 
 /// The beginning of public addresses.
-struct PublicUrl;
+pub(super) struct PublicUrl;
 
 impl Rule<String> for PublicUrl {
     fn allowed(&self) -> String {

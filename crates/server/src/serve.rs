@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use stentor_admin::domains::{Keeper, Member};
 use stentor_admin::socket::{ControlServer, Desk};
-use stentor_admin::{Context, Phase, Process, members};
+use stentor_admin::{Context, Phase, Process, ad_hoc, members};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
@@ -43,6 +43,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let socket = ControlServer::bind(&config.control.socket)?;
     let (ports, peer_ports) = (bind_ports(&config)?, bind_peer_ports(&config)?);
     let (web_ports, component_ports) = (wiring::bind_web_ports(&config)?, bind_component_ports(&config)?);
+    let admin_ports = wiring::bind_admin_ports(&config)?;
     let http = Http::start(&config)?;
     let (sender, mut phase) = watch::channel(Phase::Running);
     let desk = Arc::new(Desk::new(&config, sender.clone()));
@@ -101,6 +102,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         phase: sender,
         started: Instant::now(),
     };
+    runtime.shared().on_call(ad_hoc::receiver(&context));
+    wiring::accept_admin(admin_ports, &context)?;
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());

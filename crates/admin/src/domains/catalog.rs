@@ -117,12 +117,26 @@ fn domain_in(record: &Record) -> Result<DomainRecord, ControlError> {
 
 /// The time up to which the uploaded files of a domain belong to a removed one, in milliseconds since 1970 UTC.
 pub async fn removed_until(administration: &Administration, domain: &str) -> Option<u64> {
+    last_removal(administration, domain).await.ok()?
+}
+
+/// The same, with an error if the store does not answer.
+pub(crate) async fn last_removal(
+    administration: &Administration,
+    domain: &str,
+) -> Result<Option<u64>, ControlError> {
     if administration.hosts().domains.host(domain).is_some_and(|it| it.host.profile_name().is_none()) {
-        return None;
+        return Ok(None);
     }
-    let record = named(administration.store(), &[domain.to_owned()]).await.ok()?.domains.pop()?;
+    let Some(record) = named(administration.store(), &[domain.to_owned()]).await?.domains.pop() else {
+        return Ok(None);
+    };
     // This step erases the names of the removed accounts.
-    if record.state == State::Removing(RemovalStep::Services) { Some(u64::MAX) } else { record.removed_at }
+    Ok(if record.state == State::Removing(RemovalStep::Services) {
+        Some(u64::MAX)
+    } else {
+        record.removed_at
+    })
 }
 
 /// The salt, for a process that is about to join the cluster. This blocks.

@@ -11,6 +11,7 @@ mod members;
 mod removal;
 mod worker;
 
+pub(crate) use catalog::last_removal;
 pub use catalog::{Changes, read_all, removed_until, salt};
 pub(crate) use changes::Addition;
 pub use keeper::{Keeper, check_configuration};

@@ -1,6 +1,8 @@
 //! The table of operations. Each file has one group of commands.
 
+pub mod administrators;
 pub mod archives;
+pub mod audit;
 pub mod backup;
 pub mod cluster;
 pub mod devices;
@@ -11,8 +13,10 @@ pub mod push;
 pub mod room_settings;
 pub mod rooms;
 pub mod s2s;
+pub mod sending;
 pub mod server;
 pub mod sessions;
+pub mod tokens;
 pub mod user_list;
 pub mod users;
 
@@ -48,11 +52,21 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<rooms::Destroy>(),
     Entry::of::<rooms::Affiliate>(),
     Entry::of::<rooms::Config>(),
+    Entry::of::<sending::Post>(),
+    Entry::of::<sending::Send>(),
+    Entry::of::<sending::Publish>(),
     Entry::of::<s2s::List>(),
     Entry::of::<s2s::Check>(),
     Entry::of::<s2s::Show>(),
     Entry::of::<s2s::Connect>(),
     Entry::of::<s2s::Close>(),
+    Entry::of::<tokens::Create>(),
+    Entry::of::<tokens::List>(),
+    Entry::of::<tokens::Revoke>(),
+    Entry::of::<administrators::Grant>(),
+    Entry::of::<administrators::List>(),
+    Entry::of::<administrators::Revoke>(),
+    Entry::of::<audit::List>(),
     Entry::of::<cluster::Status>(),
     Entry::of::<cluster::Members>(),
     Entry::of::<cluster::Locate>(),
@@ -73,5 +87,9 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("archive", "Export or delete the messages in an account's archive"),
     ("client", "List an account's devices, and revoke their access"),
     ("room", "Create, change and list rooms"),
+    ("message", "Send messages without a client"),
+    ("node", "Publish items without a client"),
+    ("token", "Create, list and revoke the tokens of the HTTP API"),
+    ("admin", "Give accounts the rights of an administrator"),
     ("s2s", "Show and control the connections with other servers"),
 ];

@@ -13,6 +13,7 @@ use super::room_settings::{Change, configuration, settings};
 use super::{domains, server};
 use crate::cli::{Failure, Terminal, table};
 use crate::inputs::{Account, Domain, Person, Room};
+use crate::range::Range;
 use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target};
 
 const AFFILIATIONS: [&str; 5] = ["owner", "admin", "member", "outcast", "none"];
@@ -25,6 +26,12 @@ pub struct List {
     #[arg(long)]
     #[schemars(description = "The domain whose rooms are listed [default: the caller's, else the first]")]
     pub host: Option<Domain>,
+    /// List only the addresses that begin with this text
+    #[arg(long, value_name = "TEXT")]
+    pub prefix: Option<String>,
+    /// The most entries of the page, up to 500
+    #[arg(skip)]
+    pub limit: Option<u16>,
     /// The last address of the previous page
     #[arg(skip)]
     pub after: Option<Room>,
@@ -56,8 +63,13 @@ impl Operation for List {
             return Ok(Page { entries: Vec::new(), has_more: false });
         };
         let mut set = ElementBuilder::new("query", ns::DISCO_ITEMS).open("set", ns::RESULT_SETS);
-        if let Some(after) = self.after {
-            set = set.open("after", ns::RESULT_SETS).text(after.as_str()).close();
+        let is_limited = self.limit.is_some();
+        let range = Range::new(self.prefix, self.after.map(|after| after.to_string()), self.limit)?;
+        if is_limited {
+            set = set.open("max", ns::RESULT_SETS).text(&range.limit.to_string()).close();
+        }
+        if let Some(after) = &range.after {
+            set = set.open("after", ns::RESULT_SETS).text(after).close();
         }
         let query = context.request(Key::Service(service), IqType::Get, &set.build()).await?;
         let items = query.iter().flat_map(Element::children).filter(|item| item.is("item", ns::DISCO_ITEMS));
@@ -65,8 +77,10 @@ impl Operation for List {
             let name = item.attribute("name").unwrap_or_default().to_owned();
             Some(RoomEntry { jid: item.attribute("jid")?.to_owned(), name })
         };
-        let entries: Vec<RoomEntry> = items.filter_map(entry).collect();
-        Ok(Page { has_more: !entries.is_empty(), entries })
+        let mut entries: Vec<RoomEntry> = items.filter_map(entry).collect();
+        let has_more = entries.last().is_some_and(|last| range.contains(&last.jid));
+        entries.retain(|room| range.contains(&room.jid));
+        Ok(Page { entries, has_more })
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {
@@ -84,7 +98,8 @@ impl Operation for List {
         };
         let mut all = Page { entries: Vec::new(), has_more: false };
         for host in hosts {
-            let mut list = Self { host: Some(Domain(host)), after: None };
+            let mut list =
+                Self { host: Some(Domain(host)), prefix: self.prefix.clone(), limit: None, after: None };
             all.entries.extend(terminal.pages(&mut list, |list, last| list.after = last.jid.parse().ok())?);
         }
         terminal.output.print(&all.entries, |_| self.lines(&all))

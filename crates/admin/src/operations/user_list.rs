@@ -7,6 +7,7 @@ use stentor_auth::{Hash, KnownClient};
 use stentor_engine::{Command, Key, Query, Reply, Rows};
 use stentor_entities::user::{DISABLED, collection};
 use stentor_runtime::Administration;
+use stentor_store::Owner;
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{BareJid, IqType, ns};
 
@@ -14,7 +15,7 @@ use super::devices::since;
 use super::sessions::{self, SessionEntry, show_sessions};
 use crate::cli::{Failure, Terminal, duration, table};
 use crate::inputs::{Account, Domain};
-use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::range::Range;
 use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Page, Role, Target, members};
 
 /// The record of the last logout (XEP-0012), in the collection `state`.
@@ -29,6 +30,12 @@ pub struct List {
     /// List only the accounts of this domain
     #[arg(long)]
     pub host: Option<Domain>,
+    /// List only the addresses that begin with this text
+    #[arg(long, value_name = "TEXT")]
+    pub prefix: Option<String>,
+    /// The most entries of the page, up to 500
+    #[arg(skip)]
+    pub limit: Option<u16>,
     /// The last address of the previous page
     #[arg(skip)]
     pub after: Option<Account>,
@@ -66,11 +73,19 @@ impl Operation for List {
         if let Some(host) = &host {
             context.expect_served(host)?;
         }
-        let after = self.after.map(|after| after.0);
-        let owners = administration.accounts(host.as_deref(), after, CONTROL_PAGE_ENTRIES_MAX + 1).await;
-        let owners = owners.map_err(ControlError::fault)?;
-        let has_more = owners.len() > CONTROL_PAGE_ENTRIES_MAX;
-        let owners = owners.iter().take(CONTROL_PAGE_ENTRIES_MAX);
+        let range = Range::new(self.prefix, self.after.map(|after| after.to_string()), self.limit)?;
+        let list =
+            host.map_or(stentor_store::List::Accounts, |host| stentor_store::List::AccountsOf(host.into()));
+        let after = range
+            .after
+            .as_deref()
+            .map(|address| list.position(Owner { kind: b'u', address: address.into() }));
+        let (store, limit) = (administration.store().clone(), range.limit);
+        let marks = tokio::task::spawn_blocking(move || store.marks(&list, after.as_ref(), limit + 1)).await;
+        let marks = marks.map_err(ControlError::fault)?.map_err(ControlError::fault)?;
+        let owners = marks.iter().map(|mark| &mark.owner).filter(|owner| range.contains(&owner.address));
+        let has_more = owners.clone().count() > limit;
+        let owners = owners.take(limit);
         let accounts: Vec<_> = owners.filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
         let sessions = members::count_sessions(administration, &accounts).await;
         // All questions wait at the same time, so that the store answers many in one statement.

@@ -1,5 +1,6 @@
 //! Builds the parts of the server from the configuration, and connects them.
 
+mod admin;
 mod catalog;
 mod certificates;
 mod cluster;
@@ -23,6 +24,7 @@ mod tests;
 mod uploads;
 mod web;
 
+pub(crate) use admin::{accept_admin, bind_admin_ports};
 pub(crate) use catalog::{hosts_with, read_catalog};
 pub(crate) use certificates::check_certificates;
 pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};

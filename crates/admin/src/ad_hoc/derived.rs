@@ -1,0 +1,85 @@
+//! The command of an operation: its fields as a data form, and its answer as the command line prints it.
+
+use stentor_entities::user::OPERATION_NODES;
+use stentor_entities::xep_0004_forms::{self as forms, Submitted};
+use stentor_xml::Element;
+
+use crate::limits::AD_HOC_RESULT_BYTES_MAX;
+use crate::{Answer, Caller, Context, Effect, Entry, Field, FieldKind, OPERATIONS};
+
+/// The operations that have such a command. Exports do not fit into a stanza. A client cannot choose the member that
+/// it would stop.
+pub(super) fn entries() -> impl Iterator<Item = &'static Entry> {
+    OPERATIONS.iter().filter(|Entry { about, .. }| {
+        !about.is_local
+            && about.part_of.is_none()
+            && !matches!(about.effect, Effect::Discloses | Effect::Stops)
+    })
+}
+
+pub(super) fn form(entry: &Entry) -> Element {
+    let fields = entry.fields();
+    let choices: Vec<Vec<&str>> = fields.iter().map(choices).collect();
+    let shown = fields.iter().zip(&choices).map(|(field, options)| forms::Field {
+        name: &field.name,
+        kind: kind(field),
+        label: &field.description,
+        options,
+        is_required: field.is_required,
+        values: field.default.as_deref().into_iter().collect(),
+    });
+    let summary = entry.summary();
+    let help =
+        forms::Field { name: "help", kind: "fixed", values: vec![&summary], ..forms::Field::default() };
+    forms::write("form", &form_type(entry), [help].into_iter().chain(shown))
+}
+
+fn form_type(entry: &Entry) -> String {
+    format!("{OPERATION_NODES}{}", entry.about.name)
+}
+
+fn choices(field: &Field) -> Vec<&str> {
+    match &field.kind {
+        FieldKind::Choice(choices) => choices.iter().map(String::as_str).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// XEP-0004 3.3
+fn kind(field: &Field) -> &'static str {
+    match (&field.kind, field.is_list) {
+        (FieldKind::Address, false) => "jid-single",
+        (FieldKind::Address, true) => "jid-multi",
+        (FieldKind::Choice(_), false) => "list-single",
+        (FieldKind::Choice(_), true) => "list-multi",
+        (FieldKind::File, _) | (_, true) => "text-multi",
+        (FieldKind::Secret, _) => "text-private",
+        (FieldKind::Flag, _) => "boolean",
+        (FieldKind::Text | FieldKind::Number, _) => "text-single",
+    }
+}
+
+pub(super) async fn run(
+    entry: &Entry,
+    context: &Context,
+    caller: &Caller,
+    form: &Submitted,
+) -> Answer<Element> {
+    let texts: Vec<_> = form.fields().map(|(name, values)| (name.to_owned(), values.join("\n"))).collect();
+    let input = entry.input_of(&texts)?;
+    let output = context.dispatch(caller, entry.about.name, input.clone()).await?;
+    let lines = entry.lines(&input, &output);
+    let mut bytes = 0;
+    let fits = |line: &&String| {
+        // Each is in an element of its own.
+        bytes += line.len() + 16;
+        bytes <= AD_HOC_RESULT_BYTES_MAX
+    };
+    let mut values: Vec<_> = lines.iter().take_while(fits).map(String::as_str).collect();
+    if values.len() < lines.len() || output.get("has_more").is_some_and(|has_more| has_more == true) {
+        values.push("There may be more. The command line and the console show everything.");
+    }
+    let result =
+        forms::Field { name: "result", kind: "text-multi", label: "Result", values, ..Default::default() };
+    Ok(forms::write("result", &form_type(entry), [result]))
+}

@@ -1,0 +1,186 @@
+//! Ad-hoc commands (XEP-0050) for accounts that have a role: those of XEP-0133, and one for each other operation.
+//!
+//! The account passes its client's request to this module. Nothing is stored between the stages of a command: without a
+//! form it is answered by the form, and with one it runs.
+
+mod derived;
+mod xep_0133;
+
+use std::sync::Arc;
+
+use stentor_entities::user::{OPERATION_NODES, STANDARD_NODES};
+use stentor_entities::xep_0004_forms::Submitted;
+use stentor_runtime::OnCall;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, ns};
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+
+use crate::limits::AD_HOC_RUNNING_MAX;
+use crate::{Answer, Caller, Context, ControlError, ControlErrorKind, Entry};
+use xep_0133::{STANDARD, Standard};
+
+/// The receiver of the requests that accounts pass on. They run on the caller's thread.
+pub fn receiver(context: &Context) -> OnCall {
+    let (context, thread, running) =
+        (context.clone(), Handle::current(), Arc::new(Semaphore::new(AD_HOC_RUNNING_MAX)));
+    Box::new(move |request| {
+        let Ok(running) = Arc::clone(&running).try_acquire_owned() else {
+            return reply(&context, &request, Err(Condition::ResourceConstraint.into()));
+        };
+        let context = context.clone();
+        thread.spawn(async move {
+            let _running = running;
+            reply(&context, &request, answer(&context, &request).await);
+        });
+    })
+}
+
+fn reply(context: &Context, request: &Stanza, answer: Result<Element, StanzaError>) {
+    let reply =
+        answer.map_or_else(|error| request.error_reply(error), |it| Some(request.result_reply(Some(&it))));
+    reply.into_iter().for_each(|reply| context.administration.answer_call(reply));
+}
+
+/// A command in the menu.
+#[derive(Clone, Copy)]
+enum Command {
+    Standard(&'static Standard),
+    Derived(&'static Entry),
+}
+
+impl Command {
+    fn all() -> impl Iterator<Item = Self> {
+        STANDARD.iter().map(Self::Standard).chain(derived::entries().map(Self::Derived))
+    }
+
+    fn node(self) -> String {
+        match self {
+            Self::Standard(command) => format!("{STANDARD_NODES}{}", command.node),
+            Self::Derived(entry) => format!("{OPERATION_NODES}{}", entry.about.name),
+        }
+    }
+
+    fn name(self) -> String {
+        match self {
+            Self::Standard(command) => command.name.to_owned(),
+            Self::Derived(entry) => format!("{}: {}", entry.about.command(), entry.summary()),
+        }
+    }
+
+    fn is_for(self, caller: &Caller) -> bool {
+        match self {
+            Self::Standard(command) => {
+                Entry::named(command.operation).is_ok_and(|it| caller.may_call(&it.about))
+            }
+            Self::Derived(entry) => caller.may_call(&entry.about),
+        }
+    }
+
+    fn form(self) -> Element {
+        match self {
+            Self::Standard(command) => command.form(),
+            Self::Derived(entry) => derived::form(entry),
+        }
+    }
+
+    async fn run(self, context: &Context, caller: &Caller, form: &Submitted) -> Answer<Element> {
+        match self {
+            Self::Standard(command) => command.run(context, caller, form).await,
+            Self::Derived(entry) => derived::run(entry, context, caller, form).await,
+        }
+    }
+}
+
+async fn answer(context: &Context, request: &Stanza) -> Result<Element, StanzaError> {
+    let (payload, from) = request.payload().zip(request.from()).ok_or(Condition::BadRequest)?;
+    let caller = context.caller_of_account(&from.to_bare()).await.map_err(refusal)?;
+    if payload.namespace() == ns::DISCO_ITEMS {
+        return Ok(menu(request, from.domain(), caller.as_ref()));
+    }
+    let (caller, node) = (caller.ok_or(Condition::Forbidden)?, payload.attribute("node").unwrap_or_default());
+    // XEP-0133 5
+    let command =
+        Command::all().find(|command| command.node() == node).ok_or(Condition::FeatureNotImplemented)?;
+    if !command.is_for(&caller) {
+        return Err(Condition::Forbidden.into());
+    }
+    if payload.namespace() == ns::DISCO_INFO {
+        return if request.iq_type() == IqType::Get {
+            Ok(info(command))
+        } else {
+            Err(Condition::NotAllowed.into())
+        };
+    }
+    let session =
+        payload.attribute("sessionid").filter(|id| !id.is_empty()).or(request.id()).unwrap_or_default();
+    let stage = |status| {
+        ElementBuilder::new("command", ns::COMMANDS)
+            .attr("node", node)
+            .attr("sessionid", session)
+            .attr("status", status)
+    };
+    let invalid = |what| {
+        StanzaError::new(Condition::BadRequest)
+            .with_application(format!("<{what} xmlns='{}'/>", ns::COMMANDS))
+    };
+    match (payload.attribute("action").unwrap_or("execute"), Submitted::within(payload.root())) {
+        ("cancel", _) => Ok(stage("canceled").build()),
+        ("execute" | "next" | "complete", Some(form)) if form.is_cancelled() => Ok(stage("canceled").build()),
+        ("execute" | "next" | "complete", Some(form)) => {
+            let result = command.run(context, &caller, &form).await.map_err(refusal)?;
+            Ok(stage("completed").child(result.root()).build())
+        }
+        ("execute" | "next" | "complete", None) => {
+            let actions = stage("executing").open("actions", ns::COMMANDS).attr("execute", "complete");
+            Ok(actions.open("complete", ns::COMMANDS).close().close().child(command.form().root()).build())
+        }
+        ("prev", _) => Err(invalid("bad-action")),
+        _ => Err(invalid("malformed-action")),
+    }
+}
+
+/// XEP-0050 2.2: the account's own commands, which come with the request, and those that its role allows.
+fn menu(request: &Stanza, domain: &str, caller: Option<&Caller>) -> Element {
+    let own = request.children().last().map(|menu| request.element(menu));
+    let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
+    let query = own.iter().flat_map(Element::children).fold(query, ElementBuilder::child);
+    let commands = Command::all().filter(|command| caller.is_some_and(|caller| command.is_for(caller)));
+    let item = |query: ElementBuilder, command: Command| {
+        let item = query.open("item", ns::DISCO_ITEMS).attr("jid", domain);
+        item.attr("node", command.node()).attr("name", command.name()).close()
+    };
+    commands.fold(query, item).build()
+}
+
+/// XEP-0050 2.3
+fn info(command: Command) -> Element {
+    let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", command.node());
+    let identity =
+        query.open("identity", ns::DISCO_INFO).attr("category", "automation").attr("type", "command-node");
+    let feature =
+        |query: ElementBuilder, name| query.open("feature", ns::DISCO_INFO).attr("var", name).close();
+    [ns::COMMANDS, ns::DATA_FORMS]
+        .into_iter()
+        .fold(identity.attr("name", command.name()).close(), feature)
+        .build()
+}
+
+/// XEP-0050 4.3: a text for the person.
+fn note(text: &str) -> Element {
+    ElementBuilder::new("note", ns::COMMANDS).attr("type", "info").text(text).build()
+}
+
+fn refusal(error: ControlError) -> StanzaError {
+    let condition = match error.kind {
+        ControlErrorKind::BadRequest => Condition::BadRequest,
+        ControlErrorKind::Forbidden => Condition::Forbidden,
+        ControlErrorKind::NotFound => Condition::ItemNotFound,
+        ControlErrorKind::Conflict => Condition::Conflict,
+        ControlErrorKind::Refused => Condition::NotAcceptable,
+        ControlErrorKind::Unavailable if error.is_lasting => Condition::NotAllowed,
+        ControlErrorKind::Unavailable => Condition::ResourceConstraint,
+        ControlErrorKind::TimedOut | ControlErrorKind::Fault => Condition::InternalServerError,
+    };
+    StanzaError::new(condition).with_text(error.message)
+}

@@ -1,0 +1,115 @@
+//! The limits for the rate of requests.
+//!
+//! Each token has a rate. Wrong tokens count against their address, because each costs a question to the store. A token
+//! that was right lately is not held up by them, so a stranger behind the same proxy locks nobody out.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use crate::limits::{API_BURST, API_RATES_MAX, WRONG_TOKENS_PER_SECOND_MAX};
+use crate::tokens::digest;
+
+pub(super) struct Rates {
+    /// By the digests of right tokens.
+    tokens: Mutex<Allowances<String>>,
+    addresses: Mutex<Allowances<IpAddr>>,
+}
+
+/// For each sender, the time at which its earlier requests are paid for.
+struct Allowances<K> {
+    cost: Duration,
+    paid_at: HashMap<K, Instant>,
+}
+
+impl<K: Hash + Eq + Clone> Allowances<K> {
+    fn new(per_second: u64) -> Mutex<Self> {
+        Mutex::new(Self {
+            cost: Duration::from_nanos(1_000_000_000 / per_second.max(1)),
+            paid_at: HashMap::new(),
+        })
+    }
+
+    fn is_spent(&self, sender: &K, now: Instant) -> bool {
+        self.paid_at.get(sender).is_some_and(|paid_at| *paid_at + self.cost > now + API_BURST)
+    }
+
+    /// If there are too many senders, the one that was silent for longest is forgotten.
+    fn charge(&mut self, sender: K, now: Instant) {
+        if self.paid_at.len() >= API_RATES_MAX && !self.paid_at.contains_key(&sender) {
+            let oldest = self.paid_at.iter().min_by_key(|(_, paid_at)| **paid_at).map(|(it, _)| it.clone());
+            oldest.and_then(|oldest| self.paid_at.remove(&oldest));
+        }
+        let paid_at = self.paid_at.entry(sender).or_insert(now);
+        *paid_at = now.max(*paid_at) + self.cost;
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Rates {
+    pub(super) fn new(per_second: u64) -> Self {
+        Self { tokens: Allowances::new(per_second), addresses: Allowances::new(WRONG_TOKENS_PER_SECOND_MAX) }
+    }
+
+    /// Decides about a request before its token is checked. The error is the reason, for the caller.
+    pub(super) fn admit(&self, text: &str, address: IpAddr, now: Instant) -> Result<(), &'static str> {
+        let (name, mut tokens) = (digest(text), lock(&self.tokens));
+        if !tokens.paid_at.contains_key(&name) {
+            let is_spent = lock(&self.addresses).is_spent(&address, now);
+            return if is_spent { Err("too many wrong tokens have come from your address") } else { Ok(()) };
+        }
+        if tokens.is_spent(&name, now) {
+            return Err(
+                "this token has sent too many requests; the setting is admin.requests_per_second_max",
+            );
+        }
+        tokens.charge(name, now);
+        Ok(())
+    }
+
+    /// Notes whether the token of an admitted request was right.
+    pub(super) fn checked(&self, text: &str, address: IpAddr, is_right: bool, now: Instant) {
+        let (name, mut tokens) = (digest(text), lock(&self.tokens));
+        if !is_right {
+            tokens.paid_at.remove(&name);
+            lock(&self.addresses).charge(address, now);
+        } else if !tokens.paid_at.contains_key(&name) {
+            tokens.charge(name, now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of requests that pass at once.
+    fn passing(rates: &Rates, text: &str, now: Instant) -> u64 {
+        let address = [192, 0, 2, 1].into();
+        let pass = || {
+            rates.admit(text, address, now).ok().map(|()| rates.checked(text, address, text != "wrong", now))
+        };
+        std::iter::from_fn(pass).count() as u64
+    }
+
+    #[test]
+    fn each_token_has_its_own_rate() {
+        let (rates, now) = (Rates::new(10), Instant::now());
+        assert_eq!(passing(&rates, "a", now), 10 * API_BURST.as_secs());
+        assert_eq!(passing(&rates, "b", now), 10 * API_BURST.as_secs());
+        assert_eq!(passing(&rates, "a", now + Duration::from_secs(1)), 10);
+    }
+
+    #[test]
+    fn wrong_tokens_do_not_stop_a_known_one() {
+        let (rates, now) = (Rates::new(10), Instant::now());
+        rates.checked("a", [192, 0, 2, 1].into(), true, now);
+        assert_eq!(passing(&rates, "wrong", now), WRONG_TOKENS_PER_SECOND_MAX * API_BURST.as_secs());
+        assert_eq!(passing(&rates, "a", now), 10 * API_BURST.as_secs() - 1);
+    }
+}

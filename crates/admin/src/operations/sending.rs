@@ -1,0 +1,211 @@
+//! `stentor message send`, `room post` and `node publish`: a backend sends without a connection of its own.
+//!
+//! The stanza takes the way of a client's. The answer comes when it is on disk.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Command, Key};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
+
+use super::rooms::expect_service;
+use crate::inputs::{Account, Address, Room};
+use crate::submit::{Accepted, Repeatable};
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+
+/// Send a message in an account's name
+///
+/// It is archived, and the account's own devices get a copy. An error of the recipient's server goes to the account.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Send {
+    /// The sending account
+    pub from: Account,
+    /// The recipient, who may be on another server
+    pub to: Address,
+    /// The text
+    pub text: String,
+    /// One more child of the message, as XML with its namespace
+    #[arg(long)]
+    pub xml: Option<String>,
+    /// A text of your choice. A repeat with the same one does nothing, and gets the first answer
+    #[arg(long, value_name = "KEY")]
+    pub idempotency_key: Option<String>,
+}
+
+impl Operation for Send {
+    const ABOUT: About = About::new("message.send", Role::Administer, Effect::Changes);
+    type Output = Accepted;
+
+    fn target(&self) -> Target {
+        Target::account(&self.from).detail(format!("to {}", self.to))
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Accepted> {
+        let key = Key::User(self.from.0.clone());
+        let request = Repeatable::new(key, self.idempotency_key.as_deref(), &self)?;
+        let mut message = message(MessageType::Chat, &self.text, self.xml.as_deref())?;
+        if let Some(first) = request.first_answer(context).await? {
+            return Ok(first);
+        }
+        match context.hosts().entity_of(&self.to) {
+            Some(Key::User(recipient)) => drop(context.ask(&recipient, Command::Describe).await?),
+            Some(Key::Domain(_)) => {}
+            Some(_) => {
+                return Err(ControlError::refused("the recipient is no person; for a room, use `room post`"));
+            }
+            None => return Err(ControlError::not_found(format!("this server cannot reach {}", self.to))),
+        }
+        message.set_from(Some(self.from.to_jid()));
+        message.set_to(Some(self.to.0));
+        request.submit(context, &message).await
+    }
+
+    fn lines(&self, accepted: &Accepted) -> Vec<String> {
+        accepted.lines()
+    }
+}
+
+/// Post a message in a room, without entering it
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Post {
+    /// The room's address
+    pub room: Room,
+    /// The name under which it appears. Nobody in the room may have it
+    pub nickname: String,
+    /// The text
+    pub text: String,
+    /// One more child of the message, as XML with its namespace
+    #[arg(long)]
+    pub xml: Option<String>,
+    /// A text of your choice. A repeat with the same one does nothing, and gets the first answer
+    #[arg(long, value_name = "KEY")]
+    pub idempotency_key: Option<String>,
+}
+
+impl Operation for Post {
+    const ABOUT: About = About::new("room.post", Role::Moderate, Effect::Changes);
+    type Output = Accepted;
+
+    fn target(&self) -> Target {
+        Target::room(&self.room).detail(format!("as {}", self.nickname))
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Accepted> {
+        expect_service(context, &self.room)?;
+        context.expect_open(self.room.domain())?;
+        let request =
+            Repeatable::new(Key::Room(self.room.0.clone()), self.idempotency_key.as_deref(), &self)?;
+        let mut message = message(MessageType::Groupchat, &self.text, self.xml.as_deref())?;
+        let author = self.room.with_resource(self.nickname.trim());
+        message.set_from(Some(
+            author.map_err(|why| ControlError::bad_request(format!("the nickname: {why}")))?.into(),
+        ));
+        match request.first_answer(context).await? {
+            Some(first) => Ok(first),
+            None => request.submit(context, &message).await,
+        }
+    }
+
+    fn lines(&self, accepted: &Accepted) -> Vec<String> {
+        accepted.lines()
+    }
+}
+
+/// Publish an item in an account's name
+///
+/// The node must exist at the publish-subscribe service of the account's domain, and the account must be allowed to
+/// publish there.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Publish {
+    /// The publishing account
+    pub from: Account,
+    /// The node's name
+    pub node: String,
+    /// The payload: one element, as XML with its namespace
+    pub xml: String,
+    /// The item's id. An item with the same one is replaced [default: a new one]
+    #[arg(long)]
+    pub id: Option<String>,
+    /// A text of your choice. A repeat with the same one does nothing, and gets the first answer
+    #[arg(long, value_name = "KEY")]
+    pub idempotency_key: Option<String>,
+}
+
+impl Operation for Publish {
+    const ABOUT: About = About::new("node.publish", Role::Administer, Effect::Changes);
+    type Output = Accepted;
+
+    fn target(&self) -> Target {
+        Target::account(&self.from).detail(self.node.clone())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Accepted> {
+        let (hosts, domain) = (context.hosts(), self.from.domain());
+        let service = hosts.nodes_of(domain).and_then(|service| BareJid::parse(service).ok());
+        let service =
+            service.ok_or_else(|| ControlError::not_found(format!("{domain} has no nodes here")))?;
+        context.expect_open(domain)?;
+        self.id.iter().chain([&self.node]).try_for_each(|text| expect_text(text))?;
+        let publish =
+            ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB).attr("node", &self.node);
+        let item = self.id.iter().fold(publish.open("item", ns::PUBSUB), |item, id| item.attr("id", id));
+        let mut publication = Stanza::iq(IqType::Set, "publish");
+        publication.set_from(Some(self.from.to_jid()));
+        publication.set_to(Some(Jid::from(service.clone())));
+        publication.push(&item.child(element(&self.xml)?.root()).build());
+        let key @ Key::Node(_) = hosts.named_in(&publication, Key::Service(service)) else {
+            return Err(ControlError::bad_request("no node can have this name"));
+        };
+        let request = Repeatable::new(key, self.idempotency_key.as_deref(), &self)?;
+        if let Some(first) = request.first_answer(context).await? {
+            return Ok(first);
+        }
+        context.ask(&self.from, Command::Describe).await?;
+        request.submit(context, &publication).await
+    }
+
+    fn lines(&self, accepted: &Accepted) -> Vec<String> {
+        accepted.lines()
+    }
+}
+
+/// A message with a random id, without addresses.
+fn message(kind: MessageType, text: &str, xml: Option<&str>) -> Answer<Stanza> {
+    expect_text(text)?;
+    let mut random = [0; 12];
+    getrandom::fill(&mut random).map_err(ControlError::fault)?;
+    let mut message = Stanza::message(kind);
+    message.set_id(Some(&data_encoding::HEXLOWER.encode(&random)));
+    message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
+    if let Some(xml) = xml {
+        message.push(&element(xml)?);
+    }
+    Ok(message)
+}
+
+/// Refuses a text that would not arrive as it is.
+fn expect_text(text: &str) -> Answer<()> {
+    let is_allowed = |it: char| matches!(it, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
+    match text.chars().find(|character| !is_allowed(*character)) {
+        _ if text.is_empty() => Err(ControlError::bad_request("a text or a name is empty")),
+        Some(it) => Err(ControlError::bad_request(format!(
+            "XML does not allow the character U+{:04X}",
+            u32::from(it)
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn element(xml: &str) -> Answer<Element> {
+    let element = Element::parse(xml, ns::CLIENT);
+    let element =
+        element.map_err(|error| ControlError::bad_request(format!("xml is not one element: {error}")))?;
+    if element.namespace() == ns::CLIENT || element.namespace().starts_with("urn:stentor:") {
+        return Err(ControlError::bad_request("the element in xml needs a namespace of its own"));
+    }
+    Ok(element)
+}

@@ -1,0 +1,194 @@
+//! `stentor token`: the tokens of the HTTP API.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cli::{Failure, Terminal, table};
+use crate::inputs::Domain;
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, TOKEN_DAYS_MAX, TOKEN_NAME_CHARS_MAX};
+use crate::{
+    About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target, Token,
+};
+
+/// Create a token for the HTTP API, and print it. It cannot be shown again
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Create {
+    /// A name by which you know it, such as billing
+    #[schemars(length(min = 1, max = TOKEN_NAME_CHARS_MAX))]
+    pub name: String,
+    /// What its holder may do
+    #[arg(long, value_enum, default_value_t = Role::Read)]
+    #[serde(default = "reader")]
+    pub role: Role,
+    /// Limit it to this domain, with its rooms and nodes [default: the whole server]
+    #[arg(long)]
+    pub domain: Option<Domain>,
+    /// Days until it expires [default: it lasts until it is revoked]
+    #[arg(long)]
+    #[schemars(range(min = 1, max = TOKEN_DAYS_MAX))]
+    pub days: Option<u16>,
+}
+
+fn reader() -> Role {
+    Role::Read
+}
+
+/// A new token.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Created {
+    /// Its id, which is no secret.
+    pub id: String,
+    /// The secret, for the header `Authorization: Bearer`.
+    pub token: String,
+}
+
+impl Operation for Create {
+    const ABOUT: About = About::new("token.create", Role::Administer, Effect::Changes);
+    type Output = Created;
+
+    fn target(&self) -> Target {
+        let domain = self.domain.as_deref().map(String::as_str);
+        Target::filtered(domain).detail(format!("{}: {}", self.name, self.role.within(domain)))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Created> {
+        if !(1..=TOKEN_NAME_CHARS_MAX).contains(&self.name.chars().count())
+            || self.name.contains(char::is_control)
+        {
+            let message = format!("a token's name is one line of 1 to {TOKEN_NAME_CHARS_MAX} characters");
+            return Err(ControlError::bad_request(message));
+        }
+        if self.days.is_some_and(|days| !(1..=TOKEN_DAYS_MAX).contains(&days)) {
+            return Err(ControlError::bad_request(format!(
+                "a token expires after 1 to {TOKEN_DAYS_MAX} days"
+            )));
+        }
+        let (mut token, text) = Token::new(self.name, self.role, limit(context, caller, self.domain)?)?;
+        token.expires = self.days.map(|days| token.created + u64::from(days) * 24 * 3_600_000);
+        context.store_token(&token).await?;
+        Ok(Created { id: token.id, token: text })
+    }
+
+    fn created(created: &Created) -> Option<String> {
+        Some(created.id.clone())
+    }
+
+    /// Only the token, so that a script can take it.
+    fn lines(&self, created: &Created) -> Vec<String> {
+        vec![created.token.clone()]
+    }
+}
+
+/// The domain to which new rights are limited. Nobody gives more than he has.
+pub(super) fn limit(context: &Context, caller: &Caller, named: Option<Domain>) -> Answer<Option<String>> {
+    let domain = named.map(|domain| domain.0).or_else(|| caller.domain.clone());
+    domain.iter().try_for_each(|domain| context.expect_served(domain))?;
+    Ok(domain)
+}
+
+/// List the tokens
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    /// The last id of the previous page
+    #[arg(skip)]
+    pub after: Option<String>,
+}
+
+/// A token in a list.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TokenEntry {
+    /// Its id.
+    pub id: String,
+    /// Its name.
+    pub name: String,
+    /// What its holder may do.
+    pub role: Role,
+    /// The domain to which it is limited.
+    pub domain: Option<String>,
+    /// When it was created, in the format of RFC 3339.
+    pub created: String,
+    /// When it expires, or has expired.
+    pub expires: Option<String>,
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("token.list", Role::Administer, Effect::Reads);
+    type Output = Page<TokenEntry>;
+
+    fn target(&self) -> Target {
+        Target::filtered(None)
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+        let (domain, after) = (caller.domain.as_deref(), self.after.unwrap_or_default());
+        if after.len() > 64 || !after.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err(ControlError::bad_request("after must be the id of a token"));
+        }
+        let tokens = context.tokens(domain, &after, CONTROL_PAGE_ENTRIES_MAX).await?;
+        let (has_more, start) = (tokens.len() == CONTROL_PAGE_ENTRIES_MAX, context.start_of(domain).await?);
+        let entries = tokens.into_iter().filter(|token| token.created >= start).map(|token| TokenEntry {
+            id: token.id,
+            name: token.name,
+            role: token.role,
+            domain: token.domain,
+            created: Context::timestamp(token.created),
+            expires: token.expires.map(Context::timestamp),
+        });
+        Ok(Page { entries: entries.collect(), has_more })
+    }
+
+    fn lines(&self, page: &Self::Output) -> Vec<String> {
+        let row = |token: &TokenEntry| {
+            let expires = token.expires.clone().unwrap_or_else(|| "never".to_owned());
+            let role = token.role.within(token.domain.as_deref());
+            vec![token.id.clone(), token.name.clone(), role, token.created.clone(), expires]
+        };
+        table(
+            &["ID", "NAME", "ROLE", "CREATED", "EXPIRES"],
+            &page.entries.iter().map(row).collect::<Vec<_>>(),
+        )
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_pages(self, |list, last| list.after = Some(last.id.clone()))
+    }
+}
+
+/// Revoke a token. All members refuse it from then on
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Revoke {
+    /// The token's id, which `stentor token list` shows
+    pub id: String,
+}
+
+impl Revoke {
+    /// Somebody may give the whole token. Its secret part must reach neither the audit log nor an error.
+    fn id(&self) -> String {
+        self.id.trim_start_matches(Token::PREFIX).chars().take_while(|it| *it != '_').take(16).collect()
+    }
+}
+
+impl Operation for Revoke {
+    const ABOUT: About = About::new("token.revoke", Role::Administer, Effect::Destroys);
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::filtered(None).detail(self.id())
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer {
+        let found = context.token_with_id(&self.id()).await?;
+        match found.filter(|token| caller.covers(token.role, token.domain.as_deref())) {
+            Some(token) if context.revoke_token(&token).await? => Done::OK,
+            _ => Err(ControlError::not_found(format!("there is no token {}", self.id()))),
+        }
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the token is revoked".to_owned()]
+    }
+}

@@ -1,0 +1,34 @@
+//! The part of a list of addresses that a page is taken from.
+
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::{Answer, ControlError};
+
+/// The longest localpart (RFC 7622 3.3), which is more than anybody types.
+const PREFIX_BYTES_MAX: usize = 1_023;
+
+/// The addresses with a prefix that follow an address. Reading begins at the first of them, so a search costs no more
+/// than a page.
+pub(crate) struct Range {
+    prefix: String,
+    /// A text that is less than all of them.
+    pub(crate) after: Option<String>,
+    pub(crate) limit: usize,
+}
+
+impl Range {
+    pub(crate) fn new(prefix: Option<String>, after: Option<String>, limit: Option<u16>) -> Answer<Self> {
+        let prefix = prefix.unwrap_or_default().trim().to_lowercase();
+        if prefix.len() > PREFIX_BYTES_MAX || prefix.contains(char::is_control) {
+            return Err(ControlError::bad_request("no address begins with this prefix"));
+        }
+        let mut start = prefix.clone();
+        let last = start.pop().and_then(|last| (' '..last).next_back());
+        let before = last.map(|last| format!("{start}{last}{}", char::MAX));
+        let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
+        Ok(Self { prefix, after: after.max(before), limit })
+    }
+
+    pub(crate) fn contains(&self, address: &str) -> bool {
+        address.starts_with(&self.prefix)
+    }
+}

@@ -1,0 +1,143 @@
+//! Tokens: secrets that give their holder a role. The registry has only their digests.
+//!
+//! A token is `stentor_`, its id, `_`, and 256 random bits. It has two records: one under its id, and one under its
+//! domain, for lists.
+
+use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use stentor_engine::Reply;
+use stentor_entities::registry::Change;
+use subtle::ConstantTimeEq;
+
+use crate::limits::TOKENS_MAX;
+use crate::registry::{VERSION, decode};
+use crate::{Answer, Caller, Context, ControlError, Identity, Role};
+
+const ID_BYTES: usize = 6;
+
+/// A token as it is stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Token {
+    v: u8,
+    /// Its id, which is no secret.
+    pub id: String,
+    /// The name that its creator gave it.
+    pub name: String,
+    /// What its holder may do.
+    pub role: Role,
+    /// The domain to which it is limited.
+    pub domain: Option<String>,
+    /// When it was created, in milliseconds since 1970 UTC.
+    pub created: u64,
+    /// When it ends. `None` if it lasts until it is revoked.
+    pub expires: Option<u64>,
+    /// SHA-256 of the whole token.
+    digest: String,
+}
+
+impl Token {
+    /// The beginning of every token, by which scanners for secrets can find one.
+    pub const PREFIX: &str = "stentor_";
+
+    /// A new token that does not expire, and its secret text. It is not stored yet.
+    ///
+    /// # Errors
+    /// The system has no random numbers.
+    pub fn new(name: String, role: Role, domain: Option<String>) -> Answer<(Self, String)> {
+        let mut random = [0; ID_BYTES + 32];
+        getrandom::fill(&mut random).map_err(ControlError::fault)?;
+        let (id, rest) = random.split_at(ID_BYTES);
+        let id = HEXLOWER.encode(id);
+        let text = format!("{}{id}_{}", Self::PREFIX, HEXLOWER.encode(rest));
+        let (created, digest) = (Context::now(), digest(&text));
+        Ok((Self { v: VERSION, id, name, role, domain, created, expires: None, digest }, text))
+    }
+
+    /// True if its time is over.
+    pub fn is_expired(&self) -> bool {
+        self.expires.is_some_and(|expires| expires <= Context::now())
+    }
+
+    fn names(&self) -> [String; 2] {
+        [format!("token {}", self.id), format!("{} {}", index(self.domain.as_deref()), self.id)]
+    }
+}
+
+/// The beginning of the names of a domain's tokens, or of those for the whole server.
+fn index(domain: Option<&str>) -> String {
+    format!("token-of {}", domain.map_or_else(|| "*".to_owned(), digest))
+}
+
+/// SHA-256, in hexadecimal.
+pub(crate) fn digest(text: &str) -> String {
+    HEXLOWER.encode(&Sha256::digest(text))
+}
+
+impl Context {
+    /// Stores a new token, and deletes the expired ones of its domain.
+    ///
+    /// # Errors
+    /// The domain has too many, or the store has not answered.
+    pub async fn store_token(&self, token: &Token) -> Answer<()> {
+        let others = self.records(&index(token.domain.as_deref()), "", TOKENS_MAX).await?;
+        let expired = others.iter().filter_map(|record| decode::<Token>(&record.key, &record.value));
+        let expired: Vec<_> = expired.filter(Token::is_expired).collect();
+        if others.len() - expired.len() >= TOKENS_MAX {
+            let message = format!("the server and each domain can have {TOKENS_MAX} tokens: revoke some");
+            return Err(ControlError::refused(message));
+        }
+        let value = serde_json::to_string(token).map_err(ControlError::fault)?;
+        let deleted = expired.iter().flat_map(Token::names).map(|name| (name, None));
+        let records = deleted.chain(token.names().map(|name| (name, Some(value.clone()))));
+        self.register(Change::Write(records.collect())).await.map(drop)
+    }
+
+    /// Revokes a token. Of several calls at the same time, on any members, only one returns true.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn revoke_token(&self, token: &Token) -> Answer<bool> {
+        Ok(self.register(Change::Take(token.names().into())).await? == Reply::Done)
+    }
+
+    /// The stored token with this id. It may have expired.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn token_with_id(&self, id: &str) -> Answer<Option<Token>> {
+        if id.len() != 2 * ID_BYTES || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Ok(None);
+        }
+        self.record(&format!("token {id}")).await
+    }
+
+    /// The stored token with this secret text. It may have expired.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn token(&self, text: &str) -> Answer<Option<Token>> {
+        let Some((id, _)) = text.strip_prefix(Token::PREFIX).and_then(|rest| rest.split_once('_')) else {
+            return Ok(None);
+        };
+        let is_it = |token: &Token| token.digest.as_bytes().ct_eq(digest(text).as_bytes()).into();
+        Ok(self.token_with_id(id).await?.filter(is_it))
+    }
+
+    /// The holder of a token. `None` if it has expired, or its domain was removed.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn caller_of_token(&self, token: Token) -> Answer<Option<Caller>> {
+        let is_valid = !token.is_expired() && self.has_kept(token.domain.as_deref(), token.created).await?;
+        let Token { id, name, role, domain, .. } = token;
+        Ok(is_valid.then(|| Caller::new(Identity::Token { id, name }, role, domain)))
+    }
+
+    /// The tokens after an id: those of a domain, or all.
+    pub(crate) async fn tokens(&self, domain: Option<&str>, after: &str, limit: usize) -> Answer<Vec<Token>> {
+        let prefix = domain.map_or_else(|| "token".to_owned(), |domain| index(Some(domain)));
+        let records = self.records(&prefix, after, limit).await?;
+        Ok(records.iter().filter_map(|record| decode(&record.key, &record.value)).collect())
+    }
+}
