@@ -132,6 +132,9 @@ pub const HTTP_BODY_TIME: Duration = Duration::from_secs(60);
 /// How long a connection may stay without a request.
 pub const HTTP_IDLE: Duration = Duration::from_secs(30);
 
+/// The longest time from an answer to the next request, whatever the peer sends or reads meanwhile.
+pub const HTTP_STALL: Duration = Duration::from_secs(60);
+
 /// How long a connection may take to close.
 pub const HTTP_LINGER: Duration = Duration::from_secs(1);
 

@@ -98,7 +98,7 @@ impl Context {
     /// # Errors
     /// The store has not answered.
     pub async fn revoke_token(&self, token: &Token) -> Answer<bool> {
-        Ok(self.register(Change::Take(token.names().into())).await? == Reply::Done)
+        Ok(matches!(self.register(Change::Take(token.names().into())).await?, Reply::Done))
     }
 
     /// The stored token with this id. It may have expired.

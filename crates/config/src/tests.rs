@@ -131,8 +131,8 @@ fn each_mistake_names_place_and_allowed_values() {
         "HOST\n[listn]\nc2s = []\n",
         &[
             "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, auth, store, \
-         cluster, runtime, limits, stream_management, log, control, http, web, s3, federation, components, calls, host, \
-         profile",
+         cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, calls, \
+         host, profile",
         ],
     );
     check("log = 3\nHOST\n", &["/etc/s.toml:1:7: log: is a number; allowed: a table"]);

@@ -37,9 +37,21 @@ pub fn receiver(context: &Context) -> OnCall {
 }
 
 fn reply(context: &Context, request: &Stanza, answer: Result<Element, StanzaError>) {
-    let reply =
-        answer.map_or_else(|error| request.error_reply(error), |it| Some(request.result_reply(Some(&it))));
+    let reply = match answer {
+        Ok(payload) => Some(request.result_reply(Some(&payload))),
+        Err(error) => request.error_reply(error).map(|mut reply| {
+            session_of(request).iter().for_each(|session| reply.push(session));
+            reply
+        }),
+    };
     reply.into_iter().for_each(|reply| context.administration.answer_call(reply));
+}
+
+/// The command of a request without its form. Clients such as slixmpp find the session of an error by it.
+fn session_of(request: &Stanza) -> Option<Element> {
+    let command = request.child("command", ns::COMMANDS)?;
+    let session = ElementBuilder::new("command", ns::COMMANDS).attr("node", command.attribute("node")?);
+    Some(session.attr("sessionid", command.attribute("sessionid")?).build())
 }
 
 /// A command in the menu.

@@ -20,6 +20,8 @@ pub(super) struct Standard {
     pub(super) name: &'static str,
     pub(super) operation: &'static str,
     inputs: &'static [Input],
+    /// The operation's flags that are set.
+    flags: &'static [&'static str],
     /// The fields of the result. Without any, the answer is a note.
     results: &'static [Shown],
 }
@@ -45,6 +47,8 @@ const PASSWORD: Input =
     Input { name: "password", kind: "text-private", label: "The password", field: "password" };
 const REPEATED: Input =
     Input { name: "password-verify", kind: "text-private", label: "The password again", field: "" };
+const TEXT: Input =
+    Input { name: "announcement", kind: "text-multi", label: "The announcement", field: "text" };
 /// It cuts the lists of the result.
 const ITEMS_MAX: Input =
     Input { name: "max_items", kind: "list-single", label: "The most addresses to show", field: "" };
@@ -55,7 +59,7 @@ const fn command(
     operation: &'static str,
     inputs: &'static [Input],
 ) -> Standard {
-    Standard { node, name, operation, inputs, results: &[] }
+    Standard { node, name, operation, inputs, flags: &[], results: &[] }
 }
 
 pub(super) static STANDARD: &[Standard] = &[
@@ -82,6 +86,10 @@ pub(super) static STANDARD: &[Standard] = &[
     Standard {
         results: &[("onlineuserjids", "jid-multi", "Accounts that are online", online)],
         ..command("get-online-users-list", "Get List of Online Users", "session.list", &[ITEMS_MAX])
+    },
+    Standard {
+        flags: &["online"],
+        ..command("announce", "Send Announcement to Online Users", "announce", &[TEXT])
     },
 ];
 
@@ -122,9 +130,11 @@ impl Standard {
         {
             return Err(ControlError::refused("the two passwords differ"));
         }
-        let mut calls = vec![serde_json::Map::new()];
+        let mut calls = vec![self.flags.iter().map(|flag| ((*flag).to_owned(), json!(true))).collect()];
         for input in self.inputs.iter().filter(|input| !input.field.is_empty()) {
             let values = form.values(input.name).unwrap_or_default();
+            let text = [values.join("\n")];
+            let values = if input.kind == TEXT.kind { &text[..] } else { values };
             if values.is_empty() || values.len() > 1 && input.name != ACCOUNTS.name {
                 return Err(ControlError::bad_request(format!(
                     "the form needs one value for {}",
@@ -142,12 +152,13 @@ impl Standard {
     pub(super) async fn run(&self, context: &Context, caller: &Caller, form: &Submitted) -> Answer<Element> {
         let (entry, mut lines, mut output) = (Entry::named(self.operation)?, Vec::new(), Value::Null);
         for input in self.calls(form)? {
-            let subject = input.get("jid").and_then(Value::as_str).unwrap_or_default();
+            let subject =
+                input.get("jid").and_then(Value::as_str).map(|jid| format!("{jid}: ")).unwrap_or_default();
             output = context.dispatch(caller, self.operation, input.clone()).await.map_err(|error| {
                 let done = lines.iter().map(|line| format!("; {line}")).collect::<String>();
                 ControlError { message: format!("{}{done}", error.message), ..error }
             })?;
-            lines.extend(entry.lines(&input, &output).iter().map(|line| format!("{subject}: {line}")));
+            lines.extend(entry.lines(&input, &output).iter().map(|line| format!("{subject}{line}")));
         }
         if self.results.is_empty() {
             return Ok(note(&lines.join("\n")));
@@ -163,5 +174,41 @@ impl Standard {
         });
         let more = Field { name: "more", kind: "fixed", values: vec!["There are more."], ..Field::default() };
         Ok(forms::write("result", FORM_TYPE, fields.chain(is_cut.then_some(more))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn form_becomes_the_calls_of_its_operation() {
+        let check = |node: &str, name: &str, values: &[&str], expected: Option<Value>| {
+            let form = forms::write(
+                "submit",
+                FORM_TYPE,
+                [Field { name, values: values.to_vec(), ..Field::default() }],
+            );
+            let command = STANDARD.iter().find(|command| command.node == node).unwrap();
+            assert_eq!(
+                command.calls(&Submitted::read(form.root()).unwrap()).ok().map(Value::from),
+                expected,
+                "{node}"
+            );
+        };
+        check(
+            "delete-user",
+            "accountjids",
+            &["a@b", "c@d"],
+            Some(json!([{ "jid": "a@b" }, { "jid": "c@d" }])),
+        );
+        check("delete-user", "accountjids", &[], None);
+        check("user-stats", "accountjid", &["a@b", "c@d"], None);
+        check(
+            "announce",
+            "announcement",
+            &["one", "two"],
+            Some(json!([{ "text": "one\ntwo", "online": true }])),
+        );
     }
 }

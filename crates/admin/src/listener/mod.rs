@@ -2,9 +2,9 @@
 //!
 //! An address of loopback speaks plain HTTP. Every other one speaks only TLS, with the certificates of the hosts.
 
-use std::cell::RefCell;
-use std::collections::HashMap;
-use std::net::{IpAddr, SocketAddr};
+mod places;
+
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::{io, thread};
@@ -21,10 +21,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::limits::{
-    ACCEPT_PAUSE, HTTP_ADDRESS_CONNECTIONS_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEAD_TIME, HTTP_IDLE, HTTP_LINGER,
-};
+use crate::limits::{ACCEPT_PAUSE, HTTP_HEAD_TIME, HTTP_IDLE, HTTP_LINGER};
 use crate::{Context, api};
+use places::Places;
 
 /// Adds routes to the port. They get `web::Data<Context>`, and [`Security`] by `app_data`. They must check their
 /// callers themselves.
@@ -80,12 +79,24 @@ async fn accept(
     routes: Vec<Routes>,
     places: Places,
 ) -> io::Result<()> {
-    let security = if port.local_addr()?.ip().is_loopback() { Security::Loopback } else { Security::Tls };
+    let local = port.local_addr()?;
+    let security = if local.ip().is_loopback() { Security::Loopback } else { Security::Tls };
     port.set_nonblocking(true)?;
     let port = TcpListener::from_std(port)?;
     let app = App::new().app_data(web::Data::new(context.clone())).app_data(security);
     let app = app.configure(|config| routes.iter().for_each(|routes| routes(config)));
     let app = app.default_service(web::to(api::no_route));
+    let watched = places.clone();
+    let app = app.wrap_fn(move |request, service| {
+        let (places, ends) = (watched.clone(), (local, request.peer_addr().unwrap_or(local)));
+        places.set_busy(ends, true);
+        let answer = service.call(request);
+        async move {
+            let answer = answer.await;
+            places.set_busy(ends, false);
+            answer
+        }
+    });
     let app = app.into_factory().map_err(|error: actix_web::Error| error.error_response());
     let service = HttpService::<Box<dyn Connection>, _, _>::build()
         .keep_alive(KeepAlive::Timeout(HTTP_IDLE))
@@ -100,13 +111,15 @@ async fn accept(
             continue;
         };
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let Some(place) = places.take(peer.ip()) else { continue };
+        let Some(place) = places.take((local, peer)) else { continue };
         let (service, context) = (Rc::clone(&service), context.clone());
         spawn(async move {
-            let _place = place;
             let Some(connection) = secure(stream, security, &context).await else { return };
-            if let Err(error) = service.call((connection, Some(peer))).await {
-                tracing::debug!(%peer, ?error, "a connection for administration failed");
+            tokio::select! {
+                served = service.call((connection, Some(peer))) => if let Err(error) = served {
+                    tracing::debug!(%peer, ?error, "a connection for administration failed");
+                },
+                () = place.stalled() => {}
             }
         });
     }
@@ -119,51 +132,4 @@ async fn secure(stream: TcpStream, security: Security, context: &Context) -> Opt
     }
     let handshake = TlsAcceptor::from(context.services.certificates.web()).accept(stream);
     Some(Box::new(timeout(HTTP_HEAD_TIME, handshake).await.ok()?.ok()?))
-}
-
-/// The open connections of each address.
-#[derive(Clone, Default)]
-struct Places(Rc<RefCell<HashMap<IpAddr, usize>>>);
-
-/// The place of one connection.
-struct Place(Places, IpAddr);
-
-impl Places {
-    /// `None` if a limit is reached. A proxy on loopback may use all places.
-    fn take(&self, address: IpAddr) -> Option<Place> {
-        let mut open = self.0.borrow_mut();
-        let own = open.get(&address).copied().unwrap_or_default();
-        let is_greedy = own >= HTTP_ADDRESS_CONNECTIONS_MAX && !address.is_loopback();
-        if is_greedy || open.values().sum::<usize>() >= HTTP_CONNECTIONS_MAX {
-            return None;
-        }
-        open.insert(address, own + 1);
-        Some(Place(self.clone(), address))
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let mut open = self.0.0.borrow_mut();
-        if let Some(rest) = open.remove(&self.1).map(|count| count - 1).filter(|rest| *rest > 0) {
-            open.insert(self.1, rest);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_address_cannot_take_all_places() {
-        let places = Places::default();
-        let all_of =
-            |address: [u8; 4]| std::iter::from_fn(|| places.take(address.into())).collect::<Vec<_>>();
-        let first = all_of([192, 0, 2, 1]);
-        assert_eq!(first.len(), HTTP_ADDRESS_CONNECTIONS_MAX);
-        assert_eq!(all_of([127, 0, 0, 1]).len(), HTTP_CONNECTIONS_MAX - first.len());
-        drop(first);
-        assert!(places.0.borrow().is_empty());
-    }
 }
