@@ -44,6 +44,18 @@ fn person_removes_a_device_and_invites_somebody() -> Result {
     story::tell(command.arg(server.authority()).arg("romeo"), &server).map(drop)
 }
 
+#[test]
+fn administrator_manages_an_account_by_xep_0133() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(mut command) = script("administration.py")? else { return Ok(()) };
+    let server = Stentor::start(Mechanisms::ScramOnly)?;
+    server.add_user("admin", "admin")?;
+    server.operate(&["admin", "grant", &format!("admin@{DOMAIN}"), "--role", "administer"])?;
+    let address = server.address(Tls::Starttls);
+    command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
+    story::tell(command.arg(server.authority()), &server).map(drop)
+}
+
 /// The operator gets the report as a message, as a log line and as a metric.
 #[test]
 fn report_of_a_spammer_reaches_the_operator() -> Result {

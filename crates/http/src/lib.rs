@@ -7,8 +7,7 @@
 //! authentication. Its address must only be reachable for administrators and their tools: the loopback, or a separate
 //! network. A [`Source`] provides its answers. It knows nothing of users, and no label names one.
 //!
-//! The crate `net` handles TLS, WebSocket (RFC 7395) and BOSH sessions (XEP-0124). There is no API or console for
-//! administration.
+//! The crate `net` handles TLS, WebSocket (RFC 7395) and BOSH sessions (XEP-0124). The crate `admin` has the API.
 
 pub mod limits;
 mod metrics;

@@ -1,0 +1,209 @@
+//! Who may call what. The tests loop over the table of operations, so they cover each new one.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+use stentor_admin::{Effect, Entry, Field, FieldKind, OPERATIONS, Role};
+
+use super::{Api, JULIET, ROMEO, ROOM, column};
+use crate::server::PASSWORD;
+
+/// An input whose addresses are all of `example.org`. With `is_full`, it has the optional addresses too.
+fn input(entry: &Entry, is_full: bool) -> Value {
+    let schema = entry.input_schema();
+    let value = |field: &Field| {
+        let own = &schema["properties"][&field.name];
+        let example = own.get("items").unwrap_or(own)["examples"].get(0).cloned();
+        if !(field.is_required || is_full && example.is_some() && field.name != "after") {
+            return None;
+        }
+        let value = example.unwrap_or_else(|| match &field.kind {
+            FieldKind::Choice(choices) => json!(choices[0]),
+            FieldKind::Flag => json!(false),
+            FieldKind::Number => json!(1),
+            _ => json!("x"),
+        });
+        Some((field.name.clone(), if field.is_list { json!([value]) } else { value }))
+    };
+    entry.fields().iter().filter_map(value).collect::<Map<_, _>>().into()
+}
+
+/// The addresses of `example.org` in an input or an answer.
+fn foreign(value: &Value) -> BTreeSet<String> {
+    let text = value.to_string().replace("\\n", " ");
+    let words = text.split(|it: char| !it.is_alphanumeric() && !"@.".contains(it));
+    words.filter(|word| word.contains("example.org")).map(str::to_owned).collect()
+}
+
+fn start() -> Api {
+    let api = Api::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
+    api.server.account(JULIET);
+    api.server.account(ROMEO);
+    api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));
+    api
+}
+
+/// S180
+#[test]
+fn every_route_needs_a_right_token() {
+    let api = start();
+    let wrong = format!("{}{}", &api.token[..21], "0".repeat(64));
+    for entry in OPERATIONS {
+        let call = |token: &str| api.call_by(token, entry.about.name, &input(entry, false)).0;
+        assert_eq!(call(""), 401, "{}", entry.about.name);
+        // After many wrong tokens, the address has to wait.
+        assert!(matches!(call(&wrong), 401 | 429), "{}", entry.about.name);
+    }
+    let get = |path: &str| api.raw(&format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"));
+    assert_eq!(get("/api/v1/status").0, 405);
+    for path in ["/api", "/api/v1/", "/api/v2/status", "/api/v1/openapi.json/../status", "/api/v1//status"] {
+        assert_eq!(get(path).0, 404, "{path}");
+    }
+    let (status, description) = get("/api/v1/openapi.json");
+    assert_eq!(status, 200);
+    let described: BTreeSet<_> = description["paths"].as_object().unwrap().keys().cloned().collect();
+    let offered = OPERATIONS.iter().filter(|entry| !entry.about.is_local);
+    assert_eq!(described, offered.map(|entry| format!("/api/v1/{}", entry.about.name)).collect());
+    api.stop();
+}
+
+/// S181
+#[test]
+fn each_role_calls_only_its_operations() {
+    let api = start();
+    for role in [Role::Read, Role::Moderate, Role::Administer] {
+        let token = api.token(&format!("--role {role}"));
+        for entry in OPERATIONS {
+            let about = &entry.about;
+            assert!(
+                about.role > Role::Read || about.effect == Effect::Reads,
+                "a reader can call {}",
+                about.name
+            );
+            let (status, answer) = api.call_by(&token, about.name, &input(entry, false));
+            let is_allowed = role >= about.role && !about.is_local;
+            assert_eq!(status == 403, !is_allowed, "{} as {role}: {status} {answer}", about.name);
+            assert!(!matches!(status, 0 | 401 | 429 | 500), "{} as {role}: {status} {answer}", about.name);
+        }
+    }
+    api.stop();
+}
+
+/// S182
+#[test]
+fn token_of_another_domain_reaches_nothing() {
+    let api = start();
+    let clients = [JULIET, ROMEO].map(|jid| api.online(jid));
+    api.run(&format!("admin grant {ROMEO} --role read --domain example.org"));
+    api.token("--domain example.org");
+    let token = api.token("--role administer --domain example.net");
+    let (mut forbidden, mut named) = (BTreeSet::new(), BTreeSet::new());
+    for (entry, is_full) in OPERATIONS.iter().flat_map(|entry| [(entry, false), (entry, true)]) {
+        let (name, input) = (entry.about.name, input(entry, is_full));
+        let (status, answer) = api.call_by(&token, name, &input);
+        match status {
+            403 => drop(forbidden.insert(name)),
+            // It needs an input that its schema does not describe, and has not begun.
+            400 => {}
+            // It has limited itself to the token's own domain. With a field for that, its other addresses may be of
+            // any domain, such as that of a spammer. Answers can repeat those, but name nothing else.
+            _ => {
+                let is_within_host = !is_full && entry.fields().iter().any(|field| field.name == "host");
+                let addresses = foreign(&input);
+                assert!(addresses.is_empty() || is_within_host, "{name} {input}: {status} {answer}");
+                named.extend(addresses);
+                assert!(foreign(&answer).is_subset(&named), "{name} {input}: {status} {answer}");
+            }
+        }
+    }
+    for name in
+        ["status", "cluster.drain", "domain.remove", "s2s.close", "user.list", "room.post", "token.create"]
+    {
+        assert!(forbidden.contains(name), "{name}");
+    }
+    assert!(!api.call("audit", json!({ "domain": "example.org" })).to_string().contains(&token[8..20]));
+    drop(clients);
+    api.stop();
+}
+
+/// S183
+#[test]
+fn nobody_gains_rights_by_another_account_or_token() {
+    let api = start();
+    api.run(&format!("admin grant {ROMEO} --role administer"));
+    let (own, moderator) =
+        (api.token("--role administer --domain example.org"), api.token("--role moderate"));
+    let status = |token: &str, operation: &str, input: Value| api.call_by(token, operation, &input).0;
+    for (jid, expected) in [(ROMEO, 403), (JULIET, 200)] {
+        assert_eq!(status(&own, "user.passwd", json!({ "jid": jid, "password": PASSWORD })), expected);
+        assert_eq!(status(&own, "admin.revoke", json!({ "jid": jid })), expected);
+        assert_eq!(status(&moderator, "user.disable", json!({ "jid": jid })), expected);
+    }
+    assert_eq!(status(&own, "room.config", json!({ "room": ROOM, "settings": ["roomsecret=x"] })), 200);
+    assert_eq!(
+        api.call_by(&api.token(""), "room.show", &json!({ "room": ROOM })).1["settings"].get("roomsecret"),
+        None
+    );
+    assert_eq!(status(&own, "user.befriend", json!({ "jid": JULIET, "contact": "a@example.net" })), 403);
+    assert_eq!(status(&own, "token.revoke", json!({ "id": &api.token[8..20] })), 404);
+
+    let made = api.call_by(&own, "token.create", &json!({ "name": "more", "role": "administer" })).1;
+    assert_eq!(status(made["token"].as_str().unwrap(), "status", json!({})), 403);
+    assert_eq!(status(&own, "admin.grant", json!({ "jid": JULIET, "role": "administer" })), 200);
+    let mut domains = api.call("admin.list", json!({}));
+    domains["entries"].as_array_mut().unwrap().sort_by_key(|entry| entry["jid"].to_string());
+    assert_eq!(column(&domains, "domain"), ["example.org", "-"]);
+    api.stop();
+}
+
+/// S187
+#[test]
+fn commands_in_a_client_follow_the_role() {
+    let api = start();
+    let ask = |jid: &str, kind: &str, payload: &str| {
+        let mut client = api.online(jid);
+        client.send(&format!("<iq type='{kind}' id='asked' to='example.org'>{payload}</iq>"));
+        client.until("asked");
+        client.until("</iq>")
+    };
+    let items =
+        "<query xmlns='http://jabber.org/protocol/disco#items' node='http://jabber.org/protocol/commands'/>";
+    let run = |jid: &str, node: &str, fields: &str| {
+        let form = format!("<x xmlns='jabber:x:data' type='submit'>{fields}</x>");
+        ask(
+            jid,
+            "set",
+            &format!("<command xmlns='http://jabber.org/protocol/commands' node='{node}'>{form}</command>"),
+        )
+    };
+    let list = "http://jabber.org/protocol/admin#get-registered-users-list";
+    assert!(!ask(ROMEO, "get", items).contains("admin#") && run(ROMEO, list, "").contains("<forbidden"));
+
+    for role in [Role::Read, Role::Moderate, Role::Administer] {
+        api.run(&format!("admin grant {ROMEO} --role {role} --domain example.org"));
+        let menu = ask(ROMEO, "get", items);
+        assert!(menu.contains("urn:stentor:devices#list"), "{menu}");
+        for about in OPERATIONS.iter().map(|entry| &entry.about) {
+            let fits = !about.is_local
+                && about.part_of.is_none()
+                && !matches!(about.effect, Effect::Discloses | Effect::Stops);
+            assert_eq!(
+                menu.contains(&format!("operation#{}'", about.name)),
+                fits && role >= about.role,
+                "{}",
+                about.name
+            );
+        }
+    }
+    assert!(run(ROMEO, list, "").contains(JULIET));
+    let other = "<field var='accountjids'><value>a@example.net</value></field>";
+    assert!(run(ROMEO, "http://jabber.org/protocol/admin#delete-user", other).contains("<forbidden"));
+    assert!(run(ROMEO, "urn:stentor:operation#stop", "").contains("<feature-not-implemented"));
+
+    // The next person with this name does not inherit the role.
+    api.run(&format!("user remove {ROMEO}"));
+    api.server.account(ROMEO);
+    assert!(run(ROMEO, list, "").contains("<forbidden"));
+    assert_eq!(api.call("admin.list", json!({}))["entries"], json!([]));
+    api.stop();
+}

@@ -1,0 +1,129 @@
+//! A backend sends messages, posts and items.
+
+use serde_json::{Value, json};
+
+use super::{Api, JULIET, ROMEO, ROOM, request};
+
+const ATOM: &str = "<entry xmlns='http://www.w3.org/2005/Atom'><title>once</title></entry>";
+
+fn pubsub(kind: &str, request: &str) -> String {
+    let payload = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{request}</pubsub>");
+    format!("<iq type='{kind}' id='node' to='pubsub.example.org'>{payload}</iq>")
+}
+
+fn enter(nickname: &str) -> String {
+    format!("<presence to='{ROOM}/{nickname}'><x xmlns='http://jabber.org/protocol/muc'/></presence>")
+}
+
+/// A server with two accounts, a room, and Juliet's node `news`.
+fn start() -> Api {
+    let api = Api::start(&[]);
+    api.server.account(JULIET);
+    api.server.account(ROMEO);
+    api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));
+    let mut juliet = api.online(JULIET);
+    juliet.send(&pubsub("set", "<create node='news'/>"));
+    juliet.until("id='node'");
+    api
+}
+
+#[test]
+fn answer_survives_a_kill_and_repeat_is_harmless() {
+    let api = start();
+    let requests = [
+        ("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "once <&>" })),
+        ("room.post", json!({ "room": ROOM, "nickname": "Bot", "text": "once <&>" })),
+        ("node.publish", json!({ "from": JULIET, "node": "news", "xml": ATOM })),
+    ];
+    let send = |api: &Api, operation: &str, input: &Value| {
+        api.raw(&request(&api.token, operation, "Idempotency-Key: k\r\n", &input.to_string()))
+    };
+    // Several at the same time are one, too.
+    let first = requests.each_ref().map(|(operation, input)| {
+        let (token, address) = (&api.token, api.address);
+        let one = || {
+            super::exchange(
+                super::connect(address),
+                &request(token, operation, "Idempotency-Key: k\r\n", &input.to_string()),
+            )
+        };
+        let answers =
+            std::thread::scope(|scope| [(); 4].map(|()| scope.spawn(one)).map(|it| it.join().unwrap()));
+        assert!(answers.iter().all(|(status, _)| matches!(status, 200 | 409)), "{answers:?}");
+        let new: Vec<_> = answers.iter().filter(|(_, answer)| answer["is_repeat"] == false).collect();
+        assert_eq!(new.len(), 1, "{answers:?}");
+        new[0].1["id"].as_str().unwrap().to_owned()
+    });
+    let api = api.kill_and_restart();
+    for ((operation, input), id) in requests.iter().zip(&first) {
+        assert_eq!(
+            send(&api, operation, input),
+            (200, json!({ "id": id, "is_repeat": true })),
+            "{operation}"
+        );
+        let other = serde_json::from_str(&input.to_string().replace("once", "other")).unwrap();
+        assert_eq!(send(&api, operation, &other).0, 422, "{operation}");
+    }
+
+    let mut romeo = api.online(ROMEO);
+    romeo.send(&enter("Romeo"));
+    let history = romeo.until("<subject");
+    let posts: Vec<_> =
+        history.split("<message ").filter(|message| message.contains(&format!("{ROOM}/Bot"))).collect();
+    assert!(
+        matches!(posts[..], [post] if post.contains("once &lt;&amp;") && post.contains(&first[1])),
+        "{history}"
+    );
+    romeo.send(&pubsub("get", "<items node='news'/>"));
+    let items = romeo.until("</items>");
+    assert_eq!((items.matches("<title>once").count(), items.contains(&first[2])), (1, true), "{items}");
+    for account in [JULIET, ROMEO] {
+        let archive = api.call("archive.export", json!({ "jid": account }));
+        assert!(
+            matches!(&archive["entries"].as_array().unwrap()[..], [one] if one["text"] == "once <&>"),
+            "{archive}"
+        );
+    }
+    drop(romeo);
+    api.stop();
+}
+
+#[test]
+fn clients_get_it_at_once_or_backend_learns_why_not() {
+    let api = start();
+    let mut romeo = api.online(ROMEO);
+    romeo.send(&enter("Romeo"));
+    romeo.until("<subject");
+    romeo.send(&pubsub("set", &format!("<subscribe node='news' jid='{ROMEO}'/>")));
+    romeo.until("subscribed");
+    let link = "<x xmlns='jabber:x:oob'><url>https://example.org/a</url></x>";
+    api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "direct", "xml": link }));
+    romeo.until(&format!("<body>direct</body>{link}"));
+    api.call("room.post", json!({ "room": ROOM, "nickname": "Bot", "text": "to all" }));
+    romeo.until("<body>to all</body>");
+    assert_eq!(
+        api.call("node.publish", json!({ "from": JULIET, "node": "news", "xml": ATOM, "id": "7" }))["id"],
+        "7"
+    );
+    romeo.until("<title>once");
+
+    let message = |to: &str, text: &str, xml: Option<&str>| json!({ "from": JULIET, "to": to, "text": text, "xml": xml });
+    for (operation, input, expected) in [
+        ("message.send", message("nobody@example.org", "a", None), 404),
+        ("message.send", message(ROOM, "a", None), 422),
+        ("message.send", message(ROMEO, "a\0", None), 400),
+        ("message.send", message(ROMEO, "a", Some("<a")), 400),
+        ("message.send", message(ROMEO, "a", Some("<removed xmlns='urn:stentor:rooms:1'/>")), 400),
+        ("message.send", message(ROMEO, "a", Some("<no-store xmlns='urn:xmpp:hints'/>")), 422),
+        ("message.send", json!({ "from": "nobody@example.org", "to": ROMEO, "text": "a" }), 404),
+        ("room.post", json!({ "room": ROOM, "nickname": "Romeo", "text": "a" }), 409),
+        ("room.post", json!({ "room": "no@rooms.example.org", "nickname": "Bot", "text": "a" }), 404),
+        ("node.publish", json!({ "from": ROMEO, "node": "news", "xml": ATOM }), 422),
+        ("node.publish", json!({ "from": JULIET, "node": "none", "xml": ATOM }), 404),
+    ] {
+        let (status, answer) = api.call_by(&api.token, operation, &input);
+        assert_eq!(status, expected, "{operation} {input}: {answer}");
+    }
+    drop(romeo);
+    api.stop();
+}
