@@ -19,6 +19,7 @@ pub mod sessions;
 pub mod tokens;
 pub mod user_list;
 pub mod users;
+pub mod whoami;
 
 use crate::Entry;
 
@@ -67,6 +68,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<administrators::List>(),
     Entry::of::<administrators::Revoke>(),
     Entry::of::<audit::List>(),
+    Entry::of::<whoami::Whoami>(),
     Entry::of::<cluster::Status>(),
     Entry::of::<cluster::Members>(),
     Entry::of::<cluster::Locate>(),

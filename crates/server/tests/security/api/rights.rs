@@ -148,6 +148,8 @@ fn nobody_gains_rights_by_another_account_or_token() {
     assert_eq!(status(&own, "token.revoke", json!({ "id": &api.token[8..20] })), 404);
 
     let made = api.call_by(&own, "token.create", &json!({ "name": "more", "role": "administer" })).1;
+    let rights = api.call_by(made["token"].as_str().unwrap(), "whoami", &json!({})).1;
+    assert_eq!((&rights["role"], &rights["domain"]), (&json!("administer"), &json!("example.org")));
     assert_eq!(status(made["token"].as_str().unwrap(), "status", json!({})), 403);
     assert_eq!(status(&own, "admin.grant", json!({ "jid": JULIET, "role": "administer" })), 200);
     let mut domains = api.call("admin.list", json!({}));
