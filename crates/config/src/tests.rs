@@ -23,6 +23,7 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.resolve(Path::new("/etc"));
     // These have no defaults, but the example shows some values.
     expected.web.public_url.clone_from(&config.web.public_url);
+    expected.admin.public_url.clone_from(&config.admin.public_url);
     expected.web.disk_reserve_bytes = config.web.disk_reserve_bytes;
     expected.calls.secret_file.clone_from(&config.calls.secret_file);
     expected.s3.clone_from(&config.s3);
@@ -130,8 +131,8 @@ fn each_mistake_names_place_and_allowed_values() {
         "HOST\n[listn]\nc2s = []\n",
         &[
             "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, auth, store, \
-         cluster, runtime, limits, stream_management, log, control, http, web, s3, federation, components, calls, host, \
-         profile",
+         cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, calls, \
+         host, profile",
         ],
     );
     check("log = 3\nHOST\n", &["/etc/s.toml:1:7: log: is a number; allowed: a table"]);

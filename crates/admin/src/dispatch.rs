@@ -1,0 +1,92 @@
+//! The one way into every operation: rights, format level, time limit and audit log.
+
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::audit::Audit;
+use crate::entry::Call;
+use crate::{
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Entry, Operation, Role, Target,
+    audit,
+};
+
+impl Context {
+    /// Calls an operation by its name. Once it has begun, it runs to its end even if this future is dropped.
+    ///
+    /// # Errors
+    /// The operation is unknown, the input or the caller is refused, or the operation has failed.
+    pub async fn dispatch(&self, caller: &Caller, name: &str, input: Value) -> Answer<Value> {
+        let entry = Entry::named(name)?;
+        let about = &entry.about;
+        let refused = |error: &ControlError| audit::log_refusal(about, caller, error);
+        caller.expect_role(about)?;
+        let call = (entry.parse)(input).map_err(ControlError::bad_request)?;
+        let target = call.touches();
+        self.check_domain(caller, &target).inspect_err(refused)?;
+        self.check_level(about)?;
+        self.check_rank(about, caller, &target).await.inspect_err(refused)?;
+        let (context, caller) = (self.clone(), caller.clone());
+        let running = tokio::spawn(async move { context.carry_out(about, &caller, call, target).await });
+        running.await.map_err(|_| ControlError::failed())?
+    }
+
+    /// Calls an operation as [`Self::dispatch`] does, with types instead of JSON.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn call<O: Operation>(&self, caller: &Caller, operation: O) -> Answer<O::Output> {
+        let input = serde_json::to_value(operation).map_err(ControlError::fault)?;
+        serde_json::from_value(self.dispatch(caller, O::ABOUT.name, input).await?)
+            .map_err(ControlError::fault)
+    }
+
+    fn check_domain(&self, caller: &Caller, target: &Target) -> Answer<()> {
+        let Some(own) = &caller.domain else { return Ok(()) };
+        let is_own = |domain: &String| domain == own || self.host_of(domain).as_ref() == Some(own);
+        if (target.is_filtered || !target.domains.is_empty()) && target.domains.iter().all(is_own) {
+            return Ok(());
+        }
+        Err(ControlError::forbidden(format!("your rights are limited to the domain {own}")))
+    }
+
+    /// Otherwise a domain's administrator could set the password of the server's, or a moderator lock one out.
+    async fn check_rank(&self, about: &About, caller: &Caller, target: &Target) -> Answer<()> {
+        let is_harmless = about.effect == Effect::Reads || caller.covers(Role::Administer, None);
+        let Some(subject) = target.subject.as_ref().filter(|_| !is_harmless) else { return Ok(()) };
+        match self.grant_of(subject).await? {
+            Some((grant, _)) if !caller.covers(grant.role, grant.domain.as_deref()) => {
+                Err(ControlError::forbidden(format!("{subject} has rights that you do not have")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_level(&self, about: &About) -> Answer<()> {
+        let (needed, level) = (about.level, self.level());
+        if needed <= level {
+            return Ok(());
+        }
+        Err(ControlError::not_configured(format!(
+            "`{}` needs format level {needed}, but the data still has level {level}: finish the upgrade first",
+            about.command()
+        )))
+    }
+
+    async fn carry_out(
+        &self,
+        about: &About,
+        caller: &Caller,
+        call: Box<dyn Call>,
+        target: Target,
+    ) -> Answer<Value> {
+        let audit = Audit::begin(self, about, caller, target).await?;
+        let answer = timeout(about.time_limit, call.start(self, caller)).await.unwrap_or_else(|_| {
+            let message = format!("not done after {} seconds", about.time_limit.as_secs());
+            Err(ControlError::new(ControlErrorKind::TimedOut, message))
+        });
+        if let Some(audit) = audit {
+            audit.end(answer.as_ref().map(|(_, created)| created.clone()).map_err(Clone::clone)).await;
+        }
+        answer.map(|(output, _)| output)
+    }
+}
