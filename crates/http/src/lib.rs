@@ -10,6 +10,7 @@
 //! The crate `net` handles TLS, WebSocket (RFC 7395) and BOSH sessions (XEP-0124). There is no API or console for
 //! administration.
 
+pub mod browser;
 pub mod limits;
 mod metrics;
 mod public;
@@ -19,8 +20,8 @@ mod source;
 pub use metrics::{Kind, Metric};
 pub use public::{
     AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Domains,
-    Guest, GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, Share, Shares,
-    Site, UploadPlace, UploadSettings, Visit, check_bucket,
+    Guest, GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, ResetLink,
+    Resets, Share, Shares, Site, UploadPlace, UploadSettings, Visit, check_bucket,
 };
 pub use server::HttpServer;
 pub use source::{Source, Told};

@@ -10,13 +10,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::pin::Pin;
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::{CACHE_CONTROL, HOST, ORIGIN, X_CONTENT_TYPE_OPTIONS};
+use actix_web::http::header::{CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
 use actix_web::rt::time::timeout;
 use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 
 use super::page::{escaped, page};
 use super::{Site, apps, chat};
+use crate::browser::is_from_another_site;
 use crate::limits::{FORM_BYTES_MAX, FORM_TIME};
 
 const SCRIPT: &str = include_str!("invite/form.js");
@@ -50,10 +51,10 @@ pub struct Guest {
     pub password: String,
 }
 
-/// The reason why a guest got no account.
+/// The reason why a guest got no account, or a person no new password.
 #[derive(Clone, Debug)]
 pub enum GuestError {
-    /// The invitation is unknown, was used, or has expired.
+    /// The link is unknown, was used, or has expired.
     Invalid,
     /// The guest must choose something else. The text says what, in plain words.
     Refused(String),
@@ -63,7 +64,7 @@ pub enum GuestError {
     Fault,
 }
 
-/// A future answer of [`Invitations`].
+/// A future answer of [`Invitations`] or [`Resets`](super::Resets).
 pub type Asking<'a, T> = Pin<Box<dyn Future<Output = Result<T, GuestError>> + 'a>>;
 
 /// The invitations of all hosts.
@@ -167,19 +168,8 @@ async fn find(site: &Site, host: &str, token: &str) -> Result<Invited, GuestErro
     site.invitations.find(host, token).await
 }
 
-/// True if the browser says that a page of another site made the request. Older browsers have only `Origin`. They send
-/// `null` there for our own form, because of its referrer policy.
-fn is_from_another_site(request: &HttpRequest) -> bool {
-    let header = |name: &str| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
-    match (header("sec-fetch-site"), header(ORIGIN.as_str())) {
-        (Some(site), _) => !matches!(site, "same-origin" | "none"),
-        (None, None | Some("null")) => false,
-        (None, Some(origin)) => origin.split_once("://").map(|(_, host)| host) != header(HOST.as_str()),
-    }
-}
-
 impl GuestError {
-    fn status(&self) -> StatusCode {
+    pub(super) fn status(&self) -> StatusCode {
         match self {
             Self::Invalid => StatusCode::NOT_FOUND,
             Self::Refused(_) => StatusCode::BAD_REQUEST,
@@ -188,7 +178,7 @@ impl GuestError {
         }
     }
 
-    fn text(&self) -> &str {
+    pub(super) fn text(&self) -> &str {
         match self {
             Self::Invalid => "It was used, or it has expired. Ask for a new one.",
             Self::Refused(text) => text,

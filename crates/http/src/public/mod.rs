@@ -9,6 +9,7 @@ mod home;
 mod host_meta;
 mod invite;
 mod page;
+mod reset;
 mod routes;
 mod site;
 mod stall;
@@ -18,6 +19,7 @@ mod ws;
 
 pub use bosh::{Answering, BoshRequests};
 pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
+pub use reset::{ResetLink, Resets};
 pub use site::{Domain, Domains, Site};
 pub use uploads::{
     AccessKey, Bucket, BucketError, InCharge, ReadKey, RemovedAccounts, Share, Shares, UploadPlace,

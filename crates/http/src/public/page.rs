@@ -1,15 +1,24 @@
-//! The frame of the server's own pages: `/` and the invitations. They load nothing from other sites, and tell them
-//! nothing.
+//! The frame of the server's own pages: `/`, invitations and password resets. They load nothing from other sites, and
+//! tell them nothing.
+
+use std::sync::LazyLock;
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
-use actix_web::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderName, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
-};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use sha2::{Digest as _, Sha256};
 
-const STYLE: &str = include_str!("page.css");
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'self'; connect-src 'self'; \
-    form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+use crate::browser::{STYLE, html};
+
+/// The style is part of each page, so the policy names it by its hash.
+static POLICY: LazyLock<String> = LazyLock::new(|| {
+    format!(
+        "default-src 'none'; style-src 'sha256-{}'; script-src 'self'; connect-src 'self'; form-action 'self'; \
+         base-uri 'none'; frame-ancestors 'none'",
+        STANDARD.encode(Sha256::digest(STYLE))
+    )
+});
 
 /// A whole page. `title` is plain text, and also the heading. `content` is HTML.
 pub(super) fn page(status: StatusCode, title: &str, content: &str) -> HttpResponse {
@@ -17,17 +26,10 @@ pub(super) fn page(status: StatusCode, title: &str, content: &str) -> HttpRespon
     let text = format!(
         "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" \
          content=\"width=device-width, initial-scale=1\"><meta name=\"robots\" content=\"noindex\">\
-         <title>{title}</title><style>{STYLE}</style></head><body><main><h1>{title}</h1>{content}</main></body></html>\n"
+         <title>{title}</title><style>{STYLE}</style></head><body><main class=\"sheet\"><h1>{title}</h1>{content}</main>\
+         </body></html>\n"
     );
-    HttpResponse::build(status)
-        .insert_header((CONTENT_SECURITY_POLICY, POLICY))
-        .insert_header((REFERRER_POLICY, "no-referrer"))
-        .insert_header((CACHE_CONTROL, "no-store"))
-        .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"))
-        .insert_header((HeaderName::from_static("x-dns-prefetch-control"), "off"))
-        .insert_header((HeaderName::from_static("cross-origin-opener-policy"), "same-origin"))
-        .content_type("text/html; charset=utf-8")
-        .body(text)
+    html(status, &POLICY).body(text)
 }
 
 /// Text for an element, or for an attribute in double quotes.

@@ -7,7 +7,7 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpResponse, HttpResponseBuilder, web};
 
-use super::{bosh, chat, home, host_meta, invite, upload, ws};
+use super::{bosh, chat, home, host_meta, invite, reset, upload, ws};
 
 /// One entry for each file.
 const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
@@ -17,6 +17,7 @@ const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
     upload::routes,
     chat::routes,
     invite::routes,
+    reset::routes,
     home::routes,
 ];
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use super::{BoshRequests, Invitations, UploadSettings};
+use super::{BoshRequests, Invitations, Resets, UploadSettings};
 
 /// The content of the public port.
 #[derive(Debug)]
@@ -14,6 +14,8 @@ pub struct Site {
     pub bosh: BoshRequests,
     /// Finds invitations, and creates their accounts.
     pub invitations: Box<dyn Invitations>,
+    /// Checks and uses the links to reset passwords.
+    pub resets: Box<dyn Resets>,
     /// The folder with the files of the chat for browsers.
     pub chat: PathBuf,
     /// The uploaded files of users. `None`: uploads are disabled.

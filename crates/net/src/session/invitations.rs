@@ -123,16 +123,19 @@ fn ask_for(what: &str, token: Option<&str>, name: Option<&str>) -> Element {
     given.fold(element, |element, (name, value)| element.attr(name, value)).build()
 }
 
-/// Asks a host about its invitations.
-async fn ask(
+/// Sends a request to a host or an account, in the name of the server.
+pub(super) async fn ask(
     administration: &Administration,
-    host: &BareJid,
+    whom: &BareJid,
     payload: &Element,
 ) -> Result<Option<Element>, Condition> {
     let mut request = Stanza::iq(IqType::Set, "invitation");
     request.push(payload);
-    let answer = administration.ask(Key::User(host.clone()), Command::Request(request)).await;
-    let Some(Reply::Answer(answer)) = answer else { return Err(Condition::InternalServerError) };
+    let answer = match administration.ask(Key::User(whom.clone()), Command::Request(request)).await {
+        Some(Reply::Answer(answer)) => answer,
+        Some(Reply::NotFound) if whom.local().is_some() => return Err(Condition::ItemNotFound),
+        _ => return Err(Condition::InternalServerError),
+    };
     if answer.iq_type() != IqType::Error {
         return Ok(answer.payload());
     }

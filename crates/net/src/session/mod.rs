@@ -7,6 +7,7 @@ mod clients;
 mod invitations;
 mod management;
 mod moving;
+mod password_reset;
 mod pump;
 mod register;
 mod services;

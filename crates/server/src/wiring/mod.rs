@@ -15,6 +15,7 @@ mod metrics;
 mod mongodb;
 mod ports;
 mod postgres;
+mod resets;
 mod secret;
 mod served;
 mod settings;

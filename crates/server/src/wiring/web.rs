@@ -128,6 +128,7 @@ fn site(
         domains: Box::new(Table(services.administration.clone())),
         bosh,
         invitations: invitation_pages(services, config),
+        resets: Box::new(super::resets::ResetPages(Arc::clone(services))),
         chat: chat_folder(config),
         uploads: uploads::settings(config, key, &services.administration)?,
     })

@@ -5,6 +5,7 @@ mod devices;
 mod disabled;
 mod invitation_records;
 mod lifecycle;
+mod password_reset;
 mod removed_names;
 mod xep_0077_registration;
 mod xep_0175_guests;

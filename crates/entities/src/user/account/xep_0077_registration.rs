@@ -19,6 +19,7 @@ pub(crate) const FEATURE: Feature = Feature {
         // The specification says `to` is the server; clients also leave it out.
         (Asked::OwnAccount, ns::REGISTER, User::registration),
         (Asked::Server, ns::REGISTER, User::registration),
+        (Asked::Operator, ns::STENTOR_RESET, super::password_reset::answer),
     ],
     is_idle: |user| user.changes.is_empty(),
     ..Feature::named("XEP-0077", "In-Band Registration", "2.4")

@@ -87,6 +87,7 @@ impl Web {
                 Box::pin(async { String::from_utf8(body).expect("text") })
             })),
             invitations: Box::new(pages::OneInvitation),
+            resets: Box::new(pages::OneReset),
             chat: folder.path().join("chat"),
             uploads: Some(settings),
         };

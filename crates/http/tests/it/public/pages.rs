@@ -1,6 +1,6 @@
-//! The server's own pages: `/` and the invitations.
+//! The server's own pages: `/`, invitations and password resets.
 
-use stentor_http::{Asking, Guest, GuestError, Invitations, Invited};
+use stentor_http::{Asking, Guest, GuestError, Invitations, Invited, ResetLink, Resets};
 
 use super::Web;
 
@@ -27,6 +27,45 @@ impl Invitations for OneInvitation {
                 name => Ok(format!("{name}@{}", guest.host)),
             }
         })
+    }
+}
+
+/// Knows the token `good`, and accepts any password but `bad`.
+pub(super) struct OneReset;
+
+impl Resets for OneReset {
+    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, ()> {
+        Box::pin(async move { if link.token == "good" { Ok(()) } else { Err(GuestError::Invalid) } })
+    }
+
+    fn reset<'a>(&'a self, _: &'a ResetLink, password: String) -> Asking<'a, ()> {
+        Box::pin(async move {
+            if password == "bad" { Err(GuestError::Refused("No.".to_owned())) } else { Ok(()) }
+        })
+    }
+}
+
+#[test]
+fn reset_form_is_accepted_or_explained() {
+    const GOOD: &str = "password=secret&repeated=secret";
+    let web = Web::start();
+    for (token, site, form, status, expected) in [
+        ("good", "same-origin", GOOD, "200", "<strong>&lt;b&gt;%@example.org</strong>"),
+        ("good", "same-site", GOOD, "403", "Another site"),
+        ("used", "same-origin", GOOD, "404", "not valid any more"),
+        ("good", "same-origin", "password=secret&repeated=secre", "400", "passwords differ"),
+        ("good", "same-origin", "password=secret", "400", "incomplete"),
+        ("good", "same-origin", "password=bad&repeated=bad", "400", ">No.<"),
+    ] {
+        let request = format!(
+            "POST /reset/%3Cb%3E%25@example.org/{token} HTTP/1.1\nHost: example.org\nSec-Fetch-Site: {site}\n\
+             Content-Type: application/x-www-form-urlencoded\nContent-Length: {}",
+            form.len()
+        );
+        let (head, page) = web.ask(&request, form.as_bytes());
+        let page = String::from_utf8(page).expect("text");
+        assert!(head.starts_with(&format!("http/1.1 {status}")), "{expected}: {head}");
+        assert!(page.contains(expected) && !page.contains("secret"), "{expected}: {page}");
     }
 }
 

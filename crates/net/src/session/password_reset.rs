@@ -1,0 +1,46 @@
+//! The link to reset a password, for its web page. A new password counts against the limits of its address like a
+//! client's connection.
+
+use super::Services;
+use super::invitations::ask;
+use std::net::IpAddr;
+use std::time::Instant;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, Condition, ns};
+
+impl Services {
+    /// Checks a link to reset a password.
+    ///
+    /// # Errors
+    /// `item-not-found` if it is unknown, was used, or has expired. The answer does not show whether the account exists.
+    pub async fn check_reset(&self, account: &BareJid, token: &str) -> Result<(), Condition> {
+        let is_served = self.administration.hosts().get(account.domain()).is_some();
+        if !is_served || account.local().is_none() || !token.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err(Condition::ItemNotFound);
+        }
+        let check = ElementBuilder::new("check", ns::STENTOR_RESET).attr("token", token).build();
+        ask(&self.administration, account, &check).await.map(drop)
+    }
+
+    /// Sets a password, and uses the link up. The account's sessions end.
+    ///
+    /// # Errors
+    /// Those of [`Self::check_reset`]. `not-acceptable` if no account may have this password.
+    pub async fn reset_password(
+        &self,
+        address: IpAddr,
+        account: &BareJid,
+        token: &str,
+        password: String,
+    ) -> Result<(), Condition> {
+        let _counted = self.addresses.enter(address, Instant::now()).ok_or(Condition::ResourceConstraint)?;
+        // Checked before the password is hashed, which costs most.
+        self.check_reset(account, token).await?;
+        let keys = self.administration.derive(password).await.ok_or(Condition::NotAcceptable)?;
+        let keys = str::from_utf8(&keys).map_err(|_| Condition::InternalServerError)?;
+        let reset = ElementBuilder::new("use", ns::STENTOR_RESET).attr("token", token).text(keys).build();
+        ask(&self.administration, account, &reset).await?;
+        tracing::info!(%account, %address, "changed a password by its link");
+        Ok(())
+    }
+}
