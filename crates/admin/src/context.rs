@@ -51,6 +51,8 @@ pub struct Context {
     pub keeper: Arc<Keeper>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
+    /// Records the last minutes, for the overview.
+    pub monitor: Arc<crate::monitor::Monitor>,
     /// A change of it stops the server.
     pub phase: watch::Sender<Phase>,
     /// When the server began to run.

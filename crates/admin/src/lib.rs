@@ -16,6 +16,7 @@ mod fields;
 pub mod inputs;
 pub mod limits;
 pub mod members;
+pub mod monitor;
 mod operation;
 pub mod operations;
 pub mod qr;

@@ -87,6 +87,30 @@ pub const DOMAIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The pause before a member continues a change of domains that had to wait.
 pub const DOMAIN_WORK_PAUSE: Duration = Duration::from_secs(5);
 
+/// The time between two samples for the overview's charts.
+pub const HISTORY_STEP: Duration = Duration::from_secs(2);
+
+/// Samples that a member keeps: five minutes. Longer histories are a job for Prometheus.
+pub const HISTORY_STEPS: usize = 150;
+
+/// Steps between two looks at certificates and disks.
+pub const CONCERN_STEPS: usize = 3;
+
+/// How long the overview waits for a member. It must stay live while one hangs.
+pub const REPORT_TIME: Duration = Duration::from_secs(1);
+
+/// A certificate with fewer days left needs attention, since its renewal has failed.
+pub const CERTIFICATE_DAYS_MIN: i64 = 14;
+
+/// A disk with a smaller free part needs attention, unless it has [`FREE_BYTES_ENOUGH`].
+pub const FREE_PERCENT_MIN: u64 = 10;
+
+/// See [`FREE_PERCENT_MIN`].
+pub const FREE_BYTES_ENOUGH: u64 = 20_000_000_000;
+
+/// The store needs attention if one commit in 100 takes longer. The alert for Prometheus has the same bound.
+pub const COMMIT_SECONDS_MAX: f64 = 0.5;
+
 /// Accounts, rooms, nodes or records of a removed domain that are listed at once.
 pub const ERASED_PAGE: u32 = 128;
 

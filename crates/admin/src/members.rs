@@ -13,6 +13,7 @@ use stentor_xmpp::BareJid;
 
 use crate::domains::Keeper;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
+use crate::monitor::Monitor;
 use crate::{ControlError, ControlErrorKind};
 
 /// A question. A member of an older version does not answer one that it does not know.
@@ -25,6 +26,8 @@ enum Question {
     Sessions { accounts: Vec<String> },
     /// See [`Keeper::answer_member`].
     Domains,
+    /// See [`Monitor::report`].
+    Report,
 }
 
 type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
@@ -34,12 +37,27 @@ pub(crate) fn domains_question() -> Bytes {
     serde_json::to_vec(&Question::Domains).unwrap_or_default().into()
 }
 
-/// The function that answers other members.
-pub fn answer_members(keeper: Arc<Keeper>) -> impl Fn(Administration, Bytes) -> Answered {
-    move |administration, question| answer(administration, Arc::clone(&keeper), question)
+/// The question for a member's part of the overview.
+pub(crate) fn report_question() -> Bytes {
+    serde_json::to_vec(&Question::Report).unwrap_or_default().into()
 }
 
-fn answer(administration: Administration, keeper: Arc<Keeper>, question: Bytes) -> Answered {
+/// The function that answers other members.
+pub fn answer_members(
+    keeper: Arc<Keeper>,
+    monitor: Arc<Monitor>,
+) -> impl Fn(Administration, Bytes) -> Answered {
+    move |administration, question| {
+        answer(administration, Arc::clone(&keeper), Arc::clone(&monitor), question)
+    }
+}
+
+fn answer(
+    administration: Administration,
+    keeper: Arc<Keeper>,
+    monitor: Arc<Monitor>,
+    question: Bytes,
+) -> Answered {
     Box::pin(async move {
         let answer = match serde_json::from_slice(&question) {
             Ok(Question::Loaded { after, limit }) => {
@@ -52,6 +70,7 @@ fn answer(administration: Administration, keeper: Arc<Keeper>, question: Bytes) 
                 let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
                 serde_json::to_vec(&count_here(&administration, &accounts.unwrap_or_default()).await)
             }
+            Ok(Question::Report) => serde_json::to_vec(&monitor.report(&administration).await),
             Ok(Question::Domains) => return keeper.answer_member().await,
             Err(_) => return Bytes::new(),
         };

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stentor_admin::domains::{Keeper, Member};
+use stentor_admin::monitor::Monitor;
 use stentor_admin::socket::{ControlServer, Desk};
 use stentor_admin::{Context, Phase, Process, members};
 use stentor_auth::ServerSecret;
@@ -74,7 +75,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let hosts = Arc::new(wiring::hosts_with(&config, &slots, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
-    runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper)));
+    let monitor = Monitor::new();
+    runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper), Arc::clone(&monitor)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     let services = services(&config, &runtime, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
@@ -98,9 +100,11 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         cluster: cluster.clone(),
         keeper,
         process: Arc::clone(&server) as _,
+        monitor,
         phase: sender,
         started: Instant::now(),
     };
+    accepting.push(tokio::spawn(Monitor::run(context.clone())));
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());

@@ -7,6 +7,8 @@ pub mod devices;
 pub mod dns;
 pub mod domains;
 pub mod invitations;
+pub mod overview;
+pub mod password_reset;
 pub mod push;
 pub mod room_settings;
 pub mod rooms;
@@ -29,6 +31,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<domains::Remove>(),
     Entry::of::<users::Add>(),
     Entry::of::<users::Passwd>(),
+    Entry::of::<password_reset::Reset>(),
     Entry::of::<users::Disable>(),
     Entry::of::<users::Enable>(),
     Entry::of::<users::Remove>(),
@@ -61,6 +64,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<backup::Backup>(),
     Entry::of::<backup::Stream>(),
     Entry::of::<server::Status>(),
+    Entry::of::<overview::Show>(),
     Entry::of::<server::Reload>(),
     Entry::of::<server::Stop>(),
 ];

@@ -53,3 +53,7 @@ pub(super) const SHOWN_MAX: usize = 100_000;
 /// Stanzas that wait for a connection to another server. Beyond that, the connection ends, and messages use the next
 /// one.
 pub(super) const ORDERS_MAX: usize = 20_000;
+/// Unreachable domains that are remembered for administrators. More would not tell them more.
+pub(super) const UNREACHABLE_MAX: usize = 100;
+/// How long such a domain is remembered after its last attempt.
+pub(super) const UNREACHABLE_TIME: Duration = Duration::from_secs(3_600);

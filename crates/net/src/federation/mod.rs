@@ -19,6 +19,7 @@ mod rates;
 mod resolve;
 mod targets;
 mod tls;
+mod unreachable;
 mod watched;
 mod wire;
 mod xep_0288_return;
@@ -75,6 +76,7 @@ pub struct Federation {
     links: Mutex<HashMap<(BareJid, PeerLink), Sender<Order>>>,
     connections: Connections,
     rates: Rates,
+    unreachable: unreachable::Unreachable,
 }
 
 impl Federation {
@@ -94,6 +96,7 @@ impl Federation {
             links: Mutex::new(HashMap::new()),
             connections: Connections::default(),
             rates: Rates::default(),
+            unreachable: unreachable::Unreachable::default(),
         }
     }
 

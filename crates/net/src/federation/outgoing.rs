@@ -40,6 +40,7 @@ pub(super) async fn run(
         // No stanza is sent before the stream is open, so an order means that the entity has given up.
         _ = orders.recv() => Err(Failure::Closed),
     };
+    federation.unreachable.note(&to, reached.as_ref().err(), Instant::now().into_std());
     let lost = match reached {
         Ok(reached) => {
             tracing::info!(domain = to, from, "connected to another server");

@@ -134,6 +134,11 @@ impl Federation {
         self.connections.shown().values().map(|(connection, _)| connection.clone()).collect()
     }
 
+    /// The domains whose last attempt from this process has failed, within an hour. Each has the reason.
+    pub fn unreachable(&self) -> Vec<(String, String)> {
+        self.unreachable.list(Instant::now())
+    }
+
     /// Closes the connections over which a domain sends to this process. The domain may open others.
     pub fn close(&self, domain: &str) {
         for (connection, sender) in self.connections.shown().values() {

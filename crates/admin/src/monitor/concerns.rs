@@ -1,0 +1,152 @@
+//! What needs an operator's attention at this process.
+
+use std::time::SystemTime;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+
+use super::sampler::{Counters, growth, percentile};
+use crate::Context;
+use crate::limits::{CERTIFICATE_DAYS_MIN, COMMIT_SECONDS_MAX, FREE_BYTES_ENOUGH, FREE_PERCENT_MIN};
+use crate::operations::server::UploadStatus;
+
+/// Something that needs attention.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Concern {
+    /// What it is about.
+    pub subject: Subject,
+    /// True if users suffer from it now, or very soon.
+    pub is_urgent: bool,
+    /// What is wrong, and what to do.
+    pub text: String,
+}
+
+/// The part of the server that needs attention.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Subject {
+    /// A certificate of a host.
+    Certificate,
+    /// The disk, or the space for uploads.
+    Disk,
+    /// The store.
+    Database,
+    /// The server has more work than it can do.
+    Load,
+    /// A subject of a later version.
+    #[serde(other)]
+    Other,
+}
+
+/// Another server whose last connection could not be made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UnreachableServer {
+    /// Its domain.
+    pub domain: String,
+    /// Why it was not reached.
+    pub reason: String,
+}
+
+fn concern(subject: Subject, is_urgent: bool, text: impl Into<String>) -> Concern {
+    Concern { subject, is_urgent, text: text.into() }
+}
+
+/// Looks at the process. `first` and `last` are its counters at both ends of the history.
+pub(super) async fn find(
+    context: &Context,
+    first: &Counters,
+    last: &Counters,
+) -> (Vec<Concern>, Vec<UnreachableServer>) {
+    let mut found = Vec::new();
+    for (domain, leaf) in context.services.certificates.shown() {
+        let left = stentor_config::expiry("".as_ref(), &leaf, SystemTime::now());
+        found.extend(left.and_then(|(seconds, _)| certificate(&domain, seconds)));
+    }
+    let data = context.config().data.clone();
+    if let Ok(Ok(disk)) = spawn_blocking(move || rustix::fs::statvfs(&data)).await {
+        let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+        found.extend(space("The disk of the data folder", bytes(disk.f_bavail), bytes(disk.f_blocks)));
+    }
+    if let Some(UploadStatus { used_bytes, free_bytes: Some(free) }) =
+        UploadStatus::of(&context.administration)
+    {
+        found.extend(space("The space for uploads", free, used_bytes.saturating_add(free)));
+    }
+    if let Some(cluster) = &context.cluster
+        && cluster.status().await.is_some_and(|status| status.lease_ms == 0)
+    {
+        let text =
+            "The member cannot renew its lease, so it sends nothing. Look at the database and the network.";
+        found.push(concern(Subject::Database, true, text));
+    }
+    found.extend(work(first, last));
+    let unreachable = context.federation.iter().flat_map(|federation| federation.unreachable());
+    (found, unreachable.map(|(domain, reason)| UnreachableServer { domain, reason }).collect())
+}
+
+fn certificate(domain: &str, seconds: i64) -> Option<Concern> {
+    let days = seconds.div_euclid(86_400);
+    let state = match days {
+        CERTIFICATE_DAYS_MIN.. => return None,
+        2.. => format!("expires in {days} days"),
+        0.. => "expires within two days".to_owned(),
+        _ => "has expired".to_owned(),
+    };
+    Some(concern(Subject::Certificate, days < 2, format!("The certificate of {domain} {state}. Renew it.")))
+}
+
+/// A space of size 0 has not been measured yet, or has no size.
+fn space(name: &str, free: u64, size: u64) -> Option<Concern> {
+    let percent = free.saturating_mul(100).checked_div(size)?;
+    let text = format!("{name} has only {} MB free, which is {percent}%.", free / 1_000_000);
+    (percent < FREE_PERCENT_MIN && free < FREE_BYTES_ENOUGH)
+        .then(|| concern(Subject::Disk, percent < 2, text))
+}
+
+fn work(first: &Counters, last: &Counters) -> Vec<Concern> {
+    let mut found = Vec::new();
+    if last.failed_writes > first.failed_writes {
+        let text = "The store has refused writes in the last minutes. The log has the reason.";
+        found.push(concern(Subject::Database, true, text));
+    }
+    if let Some(seconds) = percentile(&growth(&first.commits, &last.commits), 0.99)
+        && seconds > COMMIT_SECONDS_MAX
+    {
+        let text = format!("The slowest writes of the last minutes took about {seconds:.1} seconds.");
+        found.push(concern(Subject::Database, false, text));
+    }
+    if last.refused > first.refused {
+        let text = "Messages were refused in the last minutes, because too many were waiting.";
+        found.push(concern(Subject::Load, true, text));
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concern_grows_as_time_and_space_run_out() {
+        const DAY: i64 = 86_400;
+        const GB: u64 = 1_000_000_000;
+        for (found, expected) in [
+            (certificate("a", 14 * DAY), None),
+            (certificate("a", 14 * DAY - 1), Some((false, "in 13 days"))),
+            (certificate("a", 1), Some((true, "within two days"))),
+            (certificate("a", -1), Some((true, "has expired"))),
+            (space("a", GB, 10 * GB), None),
+            (space("a", GB, 20 * GB), Some((false, "1000 MB free, which is 5%"))),
+            (space("a", 0, GB), Some((true, "0 MB free"))),
+            (space("a", 50 * GB, 4_000 * GB), None),
+            (space("a", 0, 0), None),
+        ] {
+            assert_eq!(found.as_ref().map(|it| it.is_urgent), expected.map(|it| it.0), "{found:?}");
+            assert!(
+                found.iter().zip(expected).all(|(found, (_, text))| found.text.contains(text)),
+                "{found:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The last minutes of this process, for the overview: its figures at regular steps, and what needs attention.
+//!
+//! Each member records only itself, and only in memory. The member that is asked for the overview adds up the reports
+//! of all.
+
+mod concerns;
+mod sampler;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+use stentor_runtime::Administration;
+use tokio::sync::Notify;
+
+pub use concerns::{Concern, Subject, UnreachableServer};
+pub(crate) use sampler::{Sample, percentile, slots_by_name};
+
+use crate::limits::{HISTORY_STEP, HISTORY_STEPS};
+
+/// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
+pub struct Monitor {
+    started: Instant,
+    wanted: Notify,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    samples: VecDeque<Sample>,
+    /// The slots of each member at each step, by this member's routing table.
+    slots: VecDeque<BTreeMap<String, u64>>,
+    concerns: Vec<Concern>,
+    unreachable: Vec<UnreachableServer>,
+    /// The samples that each other member has reported last. So the past of the charts stays when a member dies.
+    others: BTreeMap<u64, (Instant, Vec<Sample>)>,
+}
+
+/// What a member tells about itself. Members of different versions exchange it, so new fields need a default.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub version: String,
+    pub uptime_seconds: u64,
+    pub sessions: u64,
+    /// The oldest first.
+    pub samples: Vec<Sample>,
+    pub concerns: Vec<Concern>,
+    pub unreachable: Vec<UnreachableServer>,
+}
+
+impl Monitor {
+    /// An empty record. [`Self::run`] fills it.
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self { started: Instant::now(), wanted: Notify::new(), state: Mutex::default() })
+    }
+
+    /// Begins to record, unless it has begun.
+    pub fn begin(&self) {
+        self.wanted.notify_one();
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) async fn report(&self, administration: &Administration) -> Report {
+        self.begin();
+        let (_, _, sessions) = administration.count().await;
+        let state = self.state();
+        Report {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            uptime_seconds: self.started.elapsed().as_secs(),
+            sessions: sessions as u64,
+            samples: state.samples.iter().cloned().collect(),
+            concerns: state.concerns.clone(),
+            unreachable: state.unreachable.clone(),
+        }
+    }
+
+    /// The slots of each member at each step, the oldest first.
+    pub(crate) fn slots(&self) -> Vec<BTreeMap<String, u64>> {
+        self.state().slots.iter().cloned().collect()
+    }
+
+    /// Keeps the new samples of these members. Returns the samples of all others that have reported lately, each with
+    /// the number of steps since then. No clock of another member is needed for that.
+    pub(crate) fn merge(&self, fresh: impl Iterator<Item = (u64, Vec<Sample>)>) -> Vec<(usize, Vec<Sample>)> {
+        let steps = |since: &Instant| since.elapsed().div_duration_f64(HISTORY_STEP) as usize;
+        let others = &mut self.state().others;
+        others.extend(fresh.map(|(member, samples)| (member, (Instant::now(), samples))));
+        others.retain(|_, (since, _)| steps(since) < HISTORY_STEPS);
+        others.values().map(|(since, samples)| (steps(since), samples.clone())).collect()
+    }
+}

@@ -1,0 +1,155 @@
+//! Takes the figures of this process at each step.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Histogram, Table};
+use stentor_runtime::{Administration, Figure, Latency};
+use tokio::time::sleep;
+
+use super::{Monitor, concerns};
+use crate::Context;
+use crate::limits::{CONCERN_STEPS, HISTORY_STEP, HISTORY_STEPS};
+
+/// The figures of one step.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Sample {
+    pub sessions: u64,
+    /// Messages from clients, per second.
+    pub messages: f32,
+    /// Successful logins, per second.
+    pub logins: f32,
+    /// The acknowledgements in each bucket of their histogram. Empty buckets at the end are left out.
+    pub acknowledgements: Vec<u64>,
+}
+
+/// The counters at one moment.
+#[derive(Clone)]
+pub(super) struct Counters {
+    at: Instant,
+    messages: u64,
+    logins: u64,
+    acknowledgements: Vec<u64>,
+    pub commits: Vec<u64>,
+    pub failed_writes: u64,
+    pub refused: u64,
+}
+
+impl Counters {
+    fn of(administration: &Administration) -> Self {
+        Self {
+            at: Instant::now(),
+            messages: administration.figure(Figure::MessagesReceived),
+            logins: administration.figure(Figure::Authenticated),
+            acknowledgements: counts(&administration.histogram(Latency::Acknowledgement)),
+            commits: counts(administration.store().commit_times()),
+            failed_writes: administration.figure(Figure::Failed),
+            refused: administration.figure(Figure::Refused),
+        }
+    }
+
+    fn sample(&self, before: &Self, sessions: u64) -> Sample {
+        let seconds = self.at.duration_since(before.at).max(HISTORY_STEP).as_secs_f32();
+        Sample {
+            sessions,
+            messages: self.messages.saturating_sub(before.messages) as f32 / seconds,
+            logins: self.logins.saturating_sub(before.logins) as f32 / seconds,
+            acknowledgements: growth(&before.acknowledgements, &self.acknowledgements),
+        }
+    }
+}
+
+impl Monitor {
+    /// Records from [`Self::begin`] on, until the future is dropped.
+    pub async fn run(context: Context) {
+        let Context { monitor, administration, .. } = &context;
+        monitor.wanted.notified().await;
+        let mut past = VecDeque::from([Counters::of(administration)]);
+        for step in 0_usize.. {
+            if step.is_multiple_of(CONCERN_STEPS)
+                && let Some((first, last)) = past.front().zip(past.back())
+            {
+                let (found, unreachable) = concerns::find(&context, first, last).await;
+                let mut state = monitor.state();
+                (state.concerns, state.unreachable) = (found, unreachable);
+            }
+            sleep(HISTORY_STEP).await;
+            let (_, _, sessions) = administration.count().await;
+            let now = Counters::of(administration);
+            let sample = past.back().map(|before| now.sample(before, sessions as u64)).unwrap_or_default();
+            let slots = context.cluster.as_ref().map(|cluster| slots_by_name(&cluster.table()));
+            let mut state = monitor.state();
+            push(&mut past, now);
+            push(&mut state.samples, sample);
+            push(&mut state.slots, slots.unwrap_or_default());
+        }
+    }
+}
+
+fn push<T>(history: &mut VecDeque<T>, value: T) {
+    if history.len() >= HISTORY_STEPS {
+        history.pop_front();
+    }
+    history.push_back(value);
+}
+
+/// The number of slots of each member.
+pub(crate) fn slots_by_name(table: &Table) -> BTreeMap<String, u64> {
+    let mut slots = BTreeMap::new();
+    for (id, member) in table.members() {
+        *slots.entry(member.info.name.to_string()).or_default() += table.slots_of(*id).count() as u64;
+    }
+    slots
+}
+
+/// The number of durations in each bucket by itself.
+fn counts(histogram: &Histogram) -> Vec<u64> {
+    histogram.buckets().scan(0, |below, (_, count)| Some(count - std::mem::replace(below, count))).collect()
+}
+
+/// What has been added to each bucket.
+pub(super) fn growth(before: &[u64], after: &[u64]) -> Vec<u64> {
+    let mut counts: Vec<_> =
+        after.iter().zip(before).map(|(after, before)| after.saturating_sub(*before)).collect();
+    counts.truncate(counts.iter().rposition(|count| *count > 0).map_or(0, |last| last + 1));
+    counts
+}
+
+/// The seconds that this part of the durations do not exceed, if they are spread evenly within each bucket. `None` if
+/// there are no durations.
+pub(crate) fn percentile(counts: &[u64], part: f64) -> Option<f64> {
+    let mut rank = part * counts.iter().sum::<u64>() as f64;
+    let mut lower = 0.0;
+    for ((upper, _), count) in Histogram::default().buckets().zip(counts) {
+        let count = *count as f64;
+        if count > 0.0 && rank <= count {
+            return Some(if upper.is_finite() { lower + (upper - lower) * rank / count } else { lower });
+        }
+        (rank, lower) = (rank - count, upper);
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn percentile_counts_only_the_new_durations() {
+        let check = |milliseconds: &[u64], part, expected: Option<f64>| {
+            let histogram = Histogram::default();
+            histogram.observe(Duration::from_secs(9));
+            let before = counts(&histogram);
+            milliseconds.iter().for_each(|it| histogram.observe(Duration::from_millis(*it)));
+            let found = percentile(&growth(&before, &counts(&histogram)), part);
+            assert_eq!(found.map(|seconds| (seconds * 1e3).round()), expected, "{milliseconds:?}");
+        };
+        check(&[], 0.99, None);
+        check(&[60, 70], 0.5, Some(75.0));
+        check(&[1, 1, 1, 400], 1.0, Some(500.0));
+        check(&[99_000], 0.99, Some(30_000.0));
+    }
+}

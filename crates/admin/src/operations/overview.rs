@@ -1,0 +1,291 @@
+//! `stentor overview`: the members, their last minutes, and what needs attention. The console's first page shows it.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{MemberId, Slot};
+use stentor_runtime::cluster::{Liveness, MemberStatus};
+use tokio::time::timeout;
+
+use crate::cli::table;
+use crate::limits::{HISTORY_STEP, REPORT_TIME};
+use crate::monitor::{Concern, Report, Sample, UnreachableServer, percentile, slots_by_name};
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target, members};
+
+/// Show all members with their sessions and slots, and what needs attention
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Show {}
+
+/// The whole server at a glance.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Overview {
+    /// The name of the member that has answered. `None` for a single server.
+    pub answered_by: Option<String>,
+    /// The members by name, with those that have left in the last minutes. A single server is the only one.
+    pub members: Vec<MemberOverview>,
+    /// The other servers that could not be reached within the last hour, and not since.
+    pub unreachable: Vec<UnreachableServer>,
+    /// The seconds between two moments of the history.
+    pub step_seconds: u64,
+    /// The figures of all members together, the oldest first. It begins when the console starts, or at the first call.
+    pub history: Vec<Moment>,
+}
+
+/// A member.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct MemberOverview {
+    /// Its name.
+    pub name: String,
+    /// Its state.
+    pub state: MemberState,
+    /// The slots that it owns, of 4,096.
+    pub slots: u64,
+    /// The clients of its accounts. `None` if it has not answered.
+    pub sessions: Option<u64>,
+    /// Its version, if it has answered.
+    pub version: Option<String>,
+    /// Seconds since its start, if it has answered.
+    pub uptime_seconds: Option<u64>,
+    /// Seconds since it has left, if it has.
+    pub gone_seconds: Option<u64>,
+    /// What needs attention there.
+    pub concerns: Vec<Concern>,
+}
+
+/// The state of a member, as the one that answers sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum MemberState {
+    /// It has no slots yet.
+    Joining,
+    /// It serves its slots.
+    Serving,
+    /// It hands its slots over, to stop.
+    Draining,
+    /// There is no link to it, or it does not answer gossip.
+    Unreachable,
+    /// It has left the cluster, or was removed.
+    Gone,
+}
+
+impl MemberState {
+    /// Its word.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Joining => "joining",
+            Self::Serving => "serving",
+            Self::Draining => "draining",
+            Self::Unreachable => "unreachable",
+            Self::Gone => "gone",
+        }
+    }
+
+    fn of(member: &MemberStatus) -> Self {
+        match member {
+            MemberStatus { slots: 0, is_draining: false, .. } => Self::Joining,
+            MemberStatus { is_linked: false, .. } | MemberStatus { liveness: Liveness::Suspected, .. } => {
+                Self::Unreachable
+            }
+            MemberStatus { is_draining: true, .. } => Self::Draining,
+            _ => Self::Serving,
+        }
+    }
+}
+
+/// The figures of one step.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Moment {
+    /// Logged-in clients.
+    pub sessions: u64,
+    /// Messages from clients.
+    pub messages_per_second: f64,
+    /// Successful logins.
+    pub logins_per_second: f64,
+    /// The time within which 99 of 100 acknowledgements were sent. `None` if no client asked for one.
+    pub acknowledgement_ms: Option<f64>,
+    /// The slots of each member. Empty for a single server.
+    pub slots: BTreeMap<String, u64>,
+}
+
+impl Operation for Show {
+    const ABOUT: About = About::new("overview", Role::Read, Effect::Reads).level(1);
+    type Output = Overview;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Overview> {
+        let own = context.monitor.report(&context.administration).await;
+        let mut slots = context.monitor.slots();
+        let mut series = vec![(0, own.samples.clone())];
+        let (answered_by, reports) = match &context.cluster {
+            None => {
+                let all = Slot::all().count() as u64;
+                (
+                    None,
+                    vec![(MemberOverview::new(context.first_host(), MemberState::Serving, all), Some(own))],
+                )
+            }
+            Some(cluster) => {
+                let left = || ControlError::unavailable("this server is no longer a member of the cluster");
+                let status = cluster.status().await.ok_or_else(left)?;
+                // A takeover shows at once, and not a step later.
+                if let Some(last) = slots.last_mut() {
+                    *last = slots_by_name(&cluster.table());
+                }
+                let others: Vec<_> =
+                    status.members.iter().filter(|it| Some(it.member) != status.member).collect();
+                let answers = ask(context, &others).await;
+                series
+                    .extend(context.monitor.merge(answers.iter().map(|(id, it)| (*id, it.samples.clone()))));
+                let with_report = |member: &MemberStatus| {
+                    let report = if Some(member.member) == status.member {
+                        Some(&own)
+                    } else {
+                        answers.get(&member.member)
+                    };
+                    let (name, slots) = (member.name.to_string(), member.slots as u64);
+                    (MemberOverview::new(name, MemberState::of(member), slots), report.cloned())
+                };
+                (Some(status.name.to_string()), status.members.iter().map(with_report).collect())
+            }
+        };
+        let unreachable =
+            reports.iter().flat_map(|(_, report)| report).flat_map(|report| &report.unreachable);
+        let unreachable: BTreeMap<_, _> = unreachable.map(|it| (it.domain.clone(), it.clone())).collect();
+        let mut members: Vec<_> = reports.into_iter().map(|(member, report)| member.with(report)).collect();
+        members.extend(gone(&members, &slots));
+        members.sort_by(|one, other| (one.name.len(), &one.name).cmp(&(other.name.len(), &other.name)));
+        Ok(Overview {
+            answered_by,
+            members,
+            unreachable: unreachable.into_values().collect(),
+            step_seconds: HISTORY_STEP.as_secs(),
+            history: history(slots, &series),
+        })
+    }
+
+    fn lines(&self, overview: &Overview) -> Vec<String> {
+        let row = |member: &MemberOverview| {
+            let sessions = member.sessions.map_or("?".to_owned(), |sessions| sessions.to_string());
+            vec![member.name.clone(), member.state.name().to_owned(), sessions, member.slots.to_string()]
+        };
+        let rows: Vec<_> = overview.members.iter().map(row).collect();
+        let mut lines = table(&["MEMBER", "STATE", "SESSIONS", "SLOTS"], &rows);
+        for member in &overview.members {
+            lines.extend(member.concerns.iter().map(|concern| format!("{}: {}", member.name, concern.text)));
+        }
+        let unreachable = overview.unreachable.iter();
+        lines.extend(unreachable.map(|server| format!("cannot reach {}: {}", server.domain, server.reason)));
+        lines
+    }
+}
+
+impl MemberOverview {
+    fn new(name: String, state: MemberState, slots: u64) -> Self {
+        let concerns = Vec::new();
+        Self {
+            name,
+            state,
+            slots,
+            sessions: None,
+            version: None,
+            uptime_seconds: None,
+            gone_seconds: None,
+            concerns,
+        }
+    }
+
+    fn with(self, report: Option<Report>) -> Self {
+        let Some(Report { version, uptime_seconds, sessions, concerns, .. }) = report else { return self };
+        Self {
+            sessions: Some(sessions),
+            version: Some(version),
+            uptime_seconds: Some(uptime_seconds),
+            concerns,
+            ..self
+        }
+    }
+}
+
+/// The reports of these members. Each is asked by itself, so that a dead one costs only its own answer.
+async fn ask(context: &Context, others: &[&MemberStatus]) -> BTreeMap<u64, Report> {
+    let start = |member: &&MemberStatus| {
+        let (administration, id) = (context.administration.clone(), member.member);
+        tokio::spawn(async move {
+            let asked = administration.ask_each(vec![(MemberId(id), members::report_question())]);
+            let answer = timeout(REPORT_TIME, asked).await.ok()?.pop()??;
+            Some((id, serde_json::from_slice(&answer).ok()?))
+        })
+    };
+    let asked: Vec<_> = others.iter().filter(|member| member.is_linked).map(start).collect();
+    let mut reports = BTreeMap::new();
+    for report in asked {
+        reports.extend(report.await.ok().flatten());
+    }
+    reports
+}
+
+/// The members that the history of slots has, but the cluster does not have any more.
+fn gone(members: &[MemberOverview], slots: &[BTreeMap<String, u64>]) -> Vec<MemberOverview> {
+    let mut steps_ago = BTreeMap::new();
+    for (ago, step) in (0..slots.len() as u64).rev().zip(slots) {
+        steps_ago.extend(step.keys().map(|name| (name, ago)));
+    }
+    steps_ago.retain(|name, _| members.iter().all(|member| member.name != **name));
+    let member = |(name, ago): (&String, u64)| MemberOverview {
+        gone_seconds: Some(ago * HISTORY_STEP.as_secs()),
+        ..MemberOverview::new(name.clone(), MemberState::Gone, 0)
+    };
+    steps_ago.into_iter().map(member).collect()
+}
+
+/// Adds up the samples of all members. Each series ends so many steps before now.
+fn history(slots: Vec<BTreeMap<String, u64>>, series: &[(usize, Vec<Sample>)]) -> Vec<Moment> {
+    let moment = |(ago, slots): (usize, _)| {
+        let samples =
+            series.iter().filter_map(|(end, samples)| samples.iter().nth_back(ago.checked_sub(*end)?));
+        let mut sum = Sample::default();
+        for sample in samples {
+            sum.sessions += sample.sessions;
+            sum.messages += sample.messages;
+            sum.logins += sample.logins;
+            sum.acknowledgements.resize(sum.acknowledgements.len().max(sample.acknowledgements.len()), 0);
+            sum.acknowledgements
+                .iter_mut()
+                .zip(&sample.acknowledgements)
+                .for_each(|(sum, count)| *sum += count);
+        }
+        Moment {
+            sessions: sum.sessions,
+            messages_per_second: sum.messages.into(),
+            logins_per_second: sum.logins.into(),
+            acknowledgement_ms: percentile(&sum.acknowledgements, 0.99).map(|seconds| seconds * 1e3),
+            slots,
+        }
+    };
+    (0..slots.len()).rev().zip(slots).map(moment).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dead_member_stays_in_the_past() {
+        let samples = |sessions: &[u64]| {
+            sessions.iter().map(|it| Sample { sessions: *it, ..Sample::default() }).collect()
+        };
+        let step = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), 1)).collect();
+        let slots = vec![step(&["a", "b"]), step(&["a", "b"]), step(&["a"]), step(&["a"])];
+        let found = gone(&[MemberOverview::new("a".to_owned(), MemberState::Serving, 1)], &slots);
+        let found: Vec<_> = found.iter().map(|member| (&*member.name, member.gone_seconds)).collect();
+        assert_eq!(found, [("b", Some(2 * HISTORY_STEP.as_secs()))]);
+        let moments = history(slots, &[(0, samples(&[1, 2, 3, 4])), (2, samples(&[900, 10, 20]))]);
+        assert_eq!(moments.iter().map(|moment| moment.sessions).collect::<Vec<_>>(), [11, 22, 3, 4]);
+    }
+}
