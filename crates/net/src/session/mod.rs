@@ -8,6 +8,7 @@ mod invitations;
 mod management;
 mod moving;
 mod password_reset;
+mod passwords;
 mod pump;
 mod register;
 mod services;
