@@ -19,6 +19,7 @@ mod fields;
 pub mod inputs;
 pub mod limits;
 pub mod listener;
+mod logins;
 pub mod members;
 pub mod monitor;
 mod operation;

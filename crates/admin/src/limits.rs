@@ -87,6 +87,12 @@ pub const DOMAIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The pause before a member continues a change of domains that had to wait.
 pub const DOMAIN_WORK_PAUSE: Duration = Duration::from_secs(5);
 
+/// How long a login to the console lasts: a working day.
+pub const LOGIN_TIME: Duration = Duration::from_secs(12 * 3_600);
+
+/// Expired logins that are deleted with each new one.
+pub const EXPIRED_LOGINS_AT_ONCE: usize = 16;
+
 /// The time between two samples for the overview's charts.
 pub const HISTORY_STEP: Duration = Duration::from_secs(2);
 

@@ -5,6 +5,7 @@ pub mod archives;
 pub mod audit;
 pub mod backup;
 pub mod cluster;
+pub mod console;
 pub mod devices;
 pub mod dns;
 pub mod domains;
@@ -79,6 +80,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<backup::Stream>(),
     Entry::of::<server::Status>(),
     Entry::of::<overview::Show>(),
+    Entry::of::<console::Link>(),
     Entry::of::<server::Reload>(),
     Entry::of::<server::Stop>(),
 ];

@@ -43,7 +43,7 @@ pub struct MemberOverview {
     pub state: MemberState,
     /// The slots that it owns, of 4,096.
     pub slots: u64,
-    /// The clients of its accounts. `None` if it has not answered.
+    /// The clients that are connected to it. `None` if it has not answered.
     pub sessions: Option<u64>,
     /// Its version, if it has answered.
     pub version: Option<String>,

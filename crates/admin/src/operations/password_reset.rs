@@ -14,10 +14,10 @@ use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Rol
 const HOURS: u16 = 24;
 const HOURS_MAX: u16 = 30 * 24;
 
-/// Create a link with which a person chooses a new password
+/// Create a link to reset a password
 ///
-/// The link works once. It ends when you create another one, or when the password changes. The old password stays
-/// valid until the link is used.
+/// With it, the person chooses a new one. The link works once. It ends when you create another one, or when the
+/// password changes. The old password stays valid until the link is used.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reset {

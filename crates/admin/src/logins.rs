@@ -1,0 +1,159 @@
+//! Logins to the console, and the links that lead to one. The registry has them, so they hold on every member.
+//!
+//! A login has no rights of its own. It names a token or an account, whose rights are read at each request. Its secret
+//! is the time at which it ends, a dot, and 256 random bits. Its record is named by that time and the secret's digest,
+//! so the expired ones come first.
+
+use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
+use stentor_engine::Reply;
+use stentor_entities::registry::Change;
+use stentor_xmpp::BareJid;
+
+use crate::limits::{EXPIRED_LOGINS_AT_ONCE, LOGIN_TIME};
+use crate::registry::VERSION;
+use crate::tokens::digest;
+use crate::{Answer, Caller, Context, ControlError, Identity};
+
+const LOGIN: &str = "login";
+const LINK: &str = "login-link";
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    holder: Holder,
+}
+
+/// Whose rights a login has.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Holder {
+    /// The id of a token.
+    Token(String),
+    /// The id of a token that exists only for this login.
+    Link(String),
+    /// An account, with the digest of its credential. So a new password ends the login.
+    Account { jid: String, credential: String },
+}
+
+/// The name of the record for a secret. `None` if its time is over, or it is none.
+fn name_of(kind: &str, secret: &str) -> Option<String> {
+    let ends: u64 = secret.split_once('.')?.0.parse().ok()?;
+    (Context::now() < ends).then(|| format!("{kind} {ends:020} {}", digest(secret)))
+}
+
+impl Context {
+    /// Stores a login or a link, and deletes some expired ones. Returns its secret.
+    async fn store_login(&self, kind: &str, holder: Holder, milliseconds: u64) -> Answer<String> {
+        let mut random = [0; 32];
+        getrandom::fill(&mut random).map_err(ControlError::fault)?;
+        let now = Self::now();
+        let secret = format!("{}.{}", now + milliseconds, HEXLOWER.encode(&random));
+        let name = name_of(kind, &secret).ok_or_else(ControlError::failed)?;
+        let (oldest, valid) =
+            (self.records(kind, "", EXPIRED_LOGINS_AT_ONCE).await?, format!("{kind} {now:020}"));
+        let expired =
+            oldest.iter().filter(|record| *record.key < *valid).map(|record| (record.key.to_string(), None));
+        let value = serde_json::json!(Stored { v: VERSION, holder }).to_string();
+        self.register(Change::Write(expired.chain([(name, Some(value))]).collect())).await?;
+        Ok(secret)
+    }
+
+    /// Deletes a login or a link. Of several calls at the same time, on any members, only one gets its holder.
+    async fn take_login(&self, kind: &str, secret: &str) -> Answer<Option<Holder>> {
+        let Some(name) = name_of(kind, secret) else { return Ok(None) };
+        let Some(Stored { holder, .. }) = self.record(&name).await? else { return Ok(None) };
+        Ok((self.register(Change::Take(vec![name])).await? == Reply::Done).then_some(holder))
+    }
+
+    async fn credential_of(&self, jid: &BareJid) -> Answer<Option<String>> {
+        let found = self.services.credentials.credential(jid).await;
+        let found = found.map_err(|_| ControlError::unavailable("the store did not answer; try again"))?;
+        Ok(found.into_account().map(|credential| digest(&credential.to_json())))
+    }
+
+    async fn caller_of_holder(&self, holder: &Holder) -> Answer<Option<Caller>> {
+        match holder {
+            Holder::Token(id) | Holder::Link(id) => match self.token_with_id(id).await? {
+                Some(token) => self.caller_of_token(token).await,
+                None => Ok(None),
+            },
+            Holder::Account { jid, credential } => match BareJid::parse(jid) {
+                Ok(jid) if self.credential_of(&jid).await?.as_ref() == Some(credential) => {
+                    self.caller_of_account(&jid).await
+                }
+                _ => Ok(None),
+            },
+        }
+    }
+
+    /// Stores a link that logs in once with this token, and returns its secret.
+    pub(crate) async fn store_link(&self, token: &str, milliseconds: u64) -> Answer<String> {
+        self.store_login(LINK, Holder::Link(token.to_owned()), milliseconds).await
+    }
+
+    /// Uses a link up. Returns the secret of its login, or `None` if the link is not valid.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn log_in_by_link(&self, link: &str) -> Answer<Option<String>> {
+        let Some(holder) = self.take_login(LINK, link).await? else { return Ok(None) };
+        if self.caller_of_holder(&holder).await?.is_none() {
+            return Ok(None);
+        }
+        self.store_login(LOGIN, holder, LOGIN_TIME.as_millis() as u64).await.map(Some)
+    }
+
+    /// Returns the secret of a new login for a caller who has shown a token or a password.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn log_in(&self, caller: &Caller) -> Answer<String> {
+        let holder = match &caller.identity {
+            Identity::Token { id, .. } => Holder::Token(id.clone()),
+            Identity::Account(jid) => Holder::Account {
+                jid: jid.to_string(),
+                credential: self.credential_of(jid).await?.unwrap_or_default(),
+            },
+            Identity::Operator => return Err(ControlError::forbidden("the operator logs in by a link")),
+        };
+        self.store_login(LOGIN, holder, LOGIN_TIME.as_millis() as u64).await
+    }
+
+    /// The caller who is logged in with this secret. `None` if the login, its token or its account's role has ended.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn caller_of_login(&self, secret: &str) -> Answer<Option<Caller>> {
+        let Some(name) = name_of(LOGIN, secret) else { return Ok(None) };
+        let Some(Stored { holder, .. }) = self.record(&name).await? else { return Ok(None) };
+        self.caller_of_holder(&holder).await
+    }
+
+    /// Ends a login on all members.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn log_out(&self, secret: &str) -> Answer<()> {
+        if let Some(Holder::Link(id)) = self.take_login(LOGIN, secret).await?
+            && let Some(token) = self.token_with_id(&id).await?
+        {
+            self.revoke_token(&token).await?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secret_names_a_record_until_it_ends() {
+        let (past, future) = (Context::now() - 1, Context::now() + 60_000);
+        assert_eq!(name_of(LOGIN, &format!("{past}.a")), None);
+        assert_eq!(name_of(LOGIN, "a"), None);
+        let secret = format!("{future}.a");
+        assert!(name_of(LOGIN, &secret).is_some_and(|name| Some(name) != name_of(LINK, &secret)));
+    }
+}

@@ -1,0 +1,99 @@
+//! `stentor console`: a link that logs in to the console once.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::inputs::Domain;
+use crate::limits::LOGIN_TIME;
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target, Token};
+
+const MINUTES: u16 = 60;
+const MINUTES_MAX: u16 = 24 * 60;
+
+/// Print a link that logs in to the console once
+///
+/// The login lasts for 12 hours. It has a token with the name "console", and ends earlier if you revoke that.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Link {
+    /// What the login may do
+    #[arg(long, value_enum, default_value_t = Role::Administer)]
+    #[serde(default = "administrator")]
+    pub role: Role,
+    /// Limit the login to this domain, with its rooms and nodes [default: the whole server]
+    #[arg(long)]
+    pub domain: Option<Domain>,
+    /// Minutes until the link expires
+    #[arg(long, default_value_t = MINUTES, value_parser = clap::value_parser!(u16).range(1..=i64::from(MINUTES_MAX)))]
+    #[serde(default = "minutes")]
+    pub minutes: u16,
+}
+
+fn administrator() -> Role {
+    Role::Administer
+}
+
+fn minutes() -> u16 {
+    MINUTES
+}
+
+/// A link to the console.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ConsoleLink {
+    /// The link.
+    pub url: String,
+    /// Minutes for which it is valid.
+    pub minutes: u16,
+    /// The id of its token, by which the audit log names the login.
+    pub id: String,
+}
+
+impl Operation for Link {
+    // Whoever is logged in could otherwise outlast the end of his own token.
+    const ABOUT: About = About::new("console", Role::Administer, Effect::Changes).local();
+    type Output = ConsoleLink;
+
+    fn target(&self) -> Target {
+        let domain = self.domain.as_deref().map(String::as_str);
+        Target::filtered(domain).detail(self.role.within(domain))
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<ConsoleLink> {
+        let (site, minutes) = (site(context)?, self.minutes.clamp(1, MINUTES_MAX));
+        let domain = self.domain.map(|domain| domain.0);
+        domain.iter().try_for_each(|domain| context.expect_served(domain))?;
+        // Nobody learns the token's own secret, so the link is of no use for the API.
+        let (mut token, _) = Token::new("console".to_owned(), self.role, domain)?;
+        let milliseconds = u64::from(minutes) * 60_000;
+        token.expires = Some(token.created + milliseconds + LOGIN_TIME.as_millis() as u64);
+        context.store_token(&token).await?;
+        let secret = context.store_link(&token.id, milliseconds).await?;
+        Ok(ConsoleLink { url: format!("{site}/console/login/{secret}"), minutes, id: token.id })
+    }
+
+    fn created(link: &ConsoleLink) -> Option<String> {
+        Some(link.id.clone())
+    }
+
+    fn lines(&self, link: &ConsoleLink) -> Vec<String> {
+        vec![link.url.clone(), format!("valid for one login, and for {} minutes", link.minutes)]
+    }
+}
+
+/// The address by which browsers reach the port for administration.
+fn site(context: &Context) -> Answer<String> {
+    let admin = &context.config().admin;
+    match (admin.listen.first(), &admin.public_url) {
+        (None, _) => Err(ControlError::not_configured(
+            "the console is off: write listen = [\"127.0.0.1:5281\"] below [admin], and restart the server",
+        )),
+        _ if !admin.console => {
+            Err(ControlError::not_configured("the console is off: admin.console is false"))
+        }
+        (_, Some(url)) => Ok(url.clone()),
+        (Some(address), None) if address.ip().is_loopback() => Ok(format!("http://{address}")),
+        // The port shows the certificates of the hosts.
+        (Some(address), None) => Ok(format!("https://{}:{}", context.first_host(), address.port())),
+    }
+}
