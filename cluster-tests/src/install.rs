@@ -176,7 +176,15 @@ pub fn browser(target: &Path) -> Result<PathBuf, Missing> {
     debian_package("chromium", "chromium")?;
     npm_packages(
         "converse",
-        &["../common.mjs", "browser.mjs", "guest.mjs", "reloads.mjs", "story.mjs"],
+        &[
+            "../common.mjs",
+            "browser.mjs",
+            "console.mjs",
+            "console-pages.mjs",
+            "guest.mjs",
+            "reloads.mjs",
+            "story.mjs",
+        ],
         target,
     )
 }

@@ -24,6 +24,22 @@ fn invited_guest_arrives_in_a_private_chat() {
     in_browser("guest.mjs");
 }
 
+#[test]
+fn administrator_invites_resets_and_bans() {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(folder) = installed(browser) else { return };
+    let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
+    let settings = format!(
+        "[web]\nlisten = [\"{web}\"]\npublic_url = \"https://{web}\"\n[admin]\nlisten = [\"{admin}\"]\n"
+    );
+    let server = Stentor::with(&settings).expect("it runs");
+    server.add_user("alice", PASSWORD).expect("a new account");
+    let printed = server.operate(&["console"]).expect("a link");
+    let mut node = bound_to_us("node");
+    node.arg(folder.join("console.mjs")).args([printed.lines().next().unwrap_or_default(), DOMAIN]);
+    println!("{}", story::tell(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
+}
+
 /// Loads the page as many times as the environment variable `RELOADS` says.
 #[test]
 fn page_is_loaded_again_and_again() {

@@ -125,7 +125,7 @@ fn free_port() -> Option<u16> {
 fn is_free(port: u16) -> bool {
     (1..=4).all(|member| {
         let at = |above| SocketAddr::from((Ipv4Addr::new(127, 0, 0, member), port + above));
-        [0, 1, 2, 58].iter().all(|above| TcpListener::bind(at(*above)).is_ok())
+        [0, 1, 2, 3, 58].iter().all(|above| TcpListener::bind(at(*above)).is_ok())
             && UdpSocket::bind(at(59)).is_ok()
     })
 }

@@ -1,6 +1,7 @@
 //! The port for administration: the HTTP API and the console.
 
 use std::net::TcpListener;
+use std::sync::Arc;
 
 use stentor_admin::{Context, listener};
 use stentor_config::Config;
@@ -24,5 +25,10 @@ pub(crate) fn accept_admin(ports: Vec<TcpListener>, context: &Context) -> Result
     for address in ports.iter().filter_map(|port| port.local_addr().ok()) {
         tracing::info!(%address, setting = SETTING, "listening");
     }
-    listener::start(ports, context, Vec::new()).map_err(ServeError::Http)
+    let mut routes: Vec<listener::Routes> = Vec::new();
+    if !ports.is_empty() && context.config().admin.console {
+        routes.push(Arc::new(stentor_console::routes));
+        context.monitor.begin();
+    }
+    listener::start(ports, context, routes).map_err(ServeError::Http)
 }

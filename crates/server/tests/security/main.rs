@@ -13,6 +13,7 @@ mod backlog;
 mod baseline;
 mod certificates;
 mod client;
+mod console;
 mod counts;
 mod crowds;
 mod domains;

@@ -33,11 +33,13 @@ const MAY_NEED: &[(&str, &[&str])] = &[
             "xmpp",
         ],
     ),
+    // It reaches the server only through operations.
+    ("console", &["admin", "http"]),
     (
         "server",
         &[
-            "admin", "auth", "cluster", "config", "engine", "entities", "files", "http", "mongodb", "net",
-            "runtime", "store", "stream", "upload", "xml", "xmpp",
+            "admin", "auth", "cluster", "config", "console", "engine", "entities", "files", "http",
+            "mongodb", "net", "runtime", "store", "stream", "upload", "xml", "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.
@@ -102,7 +104,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("actix-rt", &["net", "runtime", "server"], &[]),
     ("actix-files", &["http"], &[]),
     ("actix-http", &["admin", "http"], &[]),
-    ("actix-web", &["admin", "http"], &[]),
+    ("actix-web", &["admin", "console", "http"], &[]),
     ("bincode", &["cluster"], &[]),
     ("fjall", &["store"], &[]),
     ("mongodb", &["mongodb"], &["store"]),

@@ -6,8 +6,10 @@ use crate::repository::{Text, members, rust, short};
 use cargo_metadata::DependencyKind;
 
 /// Crates that handle secrets.
-const SECRETIVE: &[&str] =
-    &["admin", "auth", "cluster", "config", "engine", "entities", "net", "runtime", "server", "stream"];
+const SECRETIVE: &[&str] = &[
+    "admin", "auth", "cluster", "config", "console", "engine", "entities", "net", "runtime", "server",
+    "stream",
+];
 
 /// Names of secrets. A name counts if it is one of these words or contains one.
 const SECRET_WORDS: &[&str] = &["hmac", "password", "passwords", "proof", "secret", "signature", "token"];

@@ -1,0 +1,84 @@
+// node console.mjs LINK DOMAIN: an administrator opens the link of `stentor console`, invites somebody, finds the account,
+// resets its password, and bans it.
+import assert from "node:assert/strict";
+import { tell } from "../common.mjs";
+import { blank, close, consoles } from "./browser.mjs";
+import { enter, fill, fits, isClean, press, shows } from "./console-pages.mjs";
+
+const [link, domain] = process.argv.slice(2);
+const guest = `tybalt@${domain}`;
+
+// Opens the link that the console shows in the guest's own browser, and sends the form there.
+async function follow(page, other, name, fields, button) {
+  await other.goto(await page.$eval(".share code", (code) => code.textContent));
+  await fits(other, name);
+  await fill(other, fields);
+  await press(other, button);
+}
+
+async function story(step) {
+  const page = await enter(link);
+  await page.waitForSelector(".member");
+  const other = await blank();
+  await other.setJavaScriptEnabled(false);
+  await other.goto(link);
+  await press(other, "Log in");
+  assert.match(await other.content(), /This link was used/);
+  await fits(other, "login");
+  step("the link logs in once");
+
+  await press(page, "Invite somebody");
+  await fits(page, "invite");
+  await press(page, "Invite somebody");
+  await fits(page, "invited");
+  await follow(page, other, "invitation", { username: "tybalt", password: "first", repeated: "first" }, "Create the account");
+  step("a guest has followed an invitation");
+
+  await press(page, "Accounts");
+  await page.type("input[type=search]", "Tyb");
+  await page.waitForFunction(() => document.querySelectorAll("#results tbody tr").length === 1);
+  await press(page, guest);
+  await fits(page, "account");
+  step("the search has found the account");
+
+  await press(page, "Reset the password");
+  await press(page, "Create");
+  await fits(page, "reset-link");
+  await follow(page, other, "reset", { password: "second", repeated: "second" }, "Change the password");
+  assert.match(await other.content(), /Your password is changed/);
+  assert.deepEqual(other.said.filter((line) => /Content.Security.Policy/.test(line)), []);
+  step("the guest has a new password");
+
+  await press(page, "← Back");
+  await press(page, "Ban");
+  await fill(page, { reason: "<b>spam</b>" });
+  await press(page, "Try it first");
+  await shows(page, ".notice", "Nothing was changed");
+  await fits(page, "ban");
+  await page.click("[name=_sure]");
+  await Promise.all([page.waitForNavigation(), page.click("#submit")]);
+  await page.waitForSelector(".notice.good");
+  await page.goto(new URL(`/console/accounts?show=${guest}`, link).href);
+  await shows(page, "h1 .badge", "Disabled");
+  await shows(page, ".notice", "<b>spam</b>");
+  await fits(page, "banned");
+  step("the account is banned, after a dry run");
+
+  for (const name of await page.$$eval("nav a", (links) => links.map((one) => one.textContent))) {
+    await press(page, name);
+    assert.equal(await page.$eval("nav [aria-current]", (one) => one.textContent), name);
+    assert.doesNotMatch(await page.title(), /^(Not |That did not|The server has)/);
+    await fits(page, name.toLowerCase().replace(" ", "-"));
+  }
+  await press(page, "Audit log");
+  await shows(page, "td", "user ban");
+  isClean(page, link);
+  step("each page of the menu fits, and the audit log has the ban");
+
+  await press(page, "Log out");
+  await page.waitForSelector("input[name=address]");
+}
+
+const code = await tell(story, consoles);
+await close();
+process.exit(code);

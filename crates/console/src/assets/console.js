@@ -1,0 +1,85 @@
+// Comforts of the console. Each page also works without them.
+const REFRESH_MS = 1000, ANSWER_MS = 8000, TYPING_MS = 150;
+
+// Fetches a page of the console. If the login has ended, the whole page is loaded again, and asks for a new one.
+async function load(address, signal) {
+  const response = await fetch(address, { signal, redirect: "manual" });
+  if (response.type === "opaqueredirect") location.reload();
+  return new DOMParser().parseFromString(await response.text(), "text/html");
+}
+
+// Replaces the parts that have changed. A part keeps its state while it has the keyboard's focus.
+async function refresh(live) {
+  if (!document.hidden) {
+    const page = await load(location.href, AbortSignal.timeout(ANSWER_MS)).catch(() => null);
+    const fresh = page?.querySelector("[data-live]");
+    document.body.classList.toggle("stale", !fresh);
+    document.getElementById("stale").hidden = Boolean(fresh);
+    const reason = page?.querySelector("#problem, .notice.bad")?.textContent;
+    if (!fresh) document.querySelector("#stale strong").textContent = reason || "The server does not answer.";
+    if (fresh && fresh.children.length !== live.children.length) live.replaceChildren(...fresh.children);
+    [...fresh?.children ?? []].forEach((part, at) => {
+      const old = live.children[at];
+      if (!old.isEqualNode(part) && !old.contains(document.activeElement)) old.replaceWith(part);
+    });
+  }
+  setTimeout(refresh, REFRESH_MS, live);
+}
+
+function searchWhileTyping(form) {
+  let timer, running;
+  const search = async () => {
+    running?.abort();
+    running = new AbortController();
+    const address = `${location.pathname}?${new URLSearchParams(new FormData(form))}`;
+    const results = (await load(address, running.signal).catch(() => null))?.getElementById("results");
+    if (!results) return;
+    document.getElementById("results").replaceWith(results);
+    history.replaceState(null, "", address);
+  };
+  form.addEventListener("input", () => {
+    clearTimeout(timer);
+    timer = setTimeout(search, TYPING_MS);
+  });
+}
+
+function offerCopy(button) {
+  button.hidden = !navigator.clipboard;
+  button.addEventListener("click", async () => {
+    await navigator.clipboard.writeText(button.parentElement.querySelector("code").textContent);
+    button.textContent = "Copied";
+  });
+}
+
+// Puts the text of a file into its field. Spreadsheets also save UTF-16, and the old encoding of Windows.
+function offerFile(chooser) {
+  chooser.hidden = false;
+  chooser.addEventListener("change", async () => {
+    if (chooser.files.length === 0) return;
+    const bytes = new Uint8Array(await chooser.files[0].arrayBuffer());
+    const field = document.getElementById(chooser.dataset.fill);
+    try {
+      field.value = new TextDecoder(bytes[0] === 0xff ? "utf-16" : "utf-8", { fatal: true }).decode(bytes);
+    } catch {
+      field.value = new TextDecoder("windows-1252").decode(bytes);
+    }
+  });
+}
+
+// A double click would create two invitations, and show only one. The style sheet shows that the form is under way.
+function sendOnce(form) {
+  form.addEventListener("submit", (event) => {
+    if (form.ariaBusy) event.preventDefault();
+    form.ariaBusy = "true";
+  });
+  addEventListener("pageshow", () => { form.ariaBusy = null; });
+}
+
+const each = (selector, action) => document.querySelectorAll(selector).forEach((element) => action(element));
+each("nav [aria-current]", (link) => { link.parentElement.scrollLeft = link.offsetLeft - link.offsetWidth; });
+each("[data-live]", (live) => setTimeout(refresh, REFRESH_MS, live));
+each("form[role=search]", searchWhileTyping);
+each("[data-copy]", offerCopy);
+each("[data-fill]", offerFile);
+each("form[method=post]", sendOnce);
+each("form[data-submit]", (form) => form.requestSubmit());

@@ -1,0 +1,152 @@
+//! The one way to all pages. Only the login and the assets can be reached without it.
+
+use actix_web::http::header::{ALLOW, COOKIE, HeaderValue, SET_COOKIE};
+use actix_web::http::{Method, StatusCode};
+use actix_web::rt::time::timeout;
+use actix_web::{HttpRequest, HttpResponse, web};
+use data_encoding::BASE64URL_NOPAD;
+use stentor_admin::listener::Security;
+use stentor_admin::{Answer, Context, ControlError, Entry};
+use stentor_http::browser::is_from_another_site;
+
+use crate::forms::{self, Outcome};
+use crate::frame::{failure, framed, redirect, status_of};
+use crate::limits::{FORM_TIME, LOGIN_BYTES_MAX};
+use crate::login::{self, Login};
+use crate::view::{Notice, Tone};
+use crate::visit::{Values, Visit};
+use crate::{assets, export, pages};
+
+/// The cookie that carries the result of a form to the next page.
+const NEWS: &str = "stentor-news";
+
+/// Adds the console to the administrators' listener.
+pub fn routes(app: &mut web::ServiceConfig) {
+    let home = async || redirect("/console/");
+    app.route("/", web::get().to(home))
+        .route("/console", web::get().to(home))
+        .configure(assets::routes)
+        .configure(login::routes)
+        .route("/console/{page:.*}", web::to(guarded));
+}
+
+async fn guarded(request: HttpRequest, body: web::Payload, context: web::Data<Context>) -> HttpResponse {
+    let login = match Login::of(&context, &request).await {
+        Ok(Some(login)) => login,
+        Ok(None) => return redirect("/console/login"),
+        Err(error) => return login::refused(&error, ""),
+    };
+    let visit = Visit::new(
+        Context::clone(&context),
+        login.caller.clone(),
+        login.proof(),
+        request.path(),
+        request.query_string(),
+    );
+    let answer = match *request.method() {
+        Method::GET | Method::HEAD => show(&visit, &request).await,
+        Method::POST => submit(&visit, &context, login, &request, body).await,
+        _ => return HttpResponse::MethodNotAllowed().insert_header((ALLOW, "GET, HEAD, POST")).finish(),
+    };
+    answer.unwrap_or_else(|error| {
+        framed(&visit, status_of(&error), &failure(pages::section_of(&visit.path), &error))
+    })
+}
+
+async fn show(visit: &Visit, request: &HttpRequest) -> Answer<HttpResponse> {
+    // Some operations that only read call other servers, or take long. So a link on another site does not start one.
+    let is_own = !is_from_another_site(request);
+    if let Some(name) = visit.path.strip_prefix("/console/do/") {
+        return Ok(answer(visit, request, forms::show(visit, Entry::named(name)?, is_own).await?));
+    }
+    if let Some(name) = visit.path.strip_prefix("/console/export/") {
+        return if is_own { export::csv(visit, Entry::named(name)?).await } else { Err(foreign()) };
+    }
+    let mut page = pages::page(visit).await?;
+    let news = cookie(request, NEWS).and_then(|news| BASE64URL_NOPAD.decode(news.as_bytes()).ok());
+    let Some(news) = news else { return Ok(framed(visit, StatusCode::OK, &page)) };
+    page.add(Notice::new(Tone::Good, String::from_utf8_lossy(&news)));
+    page.blocks.rotate_right(1);
+    Ok(with_cookie(framed(visit, StatusCode::OK, &page), request, NEWS, "", 0))
+}
+
+async fn submit(
+    visit: &Visit,
+    context: &Context,
+    login: Login,
+    request: &HttpRequest,
+    body: web::Payload,
+) -> Answer<HttpResponse> {
+    let entry = match visit.path.strip_prefix("/console/do/") {
+        Some(name) => Some(forms::allowed(visit, Entry::named(name)?)?),
+        None if visit.path == "/console/logout" => None,
+        None => return Err(ControlError::not_found("there is no such form")),
+    };
+    // A form has three bytes for each that is not a letter.
+    let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| 3 * entry.about.input_bytes_max);
+    let values = read_form(request, body, bytes_max).await?;
+    if !login.is_proof(values.get("_proof")) {
+        return Err(foreign());
+    }
+    match entry {
+        Some(entry) => Ok(answer(visit, request, forms::submit(visit, entry, values).await)),
+        None => login.end(context, request).await,
+    }
+}
+
+fn answer(visit: &Visit, request: &HttpRequest, outcome: Outcome) -> HttpResponse {
+    match outcome {
+        Outcome::Page(status, page) => framed(visit, status, &page),
+        Outcome::Done { next, news } => {
+            with_cookie(redirect(&next), request, NEWS, &BASE64URL_NOPAD.encode(news.as_bytes()), 60)
+        }
+    }
+}
+
+fn foreign() -> ControlError {
+    ControlError::forbidden(
+        "this request comes from another site, or from an earlier login; nothing was done",
+    )
+}
+
+/// The values of a form, unless the browser says that another site has sent it.
+pub(crate) async fn read_form(request: &HttpRequest, body: web::Payload, bytes_max: usize) -> Answer<Values> {
+    if is_from_another_site(request) {
+        return Err(foreign());
+    }
+    match timeout(FORM_TIME, body.to_bytes_limited(bytes_max)).await {
+        Ok(Ok(Ok(bytes))) => Ok(Values::parse(&bytes)),
+        Ok(Err(_)) => Err(ControlError::bad_request(format!("the form has more than {bytes_max} bytes"))),
+        _ => Err(ControlError::bad_request("the form did not arrive whole")),
+    }
+}
+
+/// The value of a cookie.
+pub(crate) fn cookie<'a>(request: &'a HttpRequest, name: &str) -> Option<&'a str> {
+    let headers = request.headers().get_all(COOKIE).map(HeaderValue::as_bytes);
+    // Other programs on this host may have cookies that are not ASCII.
+    let pairs = headers
+        .flat_map(|header| header.split(|byte| *byte == b';'))
+        .filter_map(|pair| str::from_utf8(pair).ok());
+    pairs.filter_map(|pair| pair.trim().split_once('=')).find(|(key, _)| *key == name).map(|(_, value)| value)
+}
+
+/// Sets a cookie that scripts cannot read, and that forms of other sites do not send. With 0 seconds, removes it.
+pub(crate) fn with_cookie(
+    mut answer: HttpResponse,
+    request: &HttpRequest,
+    name: &str,
+    value: &str,
+    seconds: u64,
+) -> HttpResponse {
+    let public_url = request
+        .app_data::<web::Data<Context>>()
+        .and_then(|context| context.config().admin.public_url.clone());
+    let is_behind_tls = public_url.is_some_and(|url| url.starts_with("https:"));
+    let secure = if is_behind_tls || request.app_data() == Some(&Security::Tls) { "; Secure" } else { "" };
+    let cookie = format!("{name}={value}; Path=/console; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
+    if let Ok(cookie) = HeaderValue::from_str(&cookie) {
+        answer.headers_mut().append(SET_COOKIE, cookie);
+    }
+    answer
+}

@@ -1,0 +1,24 @@
+//! The limits of this crate, with their reasons.
+
+use std::time::Duration;
+
+/// Rows of a list on one page.
+pub(crate) const PAGE_ROWS: usize = 50;
+
+/// Unreachable servers that the first page names. The page of other servers has all.
+pub(crate) const UNREACHABLE_NAMED_MAX: usize = 3;
+
+/// Bytes of a form that is no operation's: the longest address and password, percent-encoded.
+pub(crate) const LOGIN_BYTES_MAX: usize = 16 * 1024;
+
+/// The longest time from the head of a request to the end of its form. A form may hold a file of accounts.
+pub(crate) const FORM_TIME: Duration = Duration::from_secs(60);
+
+/// Bytes of a message that a cookie carries to the next page. Browsers keep 4 KiB. A longer one gets its own page.
+pub(crate) const NEWS_BYTES_MAX: usize = 512;
+
+/// How long the store may take to say who is logged in. After that, the page says that the database does not answer.
+pub(crate) const STORE_TIME: Duration = Duration::from_secs(5);
+
+/// Bytes of a button's text. A longer one does not fit a phone.
+pub(crate) const BUTTON_BYTES_MAX: usize = 28;

@@ -1,0 +1,117 @@
+//! Logging in: by a link, with an administrator's account, or with a token. The browser keeps the login's secret in a
+//! cookie.
+
+use std::net::Ipv4Addr;
+
+use actix_web::http::StatusCode;
+use actix_web::rt::time::timeout;
+use actix_web::{HttpRequest, HttpResponse, web};
+use askama::Template;
+use data_encoding::HEXLOWER;
+use sha2::{Digest as _, Sha256};
+use stentor_admin::inputs::Account;
+use stentor_admin::limits::LOGIN_TIME;
+use stentor_admin::{Answer, Caller, Context, ControlError};
+use subtle::ConstantTimeEq as _;
+
+use crate::frame::{redirect, rendered, status_of};
+use crate::guard::{cookie, read_form, with_cookie};
+use crate::limits::{LOGIN_BYTES_MAX, STORE_TIME};
+use crate::visit::Values;
+use crate::words::sentence;
+
+const COOKIE: &str = "stentor-login";
+
+/// A valid login.
+pub(crate) struct Login {
+    pub caller: Caller,
+    secret: String,
+}
+
+impl Login {
+    /// The login of a request, if it has one.
+    pub(crate) async fn of(context: &Context, request: &HttpRequest) -> Answer<Option<Self>> {
+        let Some(secret) = cookie(request, COOKIE) else { return Ok(None) };
+        let caller = timeout(STORE_TIME, context.caller_of_login(secret)).await.ok().and_then(Result::ok);
+        let caller = caller.ok_or_else(|| ControlError::unavailable("the database does not answer"))?;
+        Ok(caller.map(|caller| Self { caller, secret: secret.to_owned() }))
+    }
+
+    /// The value that each form of this login has. Another site can neither read nor compute it.
+    pub(crate) fn proof(&self) -> String {
+        HEXLOWER.encode(&Sha256::new().chain_update("proof ").chain_update(&self.secret).finalize())
+    }
+
+    pub(crate) fn is_proof(&self, value: &str) -> bool {
+        self.proof().as_bytes().ct_eq(value.as_bytes()).into()
+    }
+
+    pub(crate) async fn end(self, context: &Context, request: &HttpRequest) -> Answer<HttpResponse> {
+        context.log_out(&self.secret).await?;
+        Ok(with_cookie(redirect("/console/login"), request, COOKIE, "", 0))
+    }
+}
+
+#[derive(Default, Template)]
+#[template(path = "login.html")]
+struct LoginPage {
+    /// True for the page of a link, which has only a button.
+    is_link: bool,
+    problem: String,
+    address: String,
+}
+
+pub(crate) fn routes(app: &mut web::ServiceConfig) {
+    // Opening a link changes nothing, so the preview of a chat app does not use it up.
+    let form = async || rendered(StatusCode::OK, &LoginPage::default());
+    let button = async || rendered(StatusCode::OK, &LoginPage { is_link: true, ..LoginPage::default() });
+    app.service(web::resource("/console/login").get(form).post(submit))
+        .service(web::resource("/console/login/{link}").get(button).post(submit));
+}
+
+async fn submit(request: HttpRequest, body: web::Payload, context: web::Data<Context>) -> HttpResponse {
+    let values = match read_form(&request, body, LOGIN_BYTES_MAX).await {
+        Ok(values) => values,
+        Err(error) => return refused(&error, ""),
+    };
+    match log_in(&context, &request, &values).await {
+        Ok(secret) => with_cookie(redirect("/console/"), &request, COOKIE, &secret, LOGIN_TIME.as_secs()),
+        // Somebody has opened his own link a second time.
+        Err(_) if values.0.is_empty() && matches!(Login::of(&context, &request).await, Ok(Some(_))) => {
+            redirect("/console/")
+        }
+        Err(error) => refused(&error, values.get("address")),
+    }
+}
+
+/// Returns the secret of the new login.
+async fn log_in(context: &Context, request: &HttpRequest, values: &Values) -> Answer<String> {
+    let peer = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
+    if let Some(link) = request.match_info().get("link") {
+        let message = "this link was used, or it has expired. The command “stentor console” prints a new one";
+        let secret = context.log_in_by_link(link).await?.ok_or_else(|| ControlError::forbidden(message))?;
+        tracing::info!(address = %peer, "somebody logged in to the console by a link");
+        return Ok(secret);
+    }
+    let (caller, message) =
+        match (values.get("token").trim(), values.get("address").trim().parse::<Account>()) {
+            ("", Ok(account)) => (
+                context.caller_of_password(peer, &account, values.get("password")).await?,
+                "the address or the password is wrong, or the account is no administrator",
+            ),
+            ("", Err(_)) => (None, "write the whole address, such as juliet@example.org"),
+            (token, _) => match context.token(token).await? {
+                Some(token) => (context.caller_of_token(token).await?, "this token has expired"),
+                None => (None, "this token is not known, or was revoked"),
+            },
+        };
+    let caller = caller.ok_or_else(|| ControlError::forbidden(message))?;
+    tracing::info!(address = %peer, by = %caller.identity, "somebody logged in to the console");
+    context.log_in(&caller).await
+}
+
+/// The login page with the reason why nobody is logged in.
+pub(crate) fn refused(error: &ControlError, address: &str) -> HttpResponse {
+    let page = LoginPage { is_link: false, problem: sentence(&error.message), address: address.to_owned() };
+    rendered(status_of(error), &page)
+}

@@ -1,0 +1,83 @@
+//! Who may administer the server, and what they have done: tokens, administrators' accounts, and the audit log.
+
+use serde_json::json;
+use stentor_admin::operations::administrators::AdministratorEntry;
+use stentor_admin::operations::audit::AuditEntry;
+use stentor_admin::operations::tokens::TokenEntry;
+use stentor_admin::{Answer, Outcome, Page as List};
+
+use super::{AUDIT, TOKENS, accounts};
+use crate::limits::PAGE_ROWS;
+use crate::view::{Cell, Link, Page, Table, Tone};
+use crate::visit::Visit;
+
+pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
+    let list: List<TokenEntry> =
+        visit.ask("token.list", json!({ "after": visit.parameter("after") })).await?;
+    let mut tokens = Table::new("Tokens", &["Name", "Role", "Created", "Expires"], "There are no tokens.");
+    for token in &list.entries {
+        let cells = vec![
+            Cell::text(&token.name).with_note(&token.id),
+            Cell::text(token.role.within(token.domain.as_deref())),
+            Cell::time(&token.created),
+            token.expires.as_deref().map_or(Cell::text("never"), Cell::time),
+        ];
+        tokens.add(cells, [visit.action("Revoke", "token.revoke", &[("id", &token.id)])]);
+    }
+    tokens.pages = visit.pages(list.entries.last().filter(|_| list.has_more).map(|last| last.id.as_str()));
+    let mut page = Page::new(TOKENS, "Tokens and roles");
+    page.intro =
+        "A token lets a program use the API. An account with a role can log in here with its password."
+            .to_owned();
+    page.set_actions([
+        visit.action("Give an account a role", "admin.grant", &[]),
+        visit.action("Create a token", "token.create", &[]).map(Link::main),
+    ]);
+    page.add(tokens);
+    page.add(administrators(visit).await?);
+    Ok(page)
+}
+
+async fn administrators(visit: &Visit) -> Answer<Table> {
+    let list: List<AdministratorEntry> = visit.ask("admin.list", json!({})).await?;
+    let mut table =
+        Table::new("Accounts with a role", &["Account", "Role", "Since"], "No account has a role.");
+    for AdministratorEntry { jid, role, domain, since, .. } in &list.entries {
+        let cells = vec![accounts::link(jid), Cell::text(role.within(domain.as_deref())), Cell::time(since)];
+        table.add(cells, [visit.action("Take the role away", "admin.revoke", &[("jid", jid)])]);
+    }
+    let last = list.entries.last().filter(|_| list.has_more);
+    table
+        .pages
+        .extend(last.and_then(|last| visit.action("Next page", "admin.list", &[("after", &last.jid)])));
+    Ok(table)
+}
+
+pub(super) async fn audit(visit: &Visit) -> Answer<Page> {
+    let input = json!({ "after": visit.parameter("after").parse::<u64>().ok(), "limit": PAGE_ROWS });
+    let List { entries, has_more }: List<AuditEntry> = visit.ask("audit", input).await?;
+    let mut table = Table::new("", &["What", "About", "Who", "When", "Outcome"], "Nothing was changed yet.");
+    for AuditEntry { time: when, deed, .. } in &entries {
+        let mut about =
+            [&deed.account, &deed.room, &deed.detail, &deed.created].into_iter().flatten().cloned();
+        let outcome = match deed.outcome {
+            Outcome::Begun => Cell::badge("Begun", Tone::Warn),
+            Outcome::Done => Cell::badge("Done", Tone::Good),
+            Outcome::Failed => Cell::badge("Failed", Tone::Bad),
+        };
+        let cells = vec![
+            Cell::code(deed.operation.replace('.', " ")),
+            Cell::text(about.next().unwrap_or_default()).with_note(about.collect::<Vec<_>>().join(", ")),
+            Cell::text(&deed.by),
+            Cell::time(when),
+            outcome.with_note(deed.error.clone().unwrap_or_default()),
+        ];
+        table.add(cells, []);
+    }
+    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.id.to_string()).as_deref());
+    let mut page = Page::new(AUDIT, "Audit log");
+    page.intro = "Each change, and each look at private data. The newest comes first.".to_owned();
+    page.set_actions([Some(Link::new("Export CSV", "/console/export/audit?limit=500"))]);
+    page.add(table);
+    Ok(page)
+}

@@ -1,0 +1,49 @@
+//! The list of domains.
+
+use serde_json::json;
+use stentor_admin::operations::domains::DomainEntry;
+use stentor_admin::{Answer, Page as List};
+
+use super::{ACCOUNTS, DOMAINS, ROOMS};
+use crate::view::{Cell, Link, Page, Table, Tone, address};
+use crate::visit::Visit;
+use crate::words::capital;
+
+pub(super) async fn list(visit: &Visit) -> Answer<Page> {
+    let input = json!({ "after": visit.parameter("after") });
+    let List { entries, has_more }: List<DomainEntry> = visit.ask("domain.list", input).await?;
+    let is_global = visit.caller.domain.is_none();
+    let mut table = Table::new("", &["Domain", "State", "Settings"], "There are no more domains.");
+    for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {
+        let tone = if state == "open" { Tone::Good } else { Tone::Warn };
+        let erasing = step.as_ref().map(|step| format!("erasing {step}")).unwrap_or_default();
+        let settings =
+            profile.as_ref().map_or("configuration file".to_owned(), |name| format!("profile {name}"));
+        let tenant = tenant.as_ref().map(|name| format!("tenant {name}")).unwrap_or_default();
+        let cells = vec![
+            Cell::text(domain),
+            Cell::badge(capital(state), tone).with_note(erasing),
+            Cell::text(settings).with_note(tenant),
+        ];
+        let values = [("domain", domain.as_str())];
+        // A host of the configuration changes only there.
+        let change =
+            |label, name| visit.action(label, name, &values).filter(|_| profile.is_some() && is_global);
+        let actions = [
+            Some(Link::new("Accounts", address(ACCOUNTS, &values))),
+            Some(Link::new("Rooms", address(ROOMS, &values))),
+            if state == "closed" { change("Open", "domain.open") } else { change("Close", "domain.close") },
+            change("Remove", "domain.remove"),
+        ];
+        table.add(cells, actions);
+    }
+    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
+    let mut page = Page::new(DOMAINS, "Domains");
+    let actions = [
+        visit.action("Check DNS", "check.dns", &[]),
+        visit.action("Add domains", "domain.add", &[]).map(Link::main),
+    ];
+    page.set_actions(actions.into_iter().filter(|_| is_global));
+    page.add(table);
+    Ok(page)
+}

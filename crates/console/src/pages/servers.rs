@@ -1,0 +1,90 @@
+//! The connections with other servers, and the state of one.
+
+use serde_json::json;
+use stentor_admin::Answer;
+use stentor_admin::operations::overview::Overview;
+use stentor_admin::operations::s2s::{PeerDetails, PeerEntry};
+
+use super::SERVERS;
+use crate::view::{Cell, Link, Notice, Page, Table, Tone, address};
+use crate::visit::Visit;
+use crate::words::{capital, duration, number, sentence};
+
+fn link(domain: &str) -> Cell {
+    Cell::link(domain, address(SERVERS, &[("show", domain)]))
+}
+
+pub(super) async fn list(visit: &Visit) -> Answer<Page> {
+    let mut page = Page::new(SERVERS, "Other servers");
+    let open: Vec<PeerEntry> = match visit.ask("s2s.list", json!({})).await {
+        Err(error) if error.is_lasting => {
+            page.add(Notice::new(Tone::Plain, sentence(&error.message)));
+            return Ok(page);
+        }
+        open => open?,
+    };
+    let overview: Overview = visit.ask("overview", json!({})).await?;
+    page.set_actions([visit.action("Check a server", "s2s.check", &[]).map(Link::main)]);
+    let mut unreachable =
+        Table::new("Unreachable", &["Server", "Reason"], "No attempt has failed in the last hour.");
+    for server in &overview.unreachable {
+        let retry = visit.action("Try now", "s2s.connect", &[("domain", &server.domain)]);
+        unreachable.add(vec![link(&server.domain), Cell::text(sentence(&server.reason))], [retry]);
+    }
+    page.add(unreachable);
+    let title =
+        overview.answered_by.map_or("Connections".to_owned(), |name| format!("Connections of {name}"));
+    page.add(connections(&title, &open));
+    Ok(page)
+}
+
+pub(super) async fn one(visit: &Visit, domain: &str) -> Answer<Page> {
+    let details: PeerDetails = visit.ask("s2s.show", json!({ "domain": domain })).await?;
+    let action = |label, name| visit.action(label, name, &[("domain", domain)]);
+    let mut page = Page::new(SERVERS, domain);
+    page.back = Some(Link::new("Other servers", SERVERS));
+    page.set_actions([
+        action("Check", "s2s.check"),
+        action("Connect now", "s2s.connect"),
+        action("Close", "s2s.close"),
+    ]);
+    let mut links = Table::new(
+        "Sending",
+        &["From", "State", "Stanzas that wait", "Next attempt"],
+        "Nothing was sent lately.",
+    );
+    for link in details.links {
+        let tone = match link.state.as_str() {
+            "open" => Tone::Good,
+            "away" => Tone::Bad,
+            _ => Tone::Plain,
+        };
+        let state = Cell::badge(capital(&link.state), tone).with_note(link.why.unwrap_or_default());
+        let retry = link.retry_seconds.map(|seconds| format!("in {}", duration(seconds))).unwrap_or_default();
+        links
+            .add(vec![Cell::text(link.from), state, Cell::text(number(link.waiting)), Cell::text(retry)], []);
+    }
+    page.add(links);
+    page.add(connections("Connections", &details.connections));
+    Ok(page)
+}
+
+fn connections(title: &str, open: &[PeerEntry]) -> Table {
+    let columns = ["Server", "Opened by", "Proved by", "Stanzas", "Open for"];
+    let mut table = Table::new(title, &columns, "No connection is open.");
+    for connection in open {
+        let mut names = connection.domains.iter().cloned();
+        let server = names.next().map_or(Cell::text("Not known yet"), |domain| link(&domain));
+        let note: Vec<_> = names.chain(connection.address.map(|address| address.to_string())).collect();
+        let proof = connection.by_certificate.map_or("not yet", |is| if is { "certificate" } else { "DNS" });
+        let cells = vec![
+            server.with_note(note.join(", ")),
+            Cell::text(if connection.is_outgoing { "this server" } else { "the other" }),
+            Cell::text(proof),
+            Cell::text(number(connection.stanzas)),
+            Cell::text(duration(connection.age_seconds)),
+        ];
+        table.add(cells, []);
+    }
+    table
+}

@@ -1,0 +1,256 @@
+//! The parts from which pages are made. Their templates escape all text.
+
+use std::fmt;
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+
+/// The content of a page, without the frame around it.
+#[derive(Default)]
+pub(crate) struct Page {
+    /// The path of the menu's entry to which it belongs.
+    pub section: &'static str,
+    pub back: Option<Link>,
+    pub title: String,
+    /// A badge beside the title.
+    pub state: Option<Cell>,
+    pub intro: String,
+    pub actions: Vec<Link>,
+    pub blocks: Vec<Block>,
+}
+
+impl Page {
+    pub(crate) fn new(section: &'static str, title: impl Into<String>) -> Self {
+        Self { section, title: title.into(), ..Self::default() }
+    }
+
+    /// Sets the buttons beside the title: those that the person may use.
+    pub(crate) fn set_actions(&mut self, actions: impl IntoIterator<Item = Option<Link>>) {
+        self.actions = actions.into_iter().flatten().collect();
+    }
+
+    pub(crate) fn add(&mut self, block: impl Template + 'static) {
+        self.blocks.push(Block(Box::new(block)));
+    }
+}
+
+/// A part of a page. Only a template can be one, so its text is escaped already.
+pub(crate) struct Block(Box<dyn fmt::Display>);
+
+impl fmt::Display for Block {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl HtmlSafe for Block {}
+impl HtmlSafe for Cell {}
+impl HtmlSafe for Notice {}
+
+/// A link, which may be shown as a button.
+#[derive(Clone)]
+pub(crate) struct Link {
+    pub label: String,
+    pub href: String,
+    pub weight: Weight,
+}
+
+/// How much a button stands out.
+#[derive(Clone, Copy)]
+pub(crate) enum Weight {
+    Usual,
+    Main,
+    Dangerous,
+}
+
+impl Link {
+    pub(crate) fn new(label: impl Into<String>, href: impl Into<String>) -> Self {
+        Self { label: label.into(), href: href.into(), weight: Weight::Usual }
+    }
+
+    pub(crate) fn main(self) -> Self {
+        Self { weight: Weight::Main, ..self }
+    }
+
+    pub(crate) fn class(&self) -> &'static str {
+        match self.weight {
+            Weight::Usual => "second",
+            Weight::Main => "main",
+            Weight::Dangerous => "second danger",
+        }
+    }
+}
+
+/// A path with a query. Empty values are left out.
+pub(crate) fn address(path: &str, query: &[(&str, &str)]) -> String {
+    let pairs = query.iter().filter(|(_, value)| !value.is_empty());
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
+}
+
+/// The meaning of a colour.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tone {
+    Good,
+    Warn,
+    Bad,
+    Plain,
+}
+
+impl Tone {
+    fn class(self) -> &'static str {
+        match self {
+            Self::Good => "good",
+            Self::Warn => "warn",
+            Self::Bad => "bad",
+            Self::Plain => "plain",
+        }
+    }
+
+    fn icon(self) -> &'static str {
+        match self {
+            Self::Good => "M4 10.5l4 4 8-9",
+            Self::Warn | Self::Bad => "M10 3l8 14H2zM10 8.5v3.5M10 14.5v0",
+            Self::Plain => "M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15M10 9.5v4M10 6.5v0",
+        }
+    }
+}
+
+/// A value in a table or a list of facts.
+#[derive(Clone, Default, Template)]
+#[template(path = "cell.html")]
+pub(crate) struct Cell {
+    pub text: String,
+    /// A second line.
+    pub note: String,
+    href: Option<String>,
+    tone: Option<Tone>,
+    is_code: bool,
+    is_time: bool,
+}
+
+impl Cell {
+    /// Plain text. A dash stands for an empty one.
+    pub(crate) fn text(text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self { text: if text.is_empty() { "–".to_owned() } else { text }, ..Self::default() }
+    }
+
+    pub(crate) fn code(text: impl Into<String>) -> Self {
+        Self { is_code: true, ..Self::text(text) }
+    }
+
+    /// A time of RFC 3339.
+    pub(crate) fn time(text: &str) -> Self {
+        Self { is_time: true, ..Self::text(crate::words::time(text)) }
+    }
+
+    pub(crate) fn link(text: impl Into<String>, href: String) -> Self {
+        Self { href: Some(href), ..Self::text(text) }
+    }
+
+    pub(crate) fn badge(text: impl Into<String>, tone: Tone) -> Self {
+        Self { tone: Some(tone), ..Self::text(text) }
+    }
+
+    pub(crate) fn with_note(self, note: impl Into<String>) -> Self {
+        Self { note: note.into(), ..self }
+    }
+}
+
+/// A table in a card.
+#[derive(Default, Template)]
+#[template(path = "table.html")]
+pub(crate) struct Table {
+    pub title: String,
+    pub columns: Vec<String>,
+    pub rows: Vec<Row>,
+    /// The text instead of no rows.
+    pub empty: String,
+    /// Links to other pages of the list.
+    pub pages: Vec<Link>,
+    /// True if a search replaces it.
+    pub is_result: bool,
+}
+
+pub(crate) struct Row {
+    pub cells: Vec<Cell>,
+    pub actions: Vec<Link>,
+}
+
+impl Table {
+    pub(crate) fn new(title: &str, columns: &[&str], empty: impl Into<String>) -> Self {
+        let columns = columns.iter().map(|column| (*column).to_owned()).collect();
+        Self { title: title.to_owned(), columns, empty: empty.into(), ..Self::default() }
+    }
+
+    /// Adds a row. Its actions are those that the person may use.
+    pub(crate) fn add(&mut self, cells: Vec<Cell>, actions: impl IntoIterator<Item = Option<Link>>) {
+        self.rows.push(Row { cells, actions: actions.into_iter().flatten().collect() });
+    }
+
+    fn has_actions(&self) -> bool {
+        self.rows.iter().any(|row| !row.actions.is_empty())
+    }
+}
+
+/// Names with their values, in a card.
+#[derive(Template)]
+#[template(path = "facts.html")]
+pub(crate) struct Facts {
+    pub title: String,
+    pub facts: Vec<(String, Cell)>,
+}
+
+/// A message in a coloured box.
+#[derive(Template)]
+#[template(path = "notice.html")]
+pub(crate) struct Notice {
+    pub tone: Tone,
+    /// The first words, in bold.
+    pub lead: String,
+    pub text: String,
+    pub link: Option<Link>,
+}
+
+impl Notice {
+    pub(crate) fn new(tone: Tone, text: impl Into<String>) -> Self {
+        Self { tone, lead: String::new(), text: text.into(), link: None }
+    }
+}
+
+/// Further buttons, in a card.
+#[derive(Template)]
+#[template(path = "buttons.html")]
+pub(crate) struct Buttons {
+    pub title: &'static str,
+    pub actions: Vec<Link>,
+}
+
+/// A search field.
+#[derive(Template)]
+#[template(path = "search.html")]
+pub(crate) struct Search {
+    pub text: String,
+    /// The domain to which the list is limited, or nothing.
+    pub domain: String,
+    pub hint: &'static str,
+}
+
+/// A link or a token that the person copies, and hands to somebody.
+#[derive(Template)]
+#[template(path = "share.html")]
+pub(crate) struct Share {
+    pub title: &'static str,
+    pub hint: String,
+    pub secret: String,
+    /// Its QR code as `<svg>`, or nothing. It is not escaped.
+    pub code: String,
+}
+
+/// Links with a line about each, in groups.
+#[derive(Template)]
+#[template(path = "groups.html")]
+pub(crate) struct Groups {
+    pub groups: Vec<(String, Vec<(Link, String)>)>,
+}

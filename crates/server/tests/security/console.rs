@@ -1,0 +1,369 @@
+//! The console, and the link to reset a password. A browser walks through both in `cluster-tests`.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+
+use rustix::process::Signal;
+use serde_json::Value;
+use stentor_admin::{Caller, Effect, Identity, OPERATIONS, Role};
+
+use crate::client::Client;
+use crate::server::{DEADLINE, PASSWORD, Server, address};
+
+const JULIET: &str = "juliet@example.org";
+const OWN_SITE: &str = "Sec-Fetch-Site: same-origin\r\n";
+
+/// A server with the console, and a public port without TLS.
+struct Console {
+    server: Server,
+    address: SocketAddr,
+}
+
+/// The cookie of a login, and the proof in its forms.
+#[derive(Default)]
+struct Login {
+    cookie: String,
+    proof: String,
+}
+
+#[derive(Debug)]
+struct Answer {
+    status: u16,
+    head: String,
+    body: String,
+}
+
+impl Console {
+    fn start() -> Self {
+        let server = Server::start(&[
+            ("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']"),
+            ("STENTOR__WEB__LISTEN", "['127.0.0.1:0']"),
+            ("STENTOR__WEB__PROXIES", "['127.0.0.1']"),
+        ]);
+        server.account(JULIET);
+        Self::of(server)
+    }
+
+    fn of(server: Server) -> Self {
+        let mut events =
+            server.log().into_iter().filter_map(|line| serde_json::from_str::<Value>(&line).ok());
+        let event = events.find(|event| event["setting"] == "admin.listen").expect("it listens");
+        Self { address: event["address"].as_str().unwrap().parse().unwrap(), server }
+    }
+
+    /// Runs a command, and returns a text of its answer.
+    fn run(&self, command: &str, key: &str) -> String {
+        self.server.told(&command.split(' ').collect::<Vec<_>>())[key].as_str().unwrap_or_default().to_owned()
+    }
+
+    /// The path of the link that a command prints.
+    fn link(&self, command: &str) -> String {
+        format!("/{}", self.run(command, "url").splitn(4, '/').last().unwrap())
+    }
+
+    fn log_in(&self, path: &str, form: &str) -> Option<Login> {
+        let answer = exchange(self.address, &format!("POST {path}"), OWN_SITE, form);
+        let cookie = between(&answer.head, "set-cookie: ", ";")?.to_owned();
+        assert!(answer.head.contains("; HttpOnly; SameSite=Lax"), "{answer:?}");
+        let mut login = Login { cookie, proof: String::new() };
+        login.proof =
+            between(&self.get(&login, "operations").body, "name=\"_proof\" value=\"", "\"")?.to_owned();
+        Some(login)
+    }
+
+    fn by_link(&self, options: &str) -> Login {
+        self.log_in(&self.link(format!("console {options}").trim()), "").expect("a login")
+    }
+
+    fn get(&self, login: &Login, page: &str) -> Answer {
+        exchange(
+            self.address,
+            &format!("GET /console/{page}"),
+            &format!("Cookie: a=é; {}\r\n", login.cookie),
+            "",
+        )
+    }
+
+    fn post(&self, login: &Login, page: &str, form: &str) -> Answer {
+        self.post_from(OWN_SITE, login, page, &format!("_proof={}&{form}", login.proof))
+    }
+
+    fn post_from(&self, site: &str, login: &Login, page: &str, form: &str) -> Answer {
+        exchange(
+            self.address,
+            &format!("POST /console/{page}"),
+            &format!("{site}Cookie: {}\r\n", login.cookie),
+            form,
+        )
+    }
+
+    fn is_in(&self, login: &Login) -> bool {
+        self.get(login, "operations").status == 200
+    }
+
+    /// The usual check of a server's resources knows nothing of the port's thread.
+    fn stop(mut self, secrets: &[&str]) {
+        self.server.signal(Signal::TERM);
+        assert_eq!(self.server.ended(), Some(0));
+        let log = self.server.log().concat();
+        assert!(
+            secrets.iter().all(|secret| !log.contains(secret.rsplit(['/', '.']).next().unwrap())),
+            "{log}"
+        );
+    }
+}
+
+fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> Answer {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let kind = "Content-Type: application/x-www-form-urlencoded";
+    let head = format!(
+        "{request} HTTP/1.1\r\nConnection: close\r\nHost: example.org\r\n{headers}{kind}\r\nContent-Length: {}",
+        form.len()
+    );
+    // The server may answer and close before it has read everything.
+    let _ = stream.write_all(format!("{head}\r\n\r\n{form}").as_bytes());
+    let mut answer = Vec::new();
+    let _ = stream.read_to_end(&mut answer);
+    let answer = String::from_utf8(answer).unwrap();
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{request}: {answer}"));
+    Answer { status: head[9..12].parse().unwrap(), head: head.to_owned(), body: body.to_owned() }
+}
+
+fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
+    text.split_once(before)?.1.split(after).next()
+}
+
+fn encoded(text: &str) -> String {
+    text.bytes().map(|byte| format!("%{byte:02x}")).collect()
+}
+
+#[test]
+fn each_page_needs_a_login_and_its_role() {
+    let console = Console::start();
+    let wrong = Login { cookie: format!("stentor-login={}.0", u64::MAX), proof: String::new() };
+    let [reader, administrator, stranger] =
+        ["--role read", "", "--domain example.net"].map(|it| console.by_link(it));
+    // The status for a reader, and for the administrator of another domain.
+    for (page, expected) in [
+        ("", [200, 200]),
+        ("accounts", [200, 200]),
+        ("accounts?domain=example.org", [200, 403]),
+        ("accounts?show=juliet@example.org", [200, 403]),
+        ("export/user.list?host=example.org", [200, 403]),
+        ("rooms?domain=example.org", [200, 403]),
+        ("domains", [200, 200]),
+        ("servers", [200, 403]),
+        ("tokens", [403, 200]),
+        ("audit", [403, 200]),
+        ("export/audit", [403, 200]),
+        ("do/user.show?jid=juliet@example.org", [200, 403]),
+    ] {
+        for nobody in [&Login::default(), &wrong] {
+            assert!(console.get(nobody, page).head.contains("location: /console/login"), "{page}");
+        }
+        let answers = [&reader, &stranger, &administrator].map(|login| console.get(login, page));
+        assert_eq!(
+            answers.each_ref().map(|it| it.status),
+            [expected[0], expected[1], 200],
+            "{page}: {answers:?}"
+        );
+        assert!(answers[1].status == 403 || !answers[1].body.contains(JULIET), "{page}");
+        let policy = "content-security-policy: default-src 'none'; style-src 'self'; script-src 'self';";
+        assert!(page.starts_with("export/") || answers[2].head.contains(policy), "{page}");
+    }
+    for page in ["login/../accounts", "login/%2e%2e/accounts", "console.css/../accounts", "/accounts"] {
+        assert_eq!(console.get(&Login::default(), page).status, 303, "{page}");
+    }
+    for about in OPERATIONS.iter().map(|entry| &entry.about) {
+        let page = format!("do/{}", about.name);
+        assert_eq!(console.post(&wrong, &page, "").status, 303, "{page}");
+        for (login, role) in [(&reader, Role::Read), (&administrator, Role::Administer)] {
+            let identity = Identity::Token { id: String::new(), name: String::new() };
+            if !Caller::new(identity, role, None).may_call(about) {
+                assert_eq!(console.post(login, &page, "_sure=yes").status, 403, "{page} {role}");
+            } else if about.effect != Effect::Reads {
+                assert!(console.get(login, &page).body.contains("id=\"submit\""), "{page} has a form");
+            }
+        }
+    }
+    console.stop(&[&administrator.cookie]);
+}
+
+#[test]
+fn form_of_another_site_changes_nothing() {
+    let console = Console::start();
+    let (login, other) = (console.by_link(""), console.by_link(""));
+    let form = format!("jid={JULIET}&_back=//elsewhere.example");
+    let long = "x".repeat(200_000);
+    for (site, proof, sure, status) in [
+        ("Sec-Fetch-Site: cross-site\r\n", &login.proof, "yes", 403),
+        ("Sec-Fetch-Site: same-site\r\n", &login.proof, "yes", 403),
+        ("Origin: https://example.org:5443\r\n", &login.proof, "yes", 403),
+        ("Origin: null\r\n", &String::new(), "yes", 403),
+        (OWN_SITE, &other.proof, "yes", 403),
+        (OWN_SITE, &login.proof, "", 400),
+        (OWN_SITE, &login.proof, long.as_str(), 400),
+    ] {
+        let answer =
+            console.post_from(site, &login, "do/user.remove", &format!("{form}&_proof={proof}&_sure={sure}"));
+        assert_eq!(answer.status, status, "{site} {proof}: {answer:?}");
+    }
+    assert_eq!(
+        console
+            .get(&login, &format!("do/user.remove?{form}&_proof={}&_sure=yes&_run=yes", login.proof))
+            .status,
+        200
+    );
+    assert_eq!(console.run(&format!("user show {JULIET}"), "jid"), JULIET);
+    let link = console.link("console");
+    assert_eq!(
+        exchange(console.address, &format!("POST {link}"), "Sec-Fetch-Site: cross-site\r\n", "").status,
+        403
+    );
+    let done = console.post(&login, "do/user.remove", &format!("{form}&_sure=yes"));
+    assert!(done.head.contains("location: /console/operations"), "{done:?}");
+    assert!(!console.server.command(&["user", "show", JULIET]).status.success());
+    assert!(console.get(&login, "audit").body.contains("user remove"));
+    console.stop(&[&link]);
+}
+
+#[test]
+fn login_ends_with_its_token_or_role() {
+    let console = Console::start();
+    let link = console.link("console");
+    assert_eq!(exchange(console.address, &format!("GET {link}"), "", "").status, 200, "a preview");
+    assert!(
+        !console.is_in(&Login {
+            cookie: link.replace("/console/login/", "stentor-login="),
+            proof: String::new()
+        })
+    );
+    let logins: Vec<Login> = std::thread::scope(|scope| {
+        let (console, link) = (&console, &link);
+        [(); 4]
+            .map(|()| scope.spawn(move || console.log_in(link, "")))
+            .into_iter()
+            .filter_map(|it| it.join().unwrap())
+            .collect()
+    });
+    assert_eq!(logins.len(), 1, "a link logs in once");
+    let console = Console::of(console.server.kill_and_restart());
+    assert_eq!(console.post(&logins[0], "logout", "").status, 303);
+    assert!(!console.is_in(&logins[0]));
+    assert_eq!(console.server.told(&["token", "list"]).to_string().matches("console").count(), 0);
+
+    let token = console.run("token create test", "token");
+    let login = console.log_in("/console/login", &format!("token={token}")).expect("a login");
+    console.run(&format!("token revoke {}", token.split('_').nth(1).unwrap()), "");
+    assert!(!console.is_in(&login) && console.log_in("/console/login", &format!("token={token}")).is_none());
+
+    let by_password = |password| {
+        console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(password)))
+    };
+    assert!(by_password(PASSWORD).is_none(), "she has no role");
+    for end in ["admin revoke", "user disable", "user passwd --password-stdin"] {
+        console.run(&format!("user enable {JULIET}"), "");
+        console.run(&format!("admin grant {JULIET} --role read"), "");
+        assert!(by_password("wrong").is_none());
+        let login = by_password(PASSWORD).expect("a login");
+        let words: Vec<_> = end.split(' ').chain([JULIET]).collect();
+        assert!(console.server.command_with(&words, b"another").status.success(), "{end}");
+        assert!(!console.is_in(&login), "{end}");
+    }
+    console.stop(&[&link, &token]);
+}
+
+#[test]
+fn markup_and_formulas_stay_text() {
+    const MARKUP: &str = "\"><img src=x>";
+    const FORMULA: &str = "=1+1;x@example.org";
+    const ROOM: &str = "lounge@rooms.example.org";
+    let console = Console::start();
+    let login = console.by_link("");
+    console.server.account(FORMULA);
+    let resource = "&quot;&gt;&lt;img src=x&gt;";
+    let mut client = Client::authenticated(&console.server, address("console"), JULIET);
+    client.bind(resource);
+    let markup = encoded(MARKUP);
+    for (operation, form) in [
+        ("user.disable", format!("jid={}&reason={markup}", encoded(FORMULA))),
+        ("room.create", format!("room={ROOM}&owner={JULIET}")),
+        ("room.config", format!("room={ROOM}&settings=roomname%3D%3D{markup}")),
+        ("token.create", format!("name={markup}")),
+    ] {
+        let answer = console.post(&login, &format!("do/{operation}"), &form);
+        assert!(answer.status < 400, "{answer:?}");
+    }
+    crate::server::wait_for("the room's name in the list", || {
+        console.get(&login, "rooms").body.contains("src=x")
+    });
+    for page in [
+        format!("accounts?show={JULIET}"),
+        format!("accounts?show={}", encoded(FORMULA)),
+        format!("accounts?show={markup}"),
+        format!("rooms?show={ROOM}"),
+        format!("do/room.show?room={ROOM}"),
+        format!("do/user.disable?reason={markup}"),
+        format!("do/{markup}"),
+        "rooms".to_owned(),
+        "tokens".to_owned(),
+        "audit".to_owned(),
+    ] {
+        let body = console.get(&login, &page).body;
+        assert!(!body.contains("<img src=x"), "{page}: {body}");
+        assert!(body.contains("img src=x") || page == format!("do/{markup}"), "{page}: {body}");
+    }
+    let accounts = console.get(&login, "export/user.list?limit=1").body;
+    // The other lines are the sizes of chunks.
+    let addresses: Vec<_> = accounts.lines().filter_map(|line| Some(line.split_once(',')?.0)).collect();
+    assert_eq!(addresses, ["\u{feff}\"jid\"", "\"'=1+1;x@example.org\"", "\"juliet@example.org\""]);
+    let rooms = console.get(&login, "export/room.list").body;
+    assert!(rooms.contains(&format!("\"{ROOM}\",\"'=\"\"><img src=x>\"\n")), "{rooms}");
+    client.cut();
+    console.stop(&[]);
+}
+
+#[test]
+fn reset_link_sets_one_password() {
+    const ODD: &str = "é#?%+@example.org";
+    let console = Console::start();
+    let link = |jid: &str| console.link(&format!("user reset {jid}"));
+    let open = |console: &Console, link: &str| {
+        exchange(console.server.web.unwrap(), &format!("GET {link}"), "", "").status
+    };
+    let submit = |console: &Console, link: &str, password: &str| {
+        let form = format!("password={0}&repeated={0}", encoded(password));
+        exchange(console.server.web.unwrap(), &format!("POST {link}"), OWN_SITE, &form).status
+    };
+    let (replaced, outdated) = (link(JULIET), link(JULIET));
+    assert_eq!([open(&console, &replaced), open(&console, &outdated)], [404, 200]);
+    console.server.command_with(&["user", "passwd", "--password-stdin", JULIET], PASSWORD.as_bytes());
+    assert_eq!(open(&console, &outdated), 404);
+
+    console.server.account(ODD);
+    let (good, odd) = (link(JULIET), link(ODD));
+    assert_eq!(open(&console, &odd), 200);
+    console.run(&format!("user disable {ODD}"), "");
+    assert!(!console.server.command(&["user", "reset", ODD]).status.success());
+    let token = good.rsplit('/').next().unwrap();
+    let others = ["nobody@example.org", "juliet@elsewhere.example", "example.org", "%00"];
+    for wrong in
+        others.map(|account| format!("/reset/{account}/{token}")).iter().chain([&odd, &format!("{good}%3C")])
+    {
+        assert_eq!([open(&console, wrong), submit(&console, wrong, "x")], [404, 404], "{wrong}");
+    }
+
+    let console = Console::of(console.server.kill_and_restart());
+    let mut client = Client::online(&console.server, address("console"), &format!("{JULIET}/a"));
+    assert_eq!(
+        [submit(&console, &good, ""), submit(&console, &good, "new"), submit(&console, &good, "newer")],
+        [400, 200, 404]
+    );
+    assert!(client.rest().contains("the password was changed"));
+    console.run(&format!("admin grant {JULIET} --role read"), "");
+    let logins = ["new", PASSWORD]
+        .map(|it| console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(it))));
+    assert_eq!(logins.map(|login| login.is_some()), [true, false]);
+    console.stop(&[&good]);
+}
