@@ -8,6 +8,7 @@ mod address_book;
 mod archive;
 mod archived;
 mod by_host;
+pub mod chores;
 mod component;
 mod directory;
 mod domains;
@@ -34,8 +35,8 @@ pub use archived::{Archived, log_from};
 pub use by_host::{ByHost, OfHost};
 pub use component::{Access, Component, Delegation, Delegations, Rights, Watched};
 pub use domains::{
-    Archive, DomainRecord, Domains, Host, OPERATOR, Profile, RemovalStep, Role, RoomCreators, Served, State,
-    UploadLimits, catalog, erasure,
+    Archive, DomainRecord, Domains, Host, OPERATOR, Profile, RemovalStep, Role, RoomCreators, Rules, Served,
+    State, UploadLimits, catalog, erasure,
 };
 pub use host::{Federation, Hosts, NodeLimits, UserLimits, Web};
 pub use incoming::{Dispatch, Incoming};

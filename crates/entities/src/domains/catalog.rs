@@ -4,7 +4,7 @@
 //! then follows the log. The entity decides nothing. It accepts a change only from somebody who has seen all earlier
 //! ones, so the rules can be checked against the member's table.
 
-use super::DomainRecord;
+use super::{DomainRecord, Rules, State};
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
@@ -19,6 +19,8 @@ use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 pub const ADDRESS: &str = "+domains@stentor.invalid";
 /// A [`DomainRecord`] for each domain.
 pub const DOMAINS: Collection = Collection("domains");
+/// The [`Rules`] of each host that has some.
+pub const RULES: Collection = Collection("rules");
 /// The record with the last [`Change::salt`].
 pub const SALT: (Collection, &str) = (Collection("members"), "salt");
 /// Changes that stay in the log. A member that has missed more reads all records again.
@@ -42,12 +44,26 @@ pub struct Change {
     /// the digest with which the members have joined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub salt: Option<u64>,
+    /// The new rules of a host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rules: Option<Rules>,
 }
 
 impl Change {
     /// A change of these records, and of the salt.
     pub fn new(domains: Vec<DomainRecord>, salt: Option<u64>) -> Self {
-        Self { v: 1, domains, salt }
+        Self { v: 1, domains, salt, rules: None }
+    }
+
+    /// A change of the rules of a host.
+    pub fn of_rules(rules: Rules) -> Self {
+        Self { rules: Some(rules), ..Self::new(Vec::new(), None) }
+    }
+
+    /// The rules that it sets. Those of a removed domain end, so that its next owner inherits none.
+    pub fn rules(&self) -> Vec<Rules> {
+        let removed = self.domains.iter().filter(|record| record.state == State::Removed);
+        removed.map(|record| Rules::none(&record.domain)).chain(self.rules.clone()).collect()
     }
 
     /// Decodes an entry of the log.
@@ -98,6 +114,12 @@ impl Catalog {
         }
         for record in &change.domains {
             effects.put(DOMAINS, record.domain.as_str(), json(record));
+        }
+        for rules in change.rules() {
+            match rules.is_empty() {
+                true => effects.delete(RULES, rules.host),
+                false => effects.put(RULES, rules.host.as_str(), json(&rules)),
+            }
         }
         if change.salt.is_some() {
             effects.put(SALT.0, SALT.1, json(&Change::new(Vec::new(), change.salt)));

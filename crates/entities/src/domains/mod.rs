@@ -10,10 +10,12 @@ pub mod erasure;
 mod host;
 mod profile;
 mod record;
+mod rules;
 mod table;
 
 pub(crate) use access::closed_error;
 pub use host::{Host, OPERATOR};
 pub use profile::{Archive, Profile, RoomCreators, UploadLimits};
 pub use record::{DomainRecord, RemovalStep, State};
+pub use rules::Rules;
 pub use table::{Domains, Role, Served};

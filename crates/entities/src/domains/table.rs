@@ -4,7 +4,7 @@
 //! memory: a change copies only the entries near the changed one, and a reload copies none of the stored hosts.
 
 use super::host::{Settings, UPLOADS};
-use super::{DomainRecord, Host, Profile, State};
+use super::{DomainRecord, Host, Profile, Rules, State};
 use immutable_chunkmap::map::Map;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -49,6 +49,8 @@ pub struct Domains {
     passing: Map<Arc<str>, Arc<Host>, BLOCK>,
     /// The number of stored hosts with each profile.
     uses: BTreeMap<Box<str>, usize>,
+    /// The rules of the hosts that have some.
+    rules: Map<Arc<str>, Arc<Rules>, BLOCK>,
 }
 
 /// The hosts of the configuration.
@@ -93,6 +95,7 @@ impl Domains {
             stored: Map::new(),
             passing: Map::new(),
             uses: BTreeMap::new(),
+            rules: Map::new(),
         }
     }
 
@@ -140,6 +143,24 @@ impl Domains {
             *self.uses.entry(record.profile.as_str().into()).or_default() += 1;
         }
         before.filter(|before| record.state.is_closed() && !before.state.is_closed())
+    }
+
+    /// Applies rules from the catalog.
+    pub fn set_rules(&mut self, rules: &Rules) {
+        match rules.is_empty() {
+            true => self.rules.remove_cow(&Arc::from(rules.host.as_str())),
+            false => self.rules.insert_cow(rules.host.as_str().into(), Arc::new(rules.clone())),
+        };
+    }
+
+    /// The rules of a host, or of [all](Rules::ALL), if there are any.
+    pub fn rules(&self, host: &str) -> Option<&Rules> {
+        self.rules.get(host).map(Arc::as_ref)
+    }
+
+    /// All rules, in the order of their hosts.
+    pub fn all_rules(&self) -> impl Iterator<Item = &Rules> {
+        (&self.rules).into_iter().map(|(_, rules)| &**rules)
     }
 
     fn forget(&mut self, host: &Host) {

@@ -236,7 +236,7 @@ impl Room {
 
     /// Creates the room with this person as its owner. Nobody else may enter before it is configured (10.1).
     pub(super) fn found(&mut self, now: Now, owner: &BareJid, effects: &mut Effects) {
-        self.config = Config::default();
+        self.config = self.first_config(effects);
         self.subject = None;
         self.recent = Recent::default();
         self.affiliations = Affiliations::default();

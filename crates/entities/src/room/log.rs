@@ -106,8 +106,13 @@ impl Room {
 
     /// The oldest entry that a room without an archive needs.
     pub(super) fn oldest_needed(&self) -> Option<LogId> {
+        self.oldest_shown().filter(|_| !self.log.is_loading())
+    }
+
+    /// The oldest entry that readers can get without the archive. While the room reads older ones, that may be any.
+    pub(super) fn oldest_shown(&self) -> Option<LogId> {
         let oldest = self.recent.oldest().into_iter().chain(self.log.kept.front().copied()).min();
-        oldest.filter(|_| !self.log.is_loading())
+        if self.log.is_loading() { Some(LogId(0)) } else { oldest }
     }
 
     /// A message from the log as clients get it, with the id that it has in the archive.

@@ -17,9 +17,11 @@ mod administration;
 mod affiliations;
 mod catch_up;
 mod changes;
+mod chores;
 mod closing;
 mod config;
 mod crowd;
+mod defaults;
 mod directory;
 mod domains;
 mod entering;
@@ -59,9 +61,11 @@ use crate::mail::{Mail, REPEAT};
 use affiliations::Affiliations;
 use catch_up::Reads;
 use changes::Changes;
+use chores::Orders;
 use config::Config;
 pub use config::OWN_FIELDS;
 use crowd::Crowd;
+pub use defaults::room_defaults;
 use directory::Listed;
 use domains::Domains;
 use foreign::Foreign;
@@ -179,6 +183,7 @@ pub struct Room {
     ids: Ids,
     untold: Untold,
     questions: Questions,
+    orders: Orders,
     mail: Mail,
     errands: Errands,
     passing: Passing,
@@ -225,6 +230,7 @@ impl Entity for Room {
             ids: Ids::default(),
             untold: Untold::default(),
             questions: Questions::default(),
+            orders: Orders::default(),
             mail: Mail::new(key, hosts.planted),
             errands: Errands::default(),
             passing: Passing::default(),
@@ -268,6 +274,9 @@ impl Entity for Room {
                 self.read_goes_on(now, token, &rows, effects)
             }
             Event::Rows(log::OLDER, rows) => self.load_older(now, &rows, effects),
+            Event::Rows(token, rows) if token & chores::READ != 0 => {
+                self.order_goes_on(now, token, &rows, effects)
+            }
             Event::Rows(token, rows) => self.retraction_goes_on(now, token, &rows, effects),
             Event::Timer(REPEAT) => self.mail.repeat_due(now, effects),
             Event::Timer(timer::SETTLED) => self.settled(now, effects),
@@ -287,6 +296,9 @@ impl Entity for Room {
             Event::Timer(timer::RECEIPTS) => self.ask_for_receipts(effects),
             Event::Timer(timer::CHANGES) => self.forget_changes(now, effects),
             Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
+            Event::Command(ask, Command::Request(it)) if it.has_child("order", crate::chores::NS) => {
+                self.take_order(now, ask, it, effects);
+            }
             Event::Command(ask, command) => {
                 let reply = self.command(now, command, effects);
                 effects.reply(ask, reply);
@@ -331,6 +343,7 @@ impl Entity for Room {
             && self.lists.is_empty()
             && self.questions.is_empty()
             && self.reads.is_empty()
+            && self.orders.is_empty()
     }
 
     fn is_vacant(&self) -> bool {

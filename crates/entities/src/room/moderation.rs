@@ -31,6 +31,18 @@ enum By {
     Moderator(Stanza),
 }
 
+/// The retraction of a message by somebody else than its author.
+#[derive(Debug)]
+pub(super) struct Moderation {
+    /// The id by which clients know the message.
+    pub name: String,
+    /// The moderator's own address, or the room's if an operator retracts the message.
+    pub person: BareJid,
+    /// The moderator's address in the room, and occupant id.
+    pub by: Option<(String, String)>,
+    pub reason: Option<String>,
+}
+
 /// A retraction that waits until the store has read the message.
 #[derive(Debug)]
 struct Waiting {
@@ -132,7 +144,8 @@ impl Room {
             }
             By::Moderator(request) => {
                 let done = said.ok_or(Condition::ItemNotFound);
-                let done = done.and_then(|said| self.moderated(now, id, said, &request, effects));
+                let done = done.and_then(|said| Ok((said, self.moderation_in(&request)?)));
+                let done = done.map(|(said, moderation)| self.moderated(now, id, said, &moderation, effects));
                 let reply = match done {
                     Ok(()) => Some(request.result_reply(None)),
                     Err(condition) => request.error_reply(condition.into()),
@@ -144,31 +157,38 @@ impl Room {
         }
     }
 
-    /// A moderator retracts a message. The room announces it to everybody.
-    fn moderated(
+    /// The moderation that a request asks for.
+    fn moderation_in(&self, request: &Stanza) -> Result<Moderation, Condition> {
+        let payload = request.payload().ok_or(Condition::BadRequest)?;
+        let moderator = request.from().and_then(Jid::to_full);
+        let moderator = moderator.and_then(|from| self.occupants.of(&from)).ok_or(Condition::Forbidden)?;
+        let reason = moderation(&payload).children().find(|child| child.name() == "reason");
+        Ok(Moderation {
+            name: payload.attribute("id").unwrap_or_default().to_owned(),
+            person: moderator.person.clone(),
+            by: Some((moderator.address.to_string(), moderator.id.to_string())),
+            reason: reason.map(|reason| reason.text()),
+        })
+    }
+
+    /// Retracts a message, and announces that to everybody.
+    pub(super) fn moderated(
         &mut self,
         now: Now,
         id: LogId,
         said: Entry,
-        request: &Stanza,
+        moderation: &Moderation,
         effects: &mut Effects,
-    ) -> Result<(), Condition> {
-        let payload = request.payload().ok_or(Condition::BadRequest)?;
-        let moderator = request.from().and_then(Jid::to_full);
-        let moderator = moderator.and_then(|from| self.occupants.of(&from)).ok_or(Condition::Forbidden)?;
-        let person = moderator.person.clone();
-        let reason = moderation(&payload)
-            .children()
-            .find(|child| child.name() == "reason")
-            .map(|reason| reason.text());
+    ) {
+        let Moderation { name: retracted_id, person, by, reason } = moderation;
+        let address = by.as_ref().map_or(person.as_str(), |(address, _)| address).to_owned();
         let about = |element: ElementBuilder| {
-            let element = element.open("moderated", ns::MODERATE).attr("by", moderator.address.as_str());
-            let element = element
-                .open("occupant-id", ns::OCCUPANT_ID)
-                .attr("id", moderator.id.to_string())
-                .close()
-                .close();
-            match &reason {
+            let element = element.open("moderated", ns::MODERATE).attr("by", &address);
+            let occupant = |element: ElementBuilder, (_, id): &(String, String)| {
+                element.open("occupant-id", ns::OCCUPANT_ID).attr("id", id).close()
+            };
+            let element = by.iter().fold(element, occupant).close();
+            match reason {
                 Some(reason) => element.open("reason", ns::RETRACT).text(reason).close().build(),
                 None => element.build(),
             }
@@ -176,29 +196,27 @@ impl Room {
         let own_id = self.mail.next_id(now.unix);
         let name = format!("retraction-{}", self.ids.text(own_id));
         let retract = ElementBuilder::new("retract", ns::RETRACT);
-        let retract = about(retract.attr("id", payload.attribute("id").unwrap_or_default()));
+        let retract = about(retract.attr("id", retracted_id));
         let retracted = ElementBuilder::new("retracted", ns::RETRACT).attr("stamp", timestamp(now.unix));
         let retracted = about(retracted.attr("id", &name));
         let mut stanza = Stanza::message(MessageType::Groupchat);
         stanza.set_from(Some(self.jid.to_jid()));
         stanza.set_id(Some(&name));
         stanza.push(&retract);
-        let before =
-            ElementBuilder::new("apply-to", FASTEN).attr("id", payload.attribute("id").unwrap_or_default());
-        let before = before.open("moderated", MODERATE_BEFORE).attr("by", moderator.address.as_str());
+        let before = ElementBuilder::new("apply-to", FASTEN).attr("id", retracted_id);
+        let before = before.open("moderated", MODERATE_BEFORE).attr("by", &address);
         let before = before.open("retract", RETRACT_BEFORE).close();
-        let before = match &reason {
+        let before = match reason {
             Some(reason) => before.open("reason", MODERATE_BEFORE).text(reason).close(),
             None => before,
         };
         stanza.push(&before.close().build());
         self.entomb(id, said, &retracted, effects);
-        self.publish(now, own_id, &person, stanza, effects);
-        Ok(())
+        self.publish(now, own_id, person, stanza, effects);
     }
 
     /// Replaces a message by a tombstone, which has its author, its time, and the retraction.
-    fn entomb(&mut self, id: LogId, said: Entry, retracted: &Element, effects: &mut Effects) {
+    pub(super) fn entomb(&mut self, id: LogId, said: Entry, retracted: &Element, effects: &mut Effects) {
         let mut stanza = Stanza::message(MessageType::Groupchat);
         stanza.set_from(said.stanza.from().cloned());
         stanza.set_id(said.stanza.id());

@@ -182,6 +182,9 @@ impl User {
 
     /// The handler of a request with this payload.
     pub(super) fn handler(&self, asked: Asked, namespace: &str) -> Option<Handler> {
+        if (asked, namespace) == (Asked::Operator, crate::chores::NS) {
+            return Some(super::chores::answer);
+        }
         let requests = self.features().flat_map(|feature| feature.requests);
         let mut answering = requests.filter(|(whom, of, _)| *whom == asked && *of == namespace);
         answering.next().map(|(_, _, handler)| *handler)

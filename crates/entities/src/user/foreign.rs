@@ -27,7 +27,8 @@ impl Hosts {
         let (Some(from), Some(to)) = (stanza.from().cloned(), stanza.to().cloned()) else {
             return Arrival::Drop;
         };
-        if let Err(condition) = internal::strip(&mut stanza) {
+        let admitted = if self.is_of_banned(&stanza) { Err(Condition::Forbidden) } else { Ok(()) };
+        if let Err(condition) = admitted.and(internal::strip(&mut stanza)) {
             let refusal = self.entity_of(&from).zip(stanza.error_reply(condition.into()));
             return refusal.map_or(Arrival::Drop, |(sender, error)| Arrival::Relay(sender, error));
         }

@@ -7,6 +7,7 @@
 //! its own.
 
 mod account;
+mod chores;
 mod components;
 mod contacts;
 mod feature;
@@ -31,6 +32,7 @@ use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
 use crate::{Hosts, Profile};
 use account::{Account, Disabled, PasswordChange};
+use chores::Chores;
 use components::Components;
 use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
 use iq::Waiting;
@@ -50,7 +52,7 @@ use stentor_engine::{
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub(crate) use account::REMOVED;
-pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_uri};
+pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_id, invitation_uri};
 pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
@@ -124,6 +126,7 @@ pub struct User {
     /// The account's choice of what is archived, if it has made one (XEP-0441).
     preferences: Option<Box<Preferences>>,
     push: Seldom<Push>,
+    chores: Seldom<Chores>,
     uncopied: Seldom<Uncopied>,
     /// Tokens of people whom the user has invited (XEP-0379).
     expected: Expected,
@@ -179,6 +182,7 @@ impl Entity for User {
             blocked: Blocked::default(),
             preferences: None,
             push: Seldom::default(),
+            chores: Seldom::default(),
             uncopied: Seldom::default(),
             expected: Expected::default(),
             is_settle_due: false,
@@ -221,6 +225,7 @@ impl Entity for User {
         self.settle_along(now, effects);
         self.keep_pace(now, effects);
         self.tend_journal(now, effects);
+        self.follow_watched(now, effects);
         self.mail.record_lead(effects);
         self.end_guest(now, effects);
     }
@@ -266,6 +271,7 @@ impl Entity for User {
             && self.mail.is_quiet()
             && self.online.is_empty()
             && self.owed.is_empty()
+            && self.chores.is_idle()
             && self.settled.is_empty()
             && self.inbox.unrecorded() == 0
             && self.mail.settled() == 0

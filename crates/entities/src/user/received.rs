@@ -63,6 +63,7 @@ const STEPS: &[(Option<Kind>, Take)] = &[
     // Before the check for an account: a component may also speak for the server.
     (MESSAGE, User::send_on_behalf),
     (MESSAGE, User::take_removed_account),
+    (MESSAGE, User::take_report),
     (MESSAGE, User::refuse_without_account),
     (MESSAGE, User::refuse_stranger),
     (MESSAGE, User::pass_contacts_event),
@@ -88,7 +89,9 @@ impl User {
         is_kept: bool,
         effects: &mut Effects,
     ) -> Outcome {
-        let outcome = self.outcome_of(Received { now, stanza: &stanza, is_kept }, effects);
+        let (received, tail) = (Received { now, stanza: &stanza, is_kept }, self.mail.tail());
+        let outcome = self.outcome_of(received, effects);
+        self.watch_received(received, &outcome, tail);
         if let (Outcome::Refused(error), false) = (&outcome, is_kept)
             && let Some(reply) = stanza.error_reply(error.clone())
         {

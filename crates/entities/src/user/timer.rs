@@ -49,6 +49,8 @@ pub(crate) enum Timer {
     RoomCatchUp,
     /// Ends the wait for clients of contacts whose server was lost.
     DoubtedClients,
+    /// Ends the watch of traced messages.
+    Watch,
     /// Ends the time in which the client with this push registration has to acknowledge its messages.
     PushAwaited(u8),
     /// Publishes the notification that has the timer with this number.
@@ -87,6 +89,7 @@ impl Timer {
             Self::Delegation => 9,
             Self::RoomCatchUp => 10,
             Self::DoubtedClients => 11,
+            Self::Watch => 40,
             Self::PushAwaited(number) => PUSH_AWAITED + number as u64,
             Self::PushAgain(number) => PUSH_AGAIN + number as u64,
             Self::ReadAgain(attachment) => READ_AGAIN | attachment,
@@ -113,6 +116,7 @@ impl Timer {
             9 => Self::Delegation,
             10 => Self::RoomCatchUp,
             11 => Self::DoubtedClients,
+            40 => Self::Watch,
             ARRIVAL.. => Self::Arrival(token - ARRIVAL),
             SILENCE.. => Self::Silence(token - SILENCE),
             RESUMPTION.. => Self::Resumption(token - RESUMPTION),

@@ -11,6 +11,7 @@ mod bursts;
 mod calls;
 mod carbons;
 mod cards;
+mod chores;
 mod client;
 mod clocks;
 mod commands;

@@ -6,6 +6,7 @@ mod alone;
 mod answers;
 mod hosts;
 mod moving;
+mod orders;
 mod others;
 mod resting;
 mod stored;

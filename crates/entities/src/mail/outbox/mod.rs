@@ -1,6 +1,7 @@
 //! Messages that the entity sent and nobody has confirmed: the log entries with `way='out'`, and their forwards.
 
 mod limits;
+mod sending;
 
 use super::entry::{Entry, Way};
 use super::resent::{exchange, refusal};

@@ -6,6 +6,7 @@
 use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use stentor_engine::{Collection, Effects, Query, Record, Rows};
@@ -18,6 +19,8 @@ const BY_TOKEN: Collection = Collection("invitations");
 const END: char = '\u{1}';
 /// Invitations that are moved or removed at a time.
 pub(super) const PORTION: usize = 200;
+/// Bytes of a hash that are in an id. They fill whole digits of Base64.
+const ID_BYTES: usize = 9;
 
 /// An invitation as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,8 +60,28 @@ impl List<'_> {
     }
 
     fn key(self, invitation: &Invitation) -> String {
-        let place = if matches!(self, Self::Expiry) { invitation.ends } else { u64::MAX - invitation.ends };
-        format!("{}{place:020}{END}{}", self.prefix(), invitation.hash)
+        format!("{}{:020}{END}{}", self.prefix(), self.place(invitation.ends), invitation.hash)
+    }
+
+    fn place(self, ends: u64) -> u64 {
+        if matches!(self, Self::Expiry) { ends } else { u64::MAX - ends }
+    }
+
+    /// The position of an invitation in the list, for [`Self::query_valid`].
+    pub(super) fn position(self, invitation: &Invitation) -> String {
+        format!("{:020}.{}", self.place(invitation.ends), invitation.hash)
+    }
+
+    /// Asks for the invitations behind a position that end after `now`.
+    pub(super) fn query_valid(self, now: u64, position: Option<&str>, limit: u32) -> Query {
+        let key = |ends: u64| format!("{}{:020}", self.prefix(), self.place(ends));
+        let (first, end) = match self {
+            Self::Expiry => (key(now + 1), format!("{}:", self.prefix())),
+            Self::Name(_) | Self::Contact(_) => (self.prefix(), key(now)),
+        };
+        let position = position.map(|position| self.prefix() + &position.replacen('.', &END.to_string(), 1));
+        let (after, before) = (position.max(Some(first)).map(Into::into), Some(end.into()));
+        Query::RecordsBetween { collection: INVITED, after, before, is_backward: false, limit }
     }
 
     /// Asks for the beginning of the list.
@@ -84,6 +107,20 @@ impl Invitation {
     /// Asks for the invitation with this token.
     pub(super) fn query(token: &str) -> Query {
         Query::Record { collection: INVITED, key: key_of(&hash_of(token)).into() }
+    }
+
+    /// See [`invitation_id`].
+    pub(super) fn id(&self) -> String {
+        let hash = URL_SAFE_NO_PAD.decode(&*self.hash).unwrap_or_default();
+        HEXLOWER.encode(hash.get(..ID_BYTES).unwrap_or_default())
+    }
+
+    /// Asks for a list that has only the invitation with this id. `None` if the text is no id.
+    pub(super) fn query_id(id: &str) -> Option<Query> {
+        let start = HEXLOWER.decode(id.as_bytes()).ok().filter(|start| start.len() == ID_BYTES)?;
+        let start = key_of(&URL_SAFE_NO_PAD.encode(start));
+        let (before, after) = (Some(format!("{start}~").into()), Some(start.into()));
+        Some(Query::RecordsBetween { collection: INVITED, after, before, is_backward: false, limit: 1 })
     }
 
     /// The answer to [`Self::query`].
@@ -143,6 +180,11 @@ fn records(rows: Option<&Rows>) -> &[Record] {
         Some(Rows::Records(records)) => records,
         _ => &[],
     }
+}
+
+/// The id by which operators know the invitation with this token: the beginning of its hash, in hexadecimal.
+pub fn invitation_id(token: &str) -> String {
+    Invitation::new(token, None, None, 0).id()
 }
 
 fn hash_of(token: &str) -> Box<str> {

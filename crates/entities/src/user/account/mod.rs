@@ -3,6 +3,7 @@
 mod closing;
 mod devices;
 mod disabled;
+mod invitation_list;
 mod invitation_records;
 mod lifecycle;
 mod removed_names;
@@ -15,6 +16,8 @@ mod xep_0484_clients;
 pub(crate) use devices::{LIST, REMOVE};
 pub use disabled::DISABLED;
 pub(crate) use disabled::Disabled;
+pub(crate) use invitation_list::{list_invitations, revoke_invitations};
+pub use invitation_records::invitation_id;
 pub(crate) use lifecycle::Account;
 pub use lifecycle::CREDENTIALS;
 pub(crate) use removed_names::REMOVED;

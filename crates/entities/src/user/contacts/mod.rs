@@ -20,6 +20,6 @@ pub(crate) use rfc_6121_roster::FEATURE as ROSTER;
 pub(crate) use rfc_6121_subscription::{State, SubscriptionType};
 pub(crate) use roster::{Item, Roster};
 pub(crate) use xep_0012_last_activity::FEATURE as LAST_ACTIVITY;
-pub(crate) use xep_0191_blocking::{Blocked, FEATURE as BLOCKING, hidden_from};
+pub(crate) use xep_0191_blocking::{Blocked, FEATURE as BLOCKING, copied_sender, hidden_from};
 pub(crate) use xep_0377_reports::FEATURE as REPORTS;
 pub(crate) use xep_0379_preauth::{Expected, FEATURE as PREAUTH};

@@ -137,7 +137,7 @@ impl User {
         }
     }
 
-    pub(super) fn move_to(
+    pub(crate) fn move_to(
         &mut self,
         mut item: Item,
         next: Subscription,

@@ -133,6 +133,13 @@ pub(crate) fn hidden_from(presence: &Stanza) -> (Cow<'_, Stanza>, Vec<String>) {
     (Cow::Owned(shown), names)
 }
 
+/// The sender of the message of which this is a copy (XEP-0280).
+pub(crate) fn copied_sender(stanza: &Stanza) -> Option<Jid> {
+    let copy = stanza.child("received", ns::CARBONS)?;
+    let message = copy.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?;
+    Jid::parse(message.attribute("from")?).ok()
+}
+
 fn items(payload: &Element) -> Result<BTreeSet<Box<str>>, Condition> {
     let items = payload.children().filter(|child| child.is("item", ns::BLOCKING));
     let jid = |text: Option<&str>| Jid::parse(text?).ok().map(|jid| jid.as_str().into());
@@ -155,7 +162,8 @@ impl User {
             self.show_to_address(&to, false, effects);
         }
         self.blocked.0.extend(news.0);
-        self.withdraw_unacknowledged(effects);
+        // 3.3: a stream that is resumed would still bring their stanzas.
+        self.withdraw_unacknowledged(Self::is_shown_blocked, effects);
         self.blocking_changed(&list("block", &items), effects);
         Ok(Reply::Done)
     }
@@ -216,9 +224,13 @@ impl User {
             && (is_blocked(stanza.from()) || is_blocked(named_author(stanza).as_ref()))
     }
 
-    /// 3.3: a stream that is resumed would bring stanzas of blocked senders that its client has not acknowledged. The
-    /// client counts them, so empty messages take their place.
-    fn withdraw_unacknowledged(&mut self, effects: &mut Effects) {
+    /// Takes back these stanzas from the clients that have not acknowledged them. A client counts them, so empty messages
+    /// take their place.
+    pub(crate) fn withdraw_unacknowledged(
+        &mut self,
+        is_meant: impl Fn(&Self, &Stanza) -> bool,
+        effects: &mut Effects,
+    ) {
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get_mut(index) else { return };
             let (jid, is_connected) = (resource.jid.clone(), resource.session.is_some());
@@ -226,8 +238,7 @@ impl User {
             let queue = std::mem::take(&mut management.queue);
             let mut left = Unacknowledged::starting_at(queue.acknowledged());
             for mut pending in queue {
-                let stanza =
-                    Stanza::from_bytes(&pending.bytes).filter(|stanza| self.is_shown_blocked(stanza));
+                let stanza = Stanza::from_bytes(&pending.bytes).filter(|stanza| is_meant(self, stanza));
                 // A connected client is about to answer the request.
                 if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != Kind::Iq) {
                     self.refuse_request(&pending.bytes, effects);
@@ -248,12 +259,7 @@ impl User {
 
     /// True if a stanza is from a blocked sender, or is a copy of such a message (XEP-0280).
     fn is_shown_blocked(&self, stanza: &Stanza) -> bool {
-        let copied = || {
-            let copy = stanza.child("received", ns::CARBONS)?;
-            let message = copy.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?;
-            Jid::parse(message.attribute("from")?).ok()
-        };
-        self.is_of_blocked(stanza) || copied().is_some_and(|from| self.is_blocked(&from))
+        self.is_of_blocked(stanza) || copied_sender(stanza).is_some_and(|from| self.is_blocked(&from))
     }
 
     /// 5: presence to a contact must not reach those of its clients that are blocked. An account of this server gets

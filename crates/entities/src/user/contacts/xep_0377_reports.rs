@@ -1,10 +1,12 @@
 //! XEP-0377 Blocking Command Reports, version 0.4.1: a user blocks an address, and reports it to the operator. The
-//! server logs and counts each report. If the host has an XMPP address as its contact for abuse, that address gets a
-//! message with what the user wrote in the report.
+//! server logs and counts each report, and the host keeps it in a list. If the host has an XMPP address as its contact
+//! for abuse, that address gets a message with what the user wrote in the report.
 //!
 //! The reported messages themselves stay in the user's archive. The operator gets their times, by which he can find
 //! them there. Not here: forwarding reports to other servers and third parties.
 
+use crate::chores::cut;
+use crate::chores::reports::Report;
 use crate::mail::time_of;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
@@ -38,10 +40,11 @@ impl User {
             Some((reported, item.child("report", ns::REPORTING)?))
         });
         for (reported, report) in reports.by_ref().take(REPORTS_MAX) {
+            let read = self.read_report(request.now, &reported, report);
             for contact in self.abuse_contacts() {
-                let text = self.written(&reported, report);
-                self.write_to_operator(request.now, contact, &text, effects);
+                self.write_to_operator(request.now, contact, &written(&read), effects);
             }
+            self.file_report(request.now, &read, effects);
             let reason = match report.attribute("reason") {
                 Some(ns::REPORTING_SPAM) => AbuseReason::Spam,
                 Some(ns::REPORTING_ABUSE) => AbuseReason::Abuse,
@@ -63,33 +66,28 @@ impl User {
         abuse.flat_map(|(_, addresses)| addresses).filter_map(|address| jid_of(address)).collect()
     }
 
-    /// A report as text.
-    fn written(&self, reported: &Jid, report: Node<'_>) -> String {
+    /// The content of a `<report/>`.
+    fn read_report(&self, now: Now, reported: &Jid, report: Node<'_>) -> Report {
         let reason = match report.attribute("reason") {
             Some(ns::REPORTING_SPAM) => "spam".to_owned(),
             Some(ns::REPORTING_ABUSE) => "abuse".to_owned(),
             reason => cut(reason.unwrap_or("none"), WORD_BYTES_MAX),
         };
-        let mut written = format!("{} blocked and reported {reported}.\nReason: {reason}", self.jid);
         let comments = report.children().filter(|child| child.is("text", ns::REPORTING));
         let comments: Vec<String> = comments.map(|text| text.text().trim().to_owned()).collect();
-        let comment = comments.join("\n");
-        if !comment.is_empty() {
-            written.push_str("\nComment: ");
-            written.push_str(&cut(&comment, COMMENT_BYTES_MAX));
-        }
         let messages = ids(report).take(MESSAGES_MAX).map(|id| match self.ids.parse(id) {
             Some(id) => timestamp(time_of(id)),
             None => cut(id, WORD_BYTES_MAX),
         });
-        let messages: Vec<String> = messages.collect();
-        if !messages.is_empty() {
-            written.push_str("\nMessages: ");
-            written.push_str(&messages.join(", "));
-        }
-        match ids(report).count().saturating_sub(MESSAGES_MAX) {
-            0 => written,
-            more => format!("{written}, and {more} more"),
+        Report {
+            v: 1,
+            at: now.unix,
+            reporter: self.jid.to_string(),
+            reported: reported.to_string(),
+            reason,
+            comment: cut(&comments.join("\n"), COMMENT_BYTES_MAX),
+            messages: messages.collect(),
+            more: ids(report).count().saturating_sub(MESSAGES_MAX) as u64,
         }
     }
 
@@ -117,10 +115,19 @@ fn ids(report: Node<'_>) -> impl Iterator<Item = &str> {
         .filter_map(|id| id.attribute("id"))
 }
 
-/// The beginning of a text, with a note if it is not the whole.
-fn cut(text: &str, bytes_max: usize) -> String {
-    let start = text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default();
-    if start.len() == text.len() { text.to_owned() } else { format!("{start} [cut after {bytes_max} bytes]") }
+/// A report as text.
+fn written(report: &Report) -> String {
+    let Report { reporter, reported, reason, comment, messages, more, .. } = report;
+    let mut written = format!("{reporter} blocked and reported {reported}.\nReason: {reason}");
+    if !comment.is_empty() {
+        written.push_str("\nComment: ");
+        written.push_str(comment);
+    }
+    if !messages.is_empty() {
+        written.push_str("\nMessages: ");
+        written.push_str(&messages.join(", "));
+    }
+    if *more == 0 { written } else { format!("{written}, and {more} more") }
 }
 
 /// The account in an address such as `xmpp:abuse@example.org`. `None` for other addresses, and for those that ask for

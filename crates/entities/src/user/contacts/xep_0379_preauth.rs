@@ -3,6 +3,7 @@
 
 use super::rfc_6121_subscription::SubscriptionType;
 use super::roster::Item;
+use crate::chores::{Invitations, Invited, invitation_id};
 use crate::limit;
 use crate::stored;
 use crate::user::User;
@@ -78,6 +79,30 @@ impl User {
         tokens.push((token.into(), ends));
         self.record_expected(effects);
         Ok(())
+    }
+
+    /// The tokens that have not expired, as operators see them.
+    pub(crate) fn expected_contacts(&self, now: Now) -> Invitations {
+        let valid = self.expected.tokens.iter().filter(|(_, ends)| *ends > now.unix);
+        let contact = Some(self.jid.to_string());
+        let listed = |(token, ends): &(Box<str>, u64)| Invited {
+            id: invitation_id(token),
+            name: None,
+            contact: contact.clone(),
+            ends: *ends,
+        };
+        Invitations { entries: valid.map(listed).collect(), next: None }
+    }
+
+    /// Forgets the tokens with these ids, and returns them.
+    pub(crate) fn revoke_expected(&mut self, now: Now, ids: &[String], effects: &mut Effects) -> Invitations {
+        let mut revoked = self.expected_contacts(now);
+        revoked.entries.retain(|invited| ids.contains(&invited.id));
+        if !revoked.entries.is_empty() {
+            self.expected.tokens.retain(|(token, _)| !ids.contains(&invitation_id(token)));
+            self.record_expected(effects);
+        }
+        revoked
     }
 
     fn record_expected(&mut self, effects: &mut Effects) {

@@ -168,7 +168,12 @@ impl Inbox {
         self.waiting.iter().filter(move |(_, waiting)| is_one(waiting)).map(|(id, _)| *id)
     }
 
-    /// Forgets an entry that cannot be read, so that it is not offered again. It stays in the log.
+    /// `None` if an entry waits for no client. Otherwise true if a client was sent it, and may still acknowledge it.
+    pub(crate) fn is_held(&self, id: LogId) -> Option<bool> {
+        self.waiting.get(&id).filter(|waiting| !waiting.is_taken).map(|waiting| waiting.holders > 0)
+    }
+
+    /// Forgets an entry that cannot be read or is removed, so that it is not offered again. This does not change the log.
     pub(crate) fn forget(&mut self, id: LogId) {
         self.take(id);
         if self.waiting.remove(&id).is_some() {

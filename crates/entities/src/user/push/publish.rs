@@ -71,6 +71,19 @@ impl User {
         }
     }
 
+    /// When a client that has not come back was woken, at this time or later.
+    pub(crate) fn woken_since(&self, at: u64) -> Option<u64> {
+        self.push.clients.iter().filter_map(|client| client.woken).filter(|woken| *woken >= at).min()
+    }
+
+    /// A sentence for each push service whose last answer was an error.
+    pub(crate) fn push_troubles(&self) -> impl Iterator<Item = String> {
+        self.push.clients.iter().filter_map(|client| {
+            let condition = client.answer.as_ref()?.1.as_ref()?;
+            Some(format!("the push service {} of {} last answered {condition}", client.service, self.jid))
+        })
+    }
+
     /// Sets the timer for the next try of the notification that is owed to this client.
     pub(super) fn push_later(&mut self, number: u8, after: u64, effects: &mut Effects) {
         let timer = self.push.timers.wrapping_add(1);

@@ -1,0 +1,142 @@
+//! The daily chores of operators, as far as entities do them: the orders, their answers, and how the store is read for
+//! them. `docs/decisions/0034-chores.md` gives the reasons.
+//!
+//! An [`Order`] travels as JSON in a request. Each does a bounded portion of work, and can be repeated.
+
+pub mod purge;
+pub mod reports;
+pub mod space;
+pub mod trace;
+
+use crate::stored;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use stentor_engine::Command;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{IqType, Stanza};
+
+pub use crate::room::room_defaults;
+pub use crate::user::invitation_id;
+
+/// The namespace of orders and their answers.
+pub(crate) const NS: &str = "urn:stentor:chores:1";
+
+/// An order of an operator to an account, a host or a room.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Order {
+    /// To an account: take a message from the server. The answer is [`Announced`].
+    Announce(Announcement),
+    /// To an account or a room: remove a portion of what somebody has sent. The answer is [`purge::Purged`].
+    Purge(purge::Purge),
+    /// To an account: drop its messages that wait for other servers. The answer is [`purge::Withheld`].
+    Withhold {
+        /// Only messages since this time, in milliseconds since 1970 UTC.
+        since: u64,
+        /// True if they are only counted.
+        is_dry: bool,
+    },
+    /// To an account or a room: describe the messages with another address. The answer is [`trace::View`].
+    Trace(trace::Trace),
+    /// To a host: forget the reports with these ids. The answer is the number of those that it had.
+    Dismiss(Vec<String>),
+    /// To a host: list its invitations. To an account: list its tokens for new contacts. The answer is [`Invitations`].
+    Invitations {
+        /// Only those in the name of this account.
+        contact: Option<String>,
+        /// [`Invitations::next`] of the page before.
+        after: Option<String>,
+        /// The most entries of a host's page.
+        limit: u32,
+    },
+    /// To a host or an account: revoke the invitations with these ids. The answer lists those that it had, as
+    /// [`Invitations`].
+    Revoke(Vec<String>),
+}
+
+/// A message from the server to an account.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Announcement {
+    /// Identifies it. An account takes one announcement with this key in a day.
+    pub key: String,
+    /// The text.
+    pub text: String,
+    /// True if an account without a session skips it.
+    pub is_for_online: bool,
+}
+
+/// What an account has done with an announcement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Announced {
+    /// It has accepted the message.
+    Sent,
+    /// It had accepted the message before.
+    Repeated,
+    /// It has no session.
+    Offline,
+    /// Its inbox is full.
+    Refused,
+}
+
+/// A page of invitations that have not expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitations {
+    /// The invitations.
+    pub entries: Vec<Invited>,
+    /// The position of the next page, if there is one.
+    pub next: Option<String>,
+}
+
+/// An invitation, without its token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invited {
+    /// See [`invitation_id`].
+    pub id: String,
+    /// The localpart that it reserves.
+    pub name: Option<String>,
+    /// The account that becomes the guest's contact.
+    pub contact: Option<String>,
+    /// When it ends, in milliseconds since 1970 UTC.
+    pub ends: u64,
+}
+
+impl Order {
+    /// The command that carries it.
+    pub fn command(&self) -> Command {
+        let mut request = Stanza::iq(IqType::Set, "chore");
+        request.push(&element("order", self));
+        Command::Request(request)
+    }
+
+    /// The order in a request. `None` if it has none, or one that this version does not know.
+    pub(crate) fn of(request: &Stanza) -> Option<Self> {
+        content(request, "order")
+    }
+}
+
+/// The content of the result with which an entity has answered an order.
+pub fn answer_in<T: DeserializeOwned>(result: &Stanza) -> Option<T> {
+    content(result, "answer")
+}
+
+/// The payload of the result for an order.
+pub(crate) fn answer(value: &impl Serialize) -> Element {
+    element("answer", value)
+}
+
+/// An element with a value as JSON.
+pub(crate) fn element(name: &str, value: &impl Serialize) -> Element {
+    ElementBuilder::new(name, NS).text(&serde_json::to_string(value).unwrap_or_default()).build()
+}
+
+/// The value in a child that [`element`] has made.
+pub(crate) fn content<T: DeserializeOwned>(stanza: &Stanza, name: &str) -> Option<T> {
+    stored::read(stanza.child(name, NS)?.text().as_bytes())
+}
+
+/// The beginning of a text, with a note if it is not the whole.
+pub(crate) fn cut(text: &str, bytes_max: usize) -> String {
+    let start = text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default();
+    if start.len() == text.len() { text.to_owned() } else { format!("{start} [cut after {bytes_max} bytes]") }
+}

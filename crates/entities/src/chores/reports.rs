@@ -1,0 +1,103 @@
+//! The reports of a host's users (XEP-0377), as the host's own entity stores them.
+//!
+//! A report is in two lists: that of all reports, and that of the reported address. Its id comes from its content and
+//! its time, so a report that arrives twice is stored once. Ids sort the newest first.
+
+use crate::mail::Mark;
+use crate::stored;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Collection, Effects, Query, Rows};
+
+/// Both lists. The first part of a key names the list.
+const REPORTS: Collection = Collection("reports");
+/// Ends each part of a key. No address has this character.
+const END: char = '\u{1}';
+/// The last millisecond that an id can name.
+const TIME_MAX: u64 = (1 << 48) - 1;
+/// Days for which a report stays, unless an operator dismisses it.
+pub const KEPT_DAYS: u64 = 90;
+
+/// A user's report about an address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    pub(crate) v: u8,
+    /// When it was made, in milliseconds since 1970 UTC.
+    pub at: u64,
+    /// The account of the user.
+    pub reporter: String,
+    /// The address that the user has blocked. It may have a resource.
+    pub reported: String,
+    /// `spam`, `abuse`, `none`, or another reason that the client has named.
+    pub reason: String,
+    /// What the user wrote.
+    pub comment: String,
+    /// The times of the reported messages, or their ids if the account does not know them.
+    pub messages: Vec<String>,
+    /// The number of further messages.
+    pub more: u64,
+}
+
+/// The beginning of the keys of a list: of the reports about a bare address, or of all.
+fn prefix(about: Option<&str>) -> String {
+    about.map_or_else(|| format!("all{END}"), |about| format!("about{END}{about}{END}"))
+}
+
+/// The first id of the reports that have expired.
+fn first_expired(now: u64) -> String {
+    format!("{:012x}", TIME_MAX.saturating_sub(now.saturating_sub(KEPT_DAYS * 24 * 3_600_000)))
+}
+
+impl Report {
+    /// Its id: 20 hexadecimal digits.
+    pub fn id(&self) -> String {
+        let mark = Mark::of_texts([&*self.reporter, &*self.reported]).to_string();
+        format!("{:012x}{mark:.8}", TIME_MAX.saturating_sub(self.at))
+    }
+
+    fn keys(&self) -> [String; 2] {
+        let bare = self.reported.split('/').next();
+        [None, bare].map(|about| prefix(about) + &self.id())
+    }
+
+    /// Stores it.
+    pub(crate) fn insert(&self, effects: &mut Effects) {
+        let value = serde_json::to_vec(self).unwrap_or_default();
+        self.keys().into_iter().for_each(|key| effects.put(REPORTS, key, value.clone()));
+    }
+
+    /// Removes it from both lists.
+    pub(crate) fn remove(&self, effects: &mut Effects) {
+        self.keys().into_iter().for_each(|key| effects.delete(REPORTS, key));
+    }
+}
+
+/// Asks a host for the reports behind the id `after` that have not expired: those about a bare address, or all.
+pub fn page(about: Option<&str>, after: Option<&str>, limit: u32, now: u64) -> Query {
+    let prefix = prefix(about);
+    let after = Some(format!("{prefix}{}", after.unwrap_or_default()).into());
+    let before = Some(format!("{prefix}{}", first_expired(now)).into());
+    Query::RecordsBetween { collection: REPORTS, after, before, is_backward: false, limit }
+}
+
+/// Asks for some reports that have expired.
+pub(crate) fn expired(limit: u32, now: u64) -> Query {
+    let prefix = prefix(None);
+    let (after, before) = (format!("{prefix}{}", first_expired(now)), format!("{prefix}g"));
+    let (after, before) = (Some(after.into()), Some(before.into()));
+    Query::RecordsBetween { collection: REPORTS, after, before, is_backward: true, limit }
+}
+
+/// Asks for the reports with these ids.
+pub(crate) fn named(ids: &[String]) -> Query {
+    Query::RecordsNamed {
+        collection: REPORTS,
+        keys: ids.iter().map(|id| (prefix(None) + id).into()).collect(),
+    }
+}
+
+/// The reports in an answer of the store, and the id of its last record. Damaged records are left out.
+pub fn read(rows: &[Rows]) -> (Vec<Report>, Option<String>) {
+    let [Rows::Records(records)] = rows else { return (Vec::new(), None) };
+    let last = records.last().and_then(|record| record.key.rsplit(END).next()).map(str::to_owned);
+    (records.iter().filter_map(|record| stored::checked(&record.value).ok()).collect(), last)
+}

@@ -1,0 +1,60 @@
+//! Announcements: messages of the operator, from the account's domain. The write that stores one also stores its key, so
+//! the operator can repeat a run that broke off.
+
+use super::with;
+use crate::chores::{Announced, Announcement};
+use crate::stored;
+use crate::user::User;
+use crate::user::iq::{Answer, Reply, Request};
+use crate::user::received::Received;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Collection, Effects, Outcome, Query, Rows};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{MessageType, Stanza, ns};
+
+/// The record of the last keys. It is not in `state`, so a login does not read it.
+const TAKEN: (Collection, &str) = (Collection("announcements"), "taken");
+/// Milliseconds for which a key is remembered.
+const REMEMBERED_FOR: u64 = 24 * 3_600 * 1_000;
+/// Keys that are remembered.
+const KEYS_MAX: usize = 100;
+
+/// The keys of the last announcements, each with its time. The oldest comes first.
+#[derive(Default, Serialize, Deserialize)]
+struct Taken {
+    v: u8,
+    keys: Vec<(String, u64)>,
+}
+
+/// Takes an announcement, unless the account has it.
+pub(super) fn take(user: &User, announcement: Announcement) -> Answer {
+    if announcement.is_for_online && user.resources.is_empty() {
+        return with(&Announced::Offline);
+    }
+    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+        let now = request.now;
+        let Taken { mut keys, .. } = match &rows[..] {
+            [Rows::Record(Some(record))] => stored::read(&record.value).unwrap_or_default(),
+            _ => Taken::default(),
+        };
+        keys.retain(|(_, at)| at.saturating_add(REMEMBERED_FOR) > now.unix);
+        if keys.iter().any(|(key, _)| *key == announcement.key) {
+            return with(&Announced::Repeated);
+        }
+        // Some apps hide headlines, and none is stored. So this is a chat message.
+        let mut message = Stanza::message(MessageType::Chat);
+        message.set_from(Some(user.jid.to_domain().to_jid()));
+        message.set_to(Some(user.jid.to_jid()));
+        message.set_id(Some(&format!("{}-{}", announcement.key, now.unix)));
+        message.push(&ElementBuilder::new("body", ns::CLIENT).text(&announcement.text).build());
+        let received = Received { now, stanza: &message, is_kept: user.keeps() };
+        if user.outcome_of(received, effects) != Outcome::Accepted {
+            return with(&Announced::Refused);
+        }
+        keys.drain(..(keys.len() + 1).saturating_sub(KEYS_MAX));
+        keys.push((announcement.key, now.unix));
+        effects.put(TAKEN.0, TAKEN.1, serde_json::to_vec(&Taken { v: 1, keys }).unwrap_or_default());
+        with(&Announced::Sent)
+    };
+    Ok(Reply::Ask(vec![Query::Record { collection: TAKEN.0, key: TAKEN.1.into() }], Box::new(next)))
+}

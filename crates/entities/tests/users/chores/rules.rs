@@ -1,0 +1,82 @@
+//! Defaults for new rooms, and banned addresses of other servers.
+
+use super::{ALICE, BOB, ROOM, enters};
+use crate::Scene;
+use std::collections::BTreeMap;
+use stentor_entities::catalog::Change;
+use stentor_entities::chores::room_defaults;
+use stentor_entities::{DomainRecord, Rules, State};
+
+fn settings(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+fn sets(scene: &mut Scene, host: &str, change: impl FnOnce(&mut Rules)) {
+    let mut rules = Rules::none(host);
+    change(&mut rules);
+    scene.hosts_mut().domains.set_rules(&rules);
+    scene.reconfigures();
+}
+
+#[test]
+fn new_room_begins_with_its_hosts_defaults() {
+    for (host, expected) in [("a.example", "<registration-required"), ("b.example", "code='110'")] {
+        let mut scene = Scene::online(&[ALICE, BOB]);
+        sets(&mut scene, host, |rules| rules.room_defaults = settings(&[("membersonly", "1")]));
+        enters(&mut scene, ALICE);
+        sets(&mut scene, host, |_| {});
+        scene.room_dies(ROOM);
+        scene.passes(60);
+        enters(&mut scene, BOB);
+        let got = scene.take(BOB).concat();
+        assert!(got.contains(expected), "{host}: {got}");
+    }
+}
+
+#[test]
+fn defaults_are_checked() {
+    let check = |name: &str, value: &str, expected: &str| {
+        let result = room_defaults(&settings(&[(name, value)])).map(|all| all[name].clone());
+        let (Ok(text) | Err(text)) = result;
+        assert!(text.starts_with(expected), "{name}={value}: {text}");
+    };
+    check("publicroom", "false", "0");
+    check("presencebroadcast", "moderator,visitor", "visitor, moderator");
+    check("archivedays", "30", "30");
+    check(
+        "whois",
+        "all",
+        "whois=all: The field \"Who sees the addresses of occupants\" accepts moderators, anyone.",
+    );
+    check("roomsecret", "x", "new rooms have no default for roomsecret; they have: lang, ");
+}
+
+#[test]
+fn banned_address_gets_errors() {
+    let mut scene = Scene::federated(&[ALICE, BOB]);
+    let reaches = |scene: &mut Scene, from: &str, to: &str| {
+        scene.arrives(&format!("<message from='{from}/bot' to='{to}' type='chat'><body>hi</body></message>"));
+        !scene.take(to).is_empty()
+    };
+    sets(&mut scene, "a.example", |rules| rules.banned = ["x@spam.example".to_owned()].into());
+    sets(&mut scene, Rules::ALL, |rules| rules.banned = ["y@spam.example".to_owned()].into());
+    let cases = [("x", [false, true]), ("y", [false, false]), ("z", [true, true])];
+    for (name, expected) in cases {
+        assert_eq!(
+            [ALICE, BOB].map(|to| reaches(&mut scene, &format!("{name}@spam.example"), to)),
+            expected,
+            "{name}"
+        );
+    }
+    scene.arrives(&format!("<presence from='x@spam.example/bot' to='{ROOM}/x'/>"));
+    scene.reaches("spam.example");
+    assert_eq!(scene.sent_away().concat().matches("<forbidden").count(), 4);
+}
+
+#[test]
+fn rules_end_with_their_domain() {
+    let mut record = DomainRecord::new("c.example", "default", None);
+    assert_eq!(Change::new(vec![record.clone()], None).rules(), []);
+    record.state = State::Removed;
+    assert_eq!(Change::new(vec![record], None).rules(), [Rules::none("c.example")]);
+}
