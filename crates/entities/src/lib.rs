@@ -19,6 +19,7 @@ mod kinds;
 mod limit;
 mod mail;
 mod pubsub;
+pub mod registry;
 mod remote;
 mod room;
 mod room_service;
@@ -27,6 +28,7 @@ pub mod specifications;
 mod stanza;
 mod stay;
 mod stored;
+pub mod submission;
 pub mod user;
 mod xep_0115_caps;
 
