@@ -22,5 +22,6 @@ pub use public::{
     Guest, GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, Share, Shares,
     Site, UploadPlace, UploadSettings, Visit, check_bucket,
 };
+pub use public::{Files, FilesError, Holding, Ranking, UploadedFile};
 pub use server::HttpServer;
 pub use source::{Source, Told};

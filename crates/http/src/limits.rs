@@ -62,6 +62,12 @@ pub const RESERVE_PARTS: u64 = 4;
 /// Removed accounts whose files wait to be deleted. The next cleaning finds the files of further ones.
 pub const REMOVED_ACCOUNTS_MAX: usize = 10_000;
 
+/// Jobs of operators with the uploaded files that run at a time. As many can wait.
+pub const FILE_JOBS_MAX: usize = 16;
+
+/// Domains whose notes are searched for the owner of a file. With more, a list of all files is quicker.
+pub const OWNER_DOMAINS_MAX: usize = 32;
+
 /// The time after which files are deleted if their account's domain is not served. The domain may be missing in the
 /// configuration by mistake.
 pub const UNSERVED_TIME: Duration = Duration::from_secs(30 * 24 * 3_600);

@@ -8,15 +8,17 @@ pub mod reports;
 pub mod space;
 pub mod trace;
 
+use crate::stanza::xep_0203_delay;
 use crate::stored;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use stentor_engine::Command;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Stanza};
 
 pub use crate::room::room_defaults;
-pub use crate::user::invitation_id;
+pub use crate::user::{invitation_id, invitation_probe};
 
 /// The namespace of orders and their answers.
 pub(crate) const NS: &str = "urn:stentor:chores:1";
@@ -28,6 +30,7 @@ pub enum Order {
     /// To an account: take a message from the server. The answer is [`Announced`].
     Announce(Announcement),
     /// To an account or a room: remove a portion of what somebody has sent. The answer is [`purge::Purged`].
+    /// To another server's entity: refuse his messages that wait in line.
     Purge(purge::Purge),
     /// To an account: drop its messages that wait for other servers. The answer is [`purge::Withheld`].
     Withhold {
@@ -63,6 +66,14 @@ pub struct Announcement {
     pub text: String,
     /// True if an account without a session skips it.
     pub is_for_online: bool,
+}
+
+impl Announcement {
+    /// An announcement whose key comes from its text and the operator's word.
+    pub fn new(text: String, word: &str, is_for_online: bool) -> Self {
+        let hash = Sha256::new().chain_update(&text).chain_update([0]).chain_update(word).finalize();
+        Self { key: format!("{:.16}", data_encoding::HEXLOWER.encode(&hash)), text, is_for_online }
+    }
 }
 
 /// What an account has done with an announcement.
@@ -113,6 +124,16 @@ impl Order {
     pub(crate) fn of(request: &Stanza) -> Option<Self> {
         content(request, "order")
     }
+}
+
+/// Milliseconds since 1970 UTC as a time of RFC 3339.
+pub fn timestamp(unix: u64) -> String {
+    xep_0203_delay::timestamp(unix)
+}
+
+/// Reads such a time.
+pub fn time_of(text: &str) -> Option<u64> {
+    xep_0203_delay::parse_timestamp(text).map(|(unix, _)| unix)
 }
 
 /// The content of the result with which an entity has answered an order.

@@ -9,6 +9,7 @@ use crate::mail::{SEEN, first_of};
 use crate::room::collection::{AFFILIATIONS, OCCUPANTS};
 use crate::user::collection::ROSTER;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use stentor_engine::{Key, LogId, LogRow, Query, Rows};
 use stentor_xmpp::BareJid;
 
@@ -46,10 +47,12 @@ pub struct Purged {
 }
 
 /// The outbox of a banned account.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Withheld {
     /// Messages for other servers that were dropped.
     pub dropped: u64,
+    /// The domains of these servers. Their entities may have copies in line, and need a [`Purge`].
+    pub domains: BTreeSet<String>,
     /// Stanzas that recipients on this server have not confirmed yet.
     pub under_way: u64,
 }

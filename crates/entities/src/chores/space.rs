@@ -3,7 +3,6 @@
 use crate::pubsub::model::item::ITEMS;
 use crate::room::collection::AFFILIATIONS;
 use crate::user::collection::ROSTER;
-use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Key, LogId, Query, Rows};
 
 /// Rows that are read at once.
@@ -13,7 +12,7 @@ const OF_ACCOUNT: &[Collection] = &[ROSTER, ITEMS, Collection("vcard"), Collecti
 const OF_ROOM: &[Collection] = &[AFFILIATIONS, Collection("vcard")];
 
 /// The count of one owner, complete or not.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Measure {
     /// The entries of its log: archived messages, and those that wait.
     pub messages: u64,
@@ -24,7 +23,7 @@ pub struct Measure {
 }
 
 /// The place at which a part of an owner's data goes on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     /// The log, behind this id.
     Log(u64),

@@ -24,6 +24,7 @@ mod limits;
 mod link;
 mod outage;
 mod outcome;
+mod purge;
 mod readers;
 mod receipts;
 mod rival;
@@ -136,7 +137,8 @@ impl Entity for RemoteDomain {
             Event::Peer(news) => self.news(now, news, effects),
             Event::Timer(_) => self.looks = None,
             Event::Command(ask, Command::Request(request)) => {
-                let reply = self.asked(now, &request, effects);
+                let reply =
+                    self.purge(&request, effects).unwrap_or_else(|| self.asked(now, &request, effects));
                 effects.reply(ask, reply);
             }
             Event::Command(ask, command) => {

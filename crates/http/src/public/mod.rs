@@ -23,6 +23,7 @@ pub use uploads::{
     AccessKey, Bucket, BucketError, InCharge, ReadKey, RemovedAccounts, Share, Shares, UploadPlace,
     UploadSettings, check_bucket,
 };
+pub use uploads::{File as UploadedFile, Files, FilesError, Holding, Ranking};
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -39,7 +40,9 @@ use tokio::sync::mpsc;
 
 use uploads::Uploads;
 
-use crate::limits::{IDLE, LINGER, PUBLIC_ARRIVING_MAX, REMOVED_ACCOUNTS_MAX, REQUEST_TIME, STALL_TIME};
+use crate::limits::{
+    FILE_JOBS_MAX, IDLE, LINGER, PUBLIC_ARRIVING_MAX, REMOVED_ACCOUNTS_MAX, REQUEST_TIME, STALL_TIME,
+};
 
 /// The bytes of a connection, after TLS.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
@@ -72,6 +75,7 @@ struct Visitor {
 pub struct PublicServer {
     visitors: mpsc::Sender<Visitor>,
     removed: mpsc::Sender<String>,
+    files: Files,
 }
 
 impl PublicServer {
@@ -82,17 +86,23 @@ impl PublicServer {
     pub fn start(site: Site) -> io::Result<Self> {
         let (visitors, waiting) = mpsc::channel(PUBLIC_ARRIVING_MAX);
         let (removed, accounts) = mpsc::channel(REMOVED_ACCOUNTS_MAX);
+        let (files, jobs) = mpsc::channel(FILE_JOBS_MAX);
         let (tell, told) = sync_channel(1);
         thread::Builder::new().name("web".to_owned()).spawn(move || {
             System::new().block_on(async {
-                let uploads = site.uploads.clone().map(|settings| Uploads::start(settings, accounts));
+                let uploads = site.uploads.clone().map(|settings| Uploads::start(settings, accounts, jobs));
                 // The caller waits for this.
                 let _ = tell.send(());
                 serve(site, uploads, waiting).await;
             });
         })?;
         told.recv().map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
-        Ok(Self { visitors, removed })
+        Ok(Self { visitors, removed, files: Files(files) })
+    }
+
+    /// The uploaded files, for operators.
+    pub fn files(&self) -> Files {
+        self.files.clone()
     }
 
     /// Deletes the files of an account that was removed. This does not wait for it.

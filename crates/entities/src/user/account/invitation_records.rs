@@ -187,6 +187,11 @@ pub fn invitation_id(token: &str) -> String {
     Invitation::new(token, None, None, 0).id()
 }
 
+/// Questions to the store that find no row at a host without invitations.
+pub fn invitation_probe() -> Vec<Query> {
+    [INVITED, BY_TOKEN].map(|collection| Query::Records { collection, after: None, limit: 1 }).into()
+}
+
 fn hash_of(token: &str) -> Box<str> {
     URL_SAFE_NO_PAD.encode(Sha256::digest(token)).into()
 }

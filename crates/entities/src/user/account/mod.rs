@@ -17,7 +17,7 @@ pub(crate) use devices::{LIST, REMOVE};
 pub use disabled::DISABLED;
 pub(crate) use disabled::Disabled;
 pub(crate) use invitation_list::{list_invitations, revoke_invitations};
-pub use invitation_records::invitation_id;
+pub use invitation_records::{invitation_id, invitation_probe};
 pub(crate) use lifecycle::Account;
 pub use lifecycle::CREDENTIALS;
 pub(crate) use removed_names::REMOVED;

@@ -78,11 +78,14 @@ impl User {
 
     /// Drops the account's messages since this time that wait for other servers. Their sender gets no error.
     pub(super) fn withhold(&mut self, now: Now, since: u64, is_dry: bool, effects: &mut Effects) -> Withheld {
-        let (mut dropped, mut under_way) = (Vec::new(), 0);
+        let (mut dropped, mut domains, mut under_way) = (Vec::new(), BTreeSet::new(), 0);
         for sending in self.mail.sending().filter(|sending| sending.refusal.is_none()) {
             let is_of_client = sending.stanza.from().is_some_and(|from| !from.is_bare());
             match sending.target {
-                Key::Domain(_) if is_of_client && sending.at >= since => dropped.push(sending.id),
+                Key::Domain(domain) if is_of_client && sending.at >= since => {
+                    dropped.push(sending.id);
+                    domains.insert(domain.to_string());
+                }
                 Key::Domain(_) => {}
                 _ => under_way += 1,
             }
@@ -91,7 +94,7 @@ impl User {
             self.settled.extend(dropped.iter().filter_map(|id| self.mail.withdraw(*id)));
             self.write_settled(now, effects);
         }
-        Withheld { dropped: dropped.len() as u64, under_way }
+        Withheld { dropped: dropped.len() as u64, domains, under_way }
     }
 }
 

@@ -69,7 +69,9 @@ impl User {
         match sending.refusal {
             Some(error) => Fate::Refused(reason_of(error, !is_remote)),
             None if sending.waits => Fate::Waiting("the other server cannot be reached".to_owned()),
-            None if is_remote => Fate::Waiting("the other server has not confirmed it".to_owned()),
+            None if is_remote => {
+                Fate::Waiting("the other server has not confirmed it; `stentor s2s show` says why".to_owned())
+            }
             None => Fate::Waiting("the recipient has not confirmed it".to_owned()),
         }
     }

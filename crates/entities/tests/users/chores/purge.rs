@@ -72,8 +72,10 @@ fn spam_for_other_servers_is_not_sent() {
     scene.fails_to_reach("far.example");
     for (is_dry, dropped) in [(true, 1), (false, 1), (false, 0)] {
         let withheld = scene.orders(SPAMMER, Order::Withhold { since: 0, is_dry });
-        assert_eq!(withheld, Some(Withheld { dropped, under_way: 0 }));
+        let domains = (dropped > 0).then(|| "far.example".to_owned()).into_iter().collect();
+        assert_eq!(withheld, Some(Withheld { dropped, domains, under_way: 0 }));
     }
+    assert_eq!(purges(&mut scene, "far.example", SPAMMER, 0, false), [1, 0, 0], "the copy in line");
     assert_eq!(scene.log(SPAMMER), [""; 0]);
     scene.passes(70);
     scene.reaches_if_asked("far.example");

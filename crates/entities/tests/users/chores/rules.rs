@@ -5,7 +5,7 @@ use crate::Scene;
 use std::collections::BTreeMap;
 use stentor_entities::catalog::Change;
 use stentor_entities::chores::room_defaults;
-use stentor_entities::{DomainRecord, Rules, State};
+use stentor_entities::{DomainRecord, RoomCreators, Rules, State};
 
 fn settings(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
@@ -58,7 +58,11 @@ fn banned_address_gets_errors() {
         scene.arrives(&format!("<message from='{from}/bot' to='{to}' type='chat'><body>hi</body></message>"));
         !scene.take(to).is_empty()
     };
+    scene.changes_profile(|profile| profile.room_creators = RoomCreators::Anybody);
     sets(&mut scene, "a.example", |rules| rules.banned = ["x@spam.example".to_owned()].into());
+    assert!(!reaches(&mut scene, "x@spam.example", ALICE));
+    scene.reaches("spam.example");
+    assert!(scene.sent_away().concat().contains("<forbidden"));
     sets(&mut scene, Rules::ALL, |rules| rules.banned = ["y@spam.example".to_owned()].into());
     let cases = [("x", [false, true]), ("y", [false, false]), ("z", [true, true])];
     for (name, expected) in cases {
@@ -69,8 +73,7 @@ fn banned_address_gets_errors() {
         );
     }
     scene.arrives(&format!("<presence from='x@spam.example/bot' to='{ROOM}/x'/>"));
-    scene.reaches("spam.example");
-    assert_eq!(scene.sent_away().concat().matches("<forbidden").count(), 4);
+    assert!(scene.log_of_room(ROOM).is_empty() && scene.rows(ROOM) == 0, "he has made no room");
 }
 
 #[test]

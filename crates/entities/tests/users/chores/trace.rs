@@ -115,7 +115,7 @@ fn other_servers_and_rooms_are_traced() {
     scene.fails_to_reach("far.example");
     assert_eq!(
         traces(&mut scene, ALICE, far),
-        ["1: Accepted 0, Waiting (the other server cannot be reached)"]
+        ["1: Accepted 0, Waiting (the other server has not confirmed it; `stentor s2s show` says why)"]
     );
     scene.passes(70);
     scene.reaches("far.example");

@@ -9,7 +9,7 @@ impl Scene {
     /// The key of an account, a host or a room.
     pub(crate) fn key_of(&self, jid: &str) -> Key {
         let jid = bare(jid);
-        if self.hosts.has_rooms(jid.domain()) { Key::Room(jid) } else { Key::User(jid) }
+        self.hosts.entity_of(&jid.to_jid()).unwrap_or(Key::User(jid))
     }
 
     /// The answer to an order. `None` if nothing exists at the address.

@@ -2,12 +2,12 @@
 //! object for each upload, which names the account, the time and the size. So a list of names is enough to find an
 //! account's oldest files. `notes/` has the notes.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use actix_web::body::SizedStream;
 use actix_web::http::header::{
-    ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderMap, HeaderName, IF_MATCH, IF_MODIFIED_SINCE,
-    IF_NONE_MATCH, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE,
+    ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderMap, HeaderName, HttpDate, IF_MATCH,
+    IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE,
 };
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse};
@@ -40,6 +40,21 @@ impl Storage for BucketStorage {
 
     fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse> {
         Box::pin(self.serve(name, request))
+    }
+
+    fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>> {
+        Box::pin(async move {
+            let Some(object) = path(name) else { return Ok(None) };
+            let answer = self.s3.get(&Method::HEAD, &object, HeaderMap::new()).await?;
+            if answer.status() == StatusCode::NOT_FOUND {
+                return Ok(None);
+            }
+            let answer = self.s3.accepted(answer).await?;
+            let time =
+                answer.headers().get(LAST_MODIFIED).and_then(|it| it.to_str().ok()?.parse::<HttpDate>().ok());
+            let since = |time| SystemTime::from(time).duration_since(SystemTime::UNIX_EPOCH).ok();
+            Ok(Some(time.and_then(since).unwrap_or_default()))
+        })
     }
 
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {

@@ -165,14 +165,21 @@ impl Uploads {
 
     /// Deletes a file, and logs the result. Returns false if it failed.
     pub(super) async fn remove(&self, file: &File, why: &'static str) -> bool {
-        let File { account, name, bytes, .. } = file;
-        if let Err(error) = self.storage.remove(file).await {
+        let removed = self.try_remove(file, why).await;
+        if let Err(error) = &removed {
+            let File { account, name, .. } = file;
             tracing::error!(%account, name, %error, why, "could not remove an uploaded file");
-            return false;
         }
+        removed.is_ok()
+    }
+
+    /// The same, but the caller deals with a failure.
+    pub(super) async fn try_remove(&self, file: &File, why: &'static str) -> Result<(), Refusal> {
+        let File { account, name, bytes, .. } = file;
+        self.storage.remove(file).await?;
         self.count(bytes.cast_signed().saturating_neg());
         tracing::info!(%account, name, bytes, why, "removed an uploaded file");
-        true
+        Ok(())
     }
 }
 

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -72,6 +72,14 @@ impl Storage for Arc<Folder> {
                 Err(error) => Err(error.into()),
             }
         })
+    }
+
+    fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>> {
+        let path = self.file(name).ok();
+        Box::pin(blocking(self, move |_| match path.map(|path| path.metadata()?.modified()).transpose() {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            time => Ok(time?.map(|time| time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())),
+        }))
     }
 
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {
@@ -267,8 +275,6 @@ fn ignoring(kind: ErrorKind, result: io::Result<()>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]

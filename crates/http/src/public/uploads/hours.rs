@@ -21,13 +21,23 @@ pub(super) fn folder(domain: &str) -> String {
     format!("hours/{}", URL_SAFE_NO_PAD.encode(domain))
 }
 
+/// The folder with the notes of a domain and an hour.
+pub(super) fn subfolder(domain: &str, hour: u64) -> String {
+    format!("{}/{hour:08}", folder(domain))
+}
+
 /// The path of a note. The names of a domain's notes are ordered by their hours.
 pub(super) fn path(account: &str, hour: u64) -> String {
-    format!("{}/{hour:08}/{}", folder(domain(account)), URL_SAFE_NO_PAD.encode(account))
+    format!("{}/{}", subfolder(domain(account), hour), URL_SAFE_NO_PAD.encode(account))
 }
 
 /// The hour and the account of a note, from its name within its domain's folder.
 pub(super) fn read(name: &str) -> Option<(u64, String)> {
-    let (hour, account) = name.split_once('/')?;
-    Some((hour.parse().ok()?, String::from_utf8(URL_SAFE_NO_PAD.decode(account).ok()?).ok()?))
+    let (hour, name) = name.split_once('/')?;
+    Some((hour.parse().ok()?, account(name)?))
+}
+
+/// The account of a note, from its name within its [`subfolder`].
+pub(super) fn account(name: &str) -> Option<String> {
+    String::from_utf8(URL_SAFE_NO_PAD.decode(name).ok()?).ok()
 }

@@ -3,6 +3,7 @@
 mod body;
 mod bucket;
 mod cleaning;
+mod files;
 mod folder;
 mod hours;
 mod replay;
@@ -22,11 +23,13 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use stentor_upload::{Slot, SlotKey, Space};
 use tokio::sync::{Notify, mpsc};
 
+pub use files::{Files, FilesError, Holding, Ranking};
 pub use s3::BucketError;
 pub use settings::{
     InCharge, ReadKey, RemovedAccounts, Share, Shares, UploadPlace, UploadSettings, check_bucket,
 };
 pub use signing::{AccessKey, Bucket};
+pub use storage::File;
 pub(super) use storage::Refusal;
 
 use crate::limits::UNSERVED_TIME;
@@ -34,7 +37,7 @@ use body::Body;
 use bucket::BucketStorage;
 use folder::Folder;
 use s3::S3;
-use storage::{File, Storage};
+use storage::Storage;
 use usage::Usage;
 
 /// The uploaded files. They are used by one thread.
@@ -53,8 +56,13 @@ pub(super) struct Uploads {
 }
 
 impl Uploads {
-    /// Opens the storage, and starts the tasks that delete files. `removed` receives accounts that were removed.
-    pub(super) fn start(settings: UploadSettings, removed: mpsc::Receiver<String>) -> web::Data<Self> {
+    /// Opens the storage, and starts the tasks that delete files. `removed` receives accounts that were removed,
+    /// and `jobs` the work of operators.
+    pub(super) fn start(
+        settings: UploadSettings,
+        removed: mpsc::Receiver<String>,
+        jobs: mpsc::Receiver<files::Job>,
+    ) -> web::Data<Self> {
         let UploadSettings { space, reserve_bytes, read_key, .. } = settings;
         let storage: Box<dyn Storage> = match settings.place {
             UploadPlace::Folder(path) => {
@@ -78,6 +86,7 @@ impl Uploads {
         spawn(cleaning::clean_regularly(uploads.clone()));
         spawn(cleaning::clean_after_removals(uploads.clone(), removed));
         spawn(cleaning::watch_space(uploads.clone()));
+        spawn(files::work(uploads.clone(), jobs));
         uploads
     }
 

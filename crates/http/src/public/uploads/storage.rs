@@ -19,12 +19,15 @@ pub(super) type Doing<'a, T> = LocalBoxFuture<'a, Result<T, Refusal>>;
 
 /// A stored file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct File {
-    pub(super) account: String,
-    pub(super) name: String,
-    pub(super) bytes: u64,
+pub struct File {
+    /// The bare address of its owner.
+    pub account: String,
+    /// The part of its link that identifies it.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
     /// The time of its upload, since 1970.
-    pub(super) time: Duration,
+    pub time: Duration,
 }
 
 /// A kind of storage for uploaded files. It knows no limits.
@@ -34,6 +37,9 @@ pub(super) trait Storage {
 
     /// Answers a request for a file, or for a part of it.
     fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse>;
+
+    /// When the file with this name was stored, since 1970. `None` if it does not exist.
+    fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>>;
 
     /// The files of an account. A file is listed once for each attempt to upload it that was not cleaned up.
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>>;
