@@ -49,6 +49,8 @@ pub struct Context {
     pub cluster: Option<ClusterHandle>,
     /// Changes the stored domains.
     pub keeper: Arc<Keeper>,
+    /// The uploaded files. `None` without a web port.
+    pub files: Option<stentor_http::Files>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
     /// A change of it stops the server.

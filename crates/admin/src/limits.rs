@@ -63,6 +63,42 @@ pub const PEER_CONNECT_CHECK: Duration = Duration::from_millis(200);
 /// The time limit for such a connection. An attempt ends after a minute in any case.
 pub const PEER_CONNECT_TIME: Duration = Duration::from_secs(65);
 
+/// Accounts or rooms that a walk through all has under way at a time.
+pub const WALK_PAGE: usize = 100;
+
+/// Attempts at one step of a walk. With their pauses, they last longer than a takeover.
+pub const WALK_ATTEMPTS_MAX: u32 = 20;
+
+/// The pause between them, and the longest rest between two pages.
+pub const WALK_RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Accounts and rooms that may fail before a walk gives up.
+pub const WALK_FAILURES_MAX: u64 = 100;
+
+/// The size of an announcement.
+pub const ANNOUNCEMENT_BYTES_MAX: usize = 8_000;
+
+/// The least time for an announcement to one account. Each stays loaded for a minute, so this bounds the memory.
+pub const ANNOUNCEMENT_PAUSE: Duration = Duration::from_micros(500);
+
+/// Messages of a spammer whose retraction one room announces.
+pub const RETRACTIONS_MAX: u64 = 100;
+
+/// The size of the banned addresses of one host, or of the whole server. Each change stores and sends all of them.
+pub const RULES_BYTES_MAX: usize = 100_000;
+
+/// Reports in a page. One can have some kilobytes.
+pub const REPORTS_PAGE: u16 = 100;
+
+/// Accounts or rooms whose size is counted at a time. Each has a portion of its messages in memory.
+pub const MEASURED_AT_ONCE: usize = 20;
+
+/// Accounts of a table that are created at a time. Logins wait behind the hashing of their passwords.
+pub const CREATED_AT_ONCE: usize = 4;
+
+/// Bad rows of such a table that are named.
+pub const BAD_ROWS_MAX: usize = 1_000;
+
 /// Stored domains of one server. Each takes some hundred bytes of every member's memory.
 pub const STORED_DOMAINS_MAX: usize = 1_000_000;
 

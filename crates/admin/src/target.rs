@@ -45,6 +45,11 @@ impl Target {
         Self { is_filtered: true, ..domain.map_or_else(Self::server, Self::domain) }
     }
 
+    /// It changes this account, which may be of any domain. A caller with fewer rights than the account is refused.
+    pub fn changing(self, jid: &BareJid) -> Self {
+        Self { subject: Some(jid.clone()), ..self.naming(jid) }
+    }
+
     /// It also touches this domain.
     pub fn and_domain(mut self, domain: &str) -> Self {
         self.domains.push(domain.to_owned());

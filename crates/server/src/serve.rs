@@ -82,7 +82,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, &runtime, &services)?;
-    accepting.extend(wiring::accept_web(web_ports, &config, slots, &runtime, &services)?);
+    let (accepting_web, files) = wiring::accept_web(web_ports, &config, slots, &runtime, &services)?;
+    accepting.extend(accepting_web);
     if let Some(federation) = &federation {
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
@@ -98,6 +99,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         federation: federation.clone(),
         cluster: cluster.clone(),
         keeper,
+        files,
         process: Arc::clone(&server) as _,
         phase: sender,
         started: Instant::now(),

@@ -2,8 +2,8 @@
 
 use stentor_config::DEFAULT_PROFILE;
 use stentor_engine::{Flaw, Key, LogId, LogRow, MemberId, Query, Record, Rows};
-use stentor_entities::catalog::{self, Change, DOMAINS, SALT};
-use stentor_entities::{DomainRecord, RemovalStep, State};
+use stentor_entities::catalog::{self, Change, DOMAINS, RULES, SALT};
+use stentor_entities::{DomainRecord, Domains, RemovalStep, Rules, State};
 use stentor_runtime::Administration;
 use stentor_store::{Fault, LaneId, Question, Shared, Store};
 use tokio::sync::oneshot;
@@ -20,6 +20,10 @@ pub struct Changes {
     pub domains: Vec<DomainRecord>,
     /// See [`Change::salt`]. `None` if it has not changed.
     pub salt: Option<u64>,
+    /// The rules of hosts, in the order in which they have to be applied.
+    rules: Vec<Rules>,
+    /// True if no other rules exist.
+    has_all_rules: bool,
 }
 
 /// The whole catalog.
@@ -55,12 +59,21 @@ async fn follow(store: &Store, mut changes: Changes) -> Result<Changes, ControlE
 }
 
 impl Changes {
+    /// Gives a table the rules.
+    pub fn apply_rules(&self, table: &mut Domains) {
+        let earlier = table.all_rules().filter(|_| self.has_all_rules).map(|rules| Rules::none(&rules.host));
+        for rules in earlier.collect::<Vec<_>>().iter().chain(&self.rules) {
+            table.set_rules(rules);
+        }
+    }
+
     /// Adds entries of the log. False if one is missing, or cannot be read.
     fn add(&mut self, entries: &[LogRow]) -> bool {
         entries.iter().all(|entry| {
             let change = Change::read(&entry.value).ok().filter(|_| entry.id == self.position.next());
             let Some(change) = change else { return false };
             (self.position, self.salt) = (entry.id, change.salt.or(self.salt));
+            self.rules.extend(change.rules());
             self.domains.extend(change.domains);
             true
         })
@@ -72,12 +85,30 @@ async fn records(store: &Store) -> Result<Changes, ControlError> {
     let rows = read(store, catalog::key(), vec![Query::Tail, salt_query()]).await?;
     let [Rows::Tail(position), Rows::Record(salt)] = &rows[..] else { return Err(unavailable()) };
     let salt = catalog::salt_in(salt.as_ref()).map_err(|flaw| unreadable(SALT.1, flaw))?;
-    let mut all = Changes { position: *position, domains: Vec::new(), salt: Some(salt) };
+    let mut all =
+        Changes { position: *position, salt: Some(salt), has_all_rules: true, ..Changes::default() };
     let (mut after, mut has_more) = (None, *position > LogId(0));
     while has_more {
         let page = page(store, catalog::key(), DOMAINS, after, CATALOG_PAGE).await?;
         for record in &page {
             all.domains.push(domain_in(record)?);
+        }
+        (after, has_more) = (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE as usize);
+    }
+    let (mut after, mut has_more) = (None, *position > LogId(0));
+    while has_more {
+        let page = page(store, catalog::key(), RULES, after, CATALOG_PAGE).await?;
+        for record in &page {
+            match Rules::read(record) {
+                Ok(rules) => all.rules.push(rules),
+                Err(Flaw::Newer) => return Err(unreadable(&record.key, Flaw::Newer)),
+                Err(Flaw::Damaged) => {
+                    tracing::error!(
+                        host = &*record.key,
+                        "the bans and room defaults of a host are damaged; set them again"
+                    );
+                }
+            }
         }
         (after, has_more) = (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE as usize);
     }
@@ -94,7 +125,7 @@ pub(super) async fn named(store: &Store, domains: &[String]) -> Result<Changes, 
             .await?;
     let [Rows::Tail(position), Rows::Records(records)] = &rows[..] else { return Err(unavailable()) };
     let domains = records.iter().map(domain_in).collect::<Result<_, _>>()?;
-    Ok(Changes { position: *position, domains, salt: None })
+    Ok(Changes { position: *position, domains, ..Changes::default() })
 }
 
 /// A domain whose record is damaged counts as closed. So it is not taken for a remote one, and an operator can open

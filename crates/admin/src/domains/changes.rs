@@ -153,7 +153,7 @@ impl Keeper {
     }
 
     /// Stores a change that follows this position, and applies it here. False if it may not have been stored.
-    async fn commit(&self, change: Change, after: LogId) -> Result<bool, ControlError> {
+    pub(super) async fn commit(&self, change: Change, after: LogId) -> Result<bool, ControlError> {
         let reply = self.administration.ask(catalog::key(), change.command(after)).await;
         self.catch_up().await?;
         Ok(reply == Some(Reply::Done))

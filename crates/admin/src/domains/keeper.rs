@@ -64,8 +64,8 @@ impl Keeper {
     /// Applies all changes that the store has.
     pub(super) async fn catch_up(&self) -> Result<Known, ControlError> {
         let mut known = self.known.lock().await;
-        let Changes { position, domains, salt } =
-            catalog::read_after(self.administration.store(), known.position).await?;
+        let changes = catalog::read_after(self.administration.store(), known.position).await?;
+        let (position, domains, salt) = (changes.position, &changes.domains, changes.salt);
         if position == known.position {
             return Ok(*known);
         }
@@ -74,6 +74,7 @@ impl Keeper {
         let is_agreed = self.is_agreed(*known);
         self.administration.change_domains(|table| {
             let mut closed: Vec<_> = domains.iter().filter_map(|record| table.store(record)).collect();
+            changes.apply_rules(table);
             if is_agreed && !was_agreed {
                 closed.extend(table.agree());
             }

@@ -2,6 +2,7 @@
 //!
 //! - `catalog.rs` reads the catalog, and `keeper.rs` applies it to this member's table.
 //! - `changes.rs` adds, closes, opens and removes domains. `members.rs` waits until all members know of a change.
+//! - `rules.rs` changes the defaults for rooms and the banned addresses, which the catalog has too.
 //! - `worker.rs` finishes what a command has only begun. `removal.rs` erases the data of a domain.
 
 mod catalog;
@@ -9,6 +10,7 @@ mod changes;
 mod keeper;
 mod members;
 mod removal;
+mod rules;
 mod worker;
 
 pub(crate) use catalog::last_removal;

@@ -3,10 +3,12 @@
 mod addresses;
 mod file;
 mod password;
+mod time;
 
 pub use addresses::{Account, Address, Domain, Person, Room, Session};
 pub use file::TextFile;
 pub use password::Password;
+pub use time::Time;
 
 /// Makes a type a string in JSON, by its `FromStr` and `Display`. The schema has this `format` and example.
 macro_rules! text_input {

@@ -1,22 +1,33 @@
 //! The table of operations. Each file has one group of commands.
 
+mod account_sheet;
 pub mod administrators;
+pub mod announce;
 pub mod archives;
 pub mod audit;
 pub mod backup;
+pub mod ban;
+pub mod ban_list;
+pub mod bulk;
 pub mod cluster;
 pub mod devices;
 pub mod dns;
 pub mod domains;
+pub mod files;
+pub mod invitation_list;
 pub mod invitations;
 pub mod push;
+pub mod reports;
+pub mod room_defaults;
 pub mod room_settings;
 pub mod rooms;
 pub mod s2s;
 pub mod sending;
 pub mod server;
 pub mod sessions;
+pub mod space;
 pub mod tokens;
+pub mod trace;
 pub mod user_list;
 pub mod users;
 
@@ -32,9 +43,13 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<domains::Open>(),
     Entry::of::<domains::Remove>(),
     Entry::of::<users::Add>(),
+    Entry::of::<bulk::Bulk>(),
     Entry::of::<users::Passwd>(),
     Entry::of::<users::Disable>(),
     Entry::of::<users::Enable>(),
+    Entry::of::<ban::Ban>(),
+    Entry::of::<ban_list::Unban>(),
+    Entry::of::<ban_list::Banned>(),
     Entry::of::<users::Remove>(),
     Entry::of::<users::Befriend>(),
     Entry::of::<user_list::List>(),
@@ -44,14 +59,27 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<archives::Export>(),
     Entry::of::<archives::Delete>(),
     Entry::of::<invitations::Invite>(),
+    Entry::of::<invitation_list::List>(),
+    Entry::of::<invitation_list::Revoke>(),
     Entry::of::<devices::List>(),
     Entry::of::<devices::Remove>(),
+    Entry::of::<announce::Announce>(),
+    Entry::of::<trace::Trace>(),
+    Entry::of::<reports::List>(),
+    Entry::of::<reports::Dismiss>(),
+    Entry::of::<files::List>(),
+    Entry::of::<files::Delete>(),
+    Entry::of::<space::Accounts>(),
+    Entry::of::<space::Rooms>(),
+    Entry::of::<space::Files>(),
     Entry::of::<rooms::List>(),
     Entry::of::<rooms::Show>(),
     Entry::of::<rooms::Create>(),
     Entry::of::<rooms::Destroy>(),
     Entry::of::<rooms::Affiliate>(),
     Entry::of::<rooms::Config>(),
+    Entry::of::<room_defaults::Show>(),
+    Entry::of::<room_defaults::Set>(),
     Entry::of::<sending::Post>(),
     Entry::of::<sending::Send>(),
     Entry::of::<sending::Publish>(),
@@ -86,6 +114,10 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("session", "List and end the sessions of connected clients"),
     ("archive", "Export or delete the messages in an account's archive"),
     ("client", "List an account's devices, and revoke their access"),
+    ("invitation", "List and revoke invitations"),
+    ("report", "List and dismiss the reports of users about spam and abuse"),
+    ("file", "List and delete uploaded files"),
+    ("space", "Find the accounts and rooms that take the most space"),
     ("room", "Create, change and list rooms"),
     ("message", "Send messages without a client"),
     ("node", "Publish items without a client"),

@@ -40,6 +40,7 @@ pub(crate) fn hosts_with(
     for record in &catalog.domains {
         hosts.domains.store(record);
     }
+    catalog.apply_rules(&mut hosts.domains);
     domains::check_configuration(&hosts, &hosts.domains).map_err(ServeError::Domains)?;
     Ok(hosts)
 }

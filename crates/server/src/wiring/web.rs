@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stentor_config::{Config, PublicPort, WebConfig};
-use stentor_http::{BoshRequests, Connection, PublicServer, Site, Visit};
+use stentor_http::{BoshRequests, Connection, Files, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web, WebLimits};
 use stentor_runtime::{AnswerRelayed, Runtime};
 use stentor_upload::SlotKey;
@@ -45,21 +45,21 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> 
     Ok(bound)
 }
 
-/// Accepts connections of browsers.
+/// Accepts connections of browsers. Also returns the uploaded files, if the port is open.
 pub(crate) fn accept_web(
     ports: Vec<Bound>,
     config: &Config,
     key: SlotKey,
     runtime: &Arc<Runtime>,
     services: &Arc<Services>,
-) -> Result<Vec<JoinHandle<()>>, ServeError> {
+) -> Result<(Vec<JoinHandle<()>>, Option<Files>), ServeError> {
     if ports.is_empty() {
-        return Ok(Vec::new());
+        return Ok((Vec::new(), None));
     }
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
     let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
     let pages = PublicServer::start(site(config, key, bosh, services)?).map_err(ServeError::Http)?;
-    let files = pages.clone();
+    let (files, uploaded) = (pages.clone(), pages.files());
     runtime.shared().on_removal(Box::new(move |account| files.account_removed(account.as_str())));
     let pass_on = move |passed: Passed| {
         let direct = if passed.is_bosh() { Visit::Bosh } else { Visit::Pages };
@@ -75,7 +75,7 @@ pub(crate) fn accept_web(
         }
         accepting.push(run(listener, Arc::clone(&web), Arc::clone(runtime)));
     }
-    Ok(accepting)
+    Ok((accepting, Some(uploaded)))
 }
 
 /// The limits of the port, and that of requests between members. Those that are not set grow with the number of

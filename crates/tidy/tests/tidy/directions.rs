@@ -26,7 +26,10 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("http", &["upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
     ("config", &["cluster", "entities", "files", "http", "net", "store", "xmpp"]),
-    ("admin", &["auth", "config", "engine", "entities", "files", "net", "runtime", "store", "xml", "xmpp"]),
+    (
+        "admin",
+        &["auth", "config", "engine", "entities", "files", "http", "net", "runtime", "store", "xml", "xmpp"],
+    ),
     (
         "server",
         &[

@@ -1,0 +1,111 @@
+//! Lists that go through several hosts, and have a position instead of a last name.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Key, Query};
+use stentor_xmpp::BareJid;
+
+use crate::cli::{Failure, Terminal};
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::walk::{Owners, Walk};
+use crate::{Answer, Context, ControlError, Operation};
+
+/// A page of a list. For the next one, pass `next` as `after`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Listing<T> {
+    /// The entries.
+    pub entries: Vec<T>,
+    /// True if more entries may follow.
+    pub has_more: bool,
+    /// The position of the next page.
+    pub next: Option<String>,
+}
+
+/// A list that each host has.
+pub(crate) trait HostList: Sync {
+    type Entry: Send;
+
+    /// Questions to the store that find no row at a host whose list is empty.
+    fn probe(&self) -> Vec<Query>;
+
+    /// A host's entries behind a position, and the position of further ones. A position has no `@`.
+    fn page(
+        &self,
+        context: &Context,
+        host: &Key,
+        after: Option<&str>,
+        limit: u32,
+    ) -> impl Future<Output = Answer<(Vec<Self::Entry>, Option<String>)>> + Send;
+}
+
+impl<T: Send> Listing<T> {
+    /// The complete list with these entries.
+    pub(crate) fn of(entries: Vec<T>) -> Self {
+        Self { entries, has_more: false, next: None }
+    }
+
+    /// A page of the lists of one host, or of all in the order of their domains.
+    pub(crate) async fn read(
+        context: &Context,
+        list: &impl HostList<Entry = T>,
+        scope: Option<&str>,
+        after: Option<&str>,
+        limit: Option<u16>,
+    ) -> Answer<Self> {
+        let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
+        let (mut position, first) = match after {
+            None => (None, None),
+            Some(after) => {
+                let parts =
+                    after.split_once('@').and_then(|(at, host)| Some((at, BareJid::new(None, host).ok()?)));
+                let parts = parts.filter(|(_, host)| scope.is_none_or(|scope| scope == host.as_str()));
+                let (at, host) = parts
+                    .ok_or_else(|| ControlError::refused("`after` must be `next` of an earlier page"))?;
+                (Some(at).filter(|at| !at.is_empty()), Some(host))
+            }
+        };
+        let mut walk =
+            Walk::new(context, Owners::Hosts, scope).after_host(first.as_ref().map_or("", BareJid::as_str));
+        let (mut entries, mut hosts) = (Vec::new(), Vec::from_iter(first.map(Key::User)));
+        loop {
+            for host in &hosts {
+                let next = match limit.saturating_sub(entries.len()) {
+                    0 => Some(String::new()),
+                    left => {
+                        let (page, next) = list.page(context, host, position.take(), left as u32).await?;
+                        entries.extend(page);
+                        next
+                    }
+                };
+                if let Some(next) = next {
+                    return Ok(Self {
+                        entries,
+                        has_more: true,
+                        next: Some(format!("{next}@{}", host.jid())),
+                    });
+                }
+            }
+            let Some(page) = walk.next().await? else { return Ok(Self::of(entries)) };
+            hosts = context.having(page, &list.probe()).await?;
+        }
+    }
+}
+
+impl Terminal {
+    /// Prints all pages of a [`Listing`] as one list. `after` is the operation's field of that name.
+    pub(crate) fn show_listing<T: Serialize + Send, O: Operation<Output = Listing<T>>>(
+        &mut self,
+        mut operation: O,
+        after: fn(&mut O) -> &mut Option<String>,
+    ) -> Result<(), Failure> {
+        let mut all = Listing::of(Vec::new());
+        loop {
+            let page = self.call(&operation)?;
+            all.entries.extend(page.entries);
+            if page.next.is_none() {
+                return self.output.print(&all.entries, |_| operation.lines(&all));
+            }
+            *after(&mut operation) = page.next;
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! `stentor user bulk`: creates the accounts of a table.
+
+use std::collections::HashMap;
+
+use clap::Args;
+use futures_util::future::try_join_all;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Key, Query, Rows};
+use stentor_entities::user::{CREDENTIALS, collection};
+use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
+
+use super::account_sheet::{Row, Sheet};
+use super::users;
+use crate::cli::{Failure, Terminal};
+use crate::inputs::{Account, Domain, Password, TextFile};
+use crate::limits::{BAD_ROWS_MAX, CREATED_AT_ONCE, WALK_PAGE};
+use crate::{
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+};
+
+/// Create many accounts from a CSV file
+///
+/// The file has a header with the columns `jid` (or `username`) and `password`, as any spreadsheet saves it. Accounts
+/// that exist stay as they are, so you can repeat the command. Bad rows are named and left out.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Bulk {
+    /// The CSV file
+    #[schemars(example = &"username,password\njuliet,wherefore art thou\n")]
+    pub file: TextFile,
+    /// The domain of the names that have none [default: the first]
+    #[arg(long)]
+    pub host: Option<Domain>,
+    /// Create nothing, and only check the file
+    #[arg(long)]
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// The result for a table of accounts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BulkReport {
+    /// True if nothing was changed.
+    pub is_dry_run: bool,
+    /// Accounts that were created, or would be.
+    pub created: u64,
+    /// Accounts that exist. They keep their passwords.
+    pub existing: u64,
+    /// The number of rows that were left out.
+    pub bad_rows: u64,
+    /// The first 1,000 of them.
+    pub bad: Vec<BadRow>,
+    /// The columns that were not used.
+    pub ignored_columns: Vec<String>,
+}
+
+/// A row that was left out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BadRow {
+    /// Its line in the file, from 1.
+    pub line: u64,
+    /// Its address, if it has a valid one.
+    pub jid: Option<String>,
+    /// What is wrong. It never quotes a cell, which may be a password.
+    pub problem: String,
+}
+
+impl Operation for Bulk {
+    const ABOUT: About = About::new("user.bulk", Role::Administer, Effect::Changes).level(1).long().large();
+    type Output = BulkReport;
+
+    fn target(&self) -> Target {
+        Target::filtered(self.host.as_deref().map(String::as_str))
+            .detail(self.dry_run.then(|| "dry run".to_owned()))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<BulkReport> {
+        let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
+        let Self { file, dry_run, .. } = self;
+        let sheet = tokio::task::spawn_blocking(move || Sheet::parse(&file.text)).await;
+        let Sheet { rows, ignored } = sheet.map_err(ControlError::fault)?.map_err(ControlError::refused)?;
+        let mut report =
+            BulkReport { is_dry_run: dry_run, ignored_columns: ignored, ..BulkReport::default() };
+        let mut lines = HashMap::new();
+        for page in rows.chunks(WALK_PAGE) {
+            let mut good = Vec::new();
+            for row in page {
+                let jid = address(row, &host);
+                let shown = jid.as_ref().ok().map(BareJid::to_string);
+                let checked = row.problem.clone().map_or(jid, Err).and_then(|jid| {
+                    check(context, caller, &jid, &row.password)?;
+                    match *lines.entry(jid.clone()).or_insert(row.line) {
+                        first if first == row.line => Ok(jid),
+                        first => Err(format!("line {first} has the same account")),
+                    }
+                });
+                match checked {
+                    Ok(jid) => good.push((row, jid)),
+                    Err(problem) => report.add_bad(BadRow { line: row.line, jid: shown, problem }),
+                }
+            }
+            report.create(context, caller, good).await?;
+            caller.report(format!(
+                "{} of {} rows",
+                report.created + report.existing + report.bad_rows,
+                rows.len()
+            ));
+            tokio::task::yield_now().await;
+        }
+        Ok(report)
+    }
+
+    fn created(report: &BulkReport) -> Option<String> {
+        (!report.is_dry_run).then(|| format!("{} accounts", report.created))
+    }
+
+    fn lines(&self, report: &BulkReport) -> Vec<String> {
+        let bad = |BadRow { line, jid, problem }: &BadRow| {
+            format!("line {line}{}: {problem}", jid.iter().map(|jid| format!(" ({jid})")).collect::<String>())
+        };
+        let mut lines: Vec<String> = report.bad.iter().map(bad).collect();
+        let more = report.bad_rows - report.bad.len() as u64;
+        lines.extend((more > 0).then(|| format!("and {more} more bad rows")));
+        let ignored = report.ignored_columns.join(", ");
+        lines.extend((!ignored.is_empty()).then(|| format!("columns that are not used: {ignored}")));
+        let BulkReport { created, existing, bad_rows, .. } = report;
+        let verb = if report.is_dry_run { "dry run: to create" } else { "created" };
+        lines.push(format!("{verb}: {created}; exist already: {existing}; bad rows: {bad_rows}"));
+        lines
+    }
+
+    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
+        self.file.read()?;
+        match terminal.show(&self)?.bad_rows {
+            0 => Ok(()),
+            _ => Err(Failure::new(
+                ControlErrorKind::Refused,
+                "correct the bad rows, and run the command again",
+            )),
+        }
+    }
+}
+
+/// The account of a row. `host` is the domain if the row has none.
+fn address(row: &Row, host: &str) -> Result<BareJid, String> {
+    let (name, own) = row.name.split_once('@').map_or((&*row.name, None), |(name, own)| (name, Some(own)));
+    if name.is_empty() {
+        return Err("the name is missing".to_owned());
+    }
+    let domain = own.or(row.domain.as_deref()).unwrap_or(host);
+    // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
+    let jid = prepare_localpart(name).and_then(|_| BareJid::new(Some(name), domain));
+    let jid = jid.map_err(|error| format!("the address is invalid: {error}"))?;
+    match row.domain.as_deref().map(|domain| BareJid::new(None, domain)) {
+        Some(other) if other.as_ref().ok() != Some(&jid.to_domain()) => {
+            Err("the row has two different domains".to_owned())
+        }
+        _ => Ok(jid),
+    }
+}
+
+fn check(context: &Context, caller: &Caller, jid: &BareJid, password: &str) -> Result<(), String> {
+    if let Some(own) = caller.domain.as_ref().filter(|own| *own != jid.domain()) {
+        return Err(format!("your rights are limited to the domain {own}"));
+    }
+    context
+        .expect_served(jid.domain())
+        .and_then(|()| context.expect_open(jid.domain()))
+        .map_err(|error| error.message)?;
+    if stentor_xmpp::is_guest(jid) {
+        return Err("such names are reserved for guests".to_owned());
+    }
+    match prepare_password(password) {
+        Ok(_) => Ok(()),
+        Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
+        Err(_) => {
+            Err("the password is too long, or has characters that no password may have (RFC 8265)".to_owned())
+        }
+    }
+}
+
+impl BulkReport {
+    fn add_bad(&mut self, row: BadRow) {
+        self.bad_rows += 1;
+        if self.bad.len() < BAD_ROWS_MAX {
+            self.bad.push(row);
+        }
+    }
+
+    /// Creates the accounts that do not exist. The others cost no hashing, so a repeat is quick.
+    async fn create(&mut self, context: &Context, caller: &Caller, rows: Vec<(&Row, BareJid)>) -> Answer<()> {
+        let found = try_join_all(rows.iter().map(|(_, jid)| exists(context, jid))).await?;
+        let new: Vec<_> =
+            rows.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(row, _)| row).collect();
+        self.existing += (rows.len() - new.len()) as u64;
+        if self.is_dry_run {
+            self.created += new.len() as u64;
+            return Ok(());
+        }
+        for some in new.chunks(CREATED_AT_ONCE) {
+            for is_created in
+                try_join_all(some.iter().map(|(row, jid)| add(context, caller, row, jid))).await?
+            {
+                *if is_created { &mut self.created } else { &mut self.existing } += 1;
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn exists(context: &Context, jid: &BareJid) -> Answer<bool> {
+    let credentials = Query::Record { collection: collection::ACCOUNT, key: CREDENTIALS.into() };
+    Ok(matches!(context.rows(&Key::User(jid.clone()), vec![credentials]).await?[..], [Rows::Record(Some(_))]))
+}
+
+/// Returns false if somebody has just taken the name.
+async fn add(context: &Context, caller: &Caller, row: &Row, jid: &BareJid) -> Answer<bool> {
+    let add = users::Add { jid: Account(jid.clone()), password: Password::new(row.password.clone()) };
+    match add.run(context, caller).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.kind == ControlErrorKind::Conflict => Ok(false),
+        Err(error) => {
+            let message =
+                format!("line {} ({jid}): {error}; a repeat of the command goes on from here", row.line);
+            Err(ControlError { message, ..error })
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! `stentor file`: lists and deletes uploaded files, in a folder or in a bucket.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_entities::chores::timestamp;
+use stentor_http::{Files, FilesError, UploadedFile};
+use stentor_xmpp::BareJid;
+
+use super::space::size;
+use crate::cli::{Failure, Terminal, table};
+use crate::inputs::{Account, text_input};
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Page, Role, Target};
+
+/// The name of an uploaded file. A link is read as the name in it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileName(String);
+
+impl FromStr for FileName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_name = |name: &&str| {
+            name.len() == 32 && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it))
+        };
+        let mut names = text.trim().rsplit("/upload/").filter_map(|rest| rest.split('/').next());
+        names
+            .find(is_name)
+            .map(|name| Self(name.to_owned()))
+            .ok_or("write the file's link, or its name of 32 characters")
+    }
+}
+
+impl fmt::Display for FileName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+text_input!(FileName, "upload", "0123456789abcdefghijklmnopqrstuv");
+
+impl From<FilesError> for ControlError {
+    fn from(error: FilesError) -> Self {
+        match error {
+            FilesError::Off => Self::not_configured(error),
+            FilesError::Busy => Self::unavailable(error),
+            FilesError::Storage(_) => Self::fault(error),
+        }
+    }
+}
+
+/// The uploaded files.
+pub(super) fn of(context: &Context) -> Answer<&Files> {
+    let message = "this server has no web port, and so no files: web.listen is empty, or could not be opened";
+    context.files.as_ref().ok_or_else(|| ControlError::not_configured(message))
+}
+
+/// Deletes an account's files since a time, or only counts them. Returns their number and size.
+pub(super) async fn delete_since(
+    context: &Context,
+    account: &BareJid,
+    since: Duration,
+    is_dry: bool,
+) -> Answer<(u64, u64)> {
+    let Ok(files) = of(context) else { return Ok((0, 0)) };
+    let found = match is_dry {
+        true => files.of(account.to_string()).await,
+        false => files.delete_since(account.to_string(), since).await,
+    };
+    let found =
+        found.or_else(|error| if matches!(error, FilesError::Off) { Ok(Vec::new()) } else { Err(error) })?;
+    let meant = found.iter().filter(|file| file.time >= since);
+    Ok(meant.fold((0, 0), |(count, bytes), file| (count + 1, bytes + file.bytes)))
+}
+
+/// An uploaded file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FileEntry {
+    /// The part of its link behind `/upload/`. Anybody who knows it can download the file.
+    pub name: String,
+    /// The account that has uploaded it.
+    pub account: String,
+    /// Its size.
+    pub bytes: u64,
+    /// When it was uploaded.
+    pub time: String,
+}
+
+impl From<UploadedFile> for FileEntry {
+    fn from(UploadedFile { account, name, bytes, time }: UploadedFile) -> Self {
+        Self { name, account, bytes, time: timestamp(time.as_millis() as u64) }
+    }
+}
+
+/// List the files that an account has uploaded
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    /// The account's address
+    pub jid: Account,
+    /// The last name of the previous page
+    #[arg(skip)]
+    pub after: Option<FileName>,
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("file.list", Role::Administer, Effect::Discloses).level(1);
+    type Output = Page<FileEntry>;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid).continued(self.after.is_some())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+        context.expect_served(self.jid.domain())?;
+        let mut files = of(context)?.of(self.jid.to_string()).await?;
+        files.retain(|file| self.after.as_ref().is_none_or(|after| file.name > after.0));
+        files.sort_by(|one, other| one.name.cmp(&other.name));
+        let has_more = files.len() > CONTROL_PAGE_ENTRIES_MAX;
+        Ok(Page {
+            entries: files.into_iter().take(CONTROL_PAGE_ENTRIES_MAX).map(Into::into).collect(),
+            has_more,
+        })
+    }
+
+    fn lines(&self, page: &Self::Output) -> Vec<String> {
+        let mut rows: Vec<_> =
+            page.entries.iter().map(|it| vec![it.time.clone(), it.name.clone(), size(it.bytes)]).collect();
+        rows.sort();
+        table(&["UPLOADED", "NAME", "SIZE"], &rows)
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_pages(self, |list, last| list.after = last.name.parse().ok())
+    }
+}
+
+/// Delete one uploaded file, and show whose it was
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Delete {
+    /// The file's link, or its name
+    #[arg(allow_hyphen_values = true)]
+    pub file: FileName,
+    /// Delete it only if this account has uploaded it
+    #[arg(long)]
+    pub account: Option<Account>,
+}
+
+impl Operation for Delete {
+    const ABOUT: About = About::new("file.delete", Role::Moderate, Effect::Destroys).level(1).long();
+    type Output = FileEntry;
+
+    /// The whole name would let a reader of the audit log download a file that was not deleted.
+    fn target(&self) -> Target {
+        let target = self.account.as_deref().map_or_else(|| Target::filtered(None), Target::account);
+        target.detail(format!("{:.8}", self.file.0))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<FileEntry> {
+        let (name, account) = (self.file.0, self.account.map(|account| account.to_string()));
+        let whose: String = account.iter().map(|account| format!(" of {account}")).collect();
+        let deleted = of(context)?.delete(name, account, caller.domain.clone()).await?;
+        deleted
+            .map(Into::into)
+            .ok_or_else(|| ControlError::not_found(format!("there is no such file{whose}, or not any more")))
+    }
+
+    fn lines(&self, FileEntry { account, bytes, time, .. }: &FileEntry) -> Vec<String> {
+        vec![format!("deleted a file of {}, which {account} uploaded at {time}", size(*bytes))]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_are_read_as_names() {
+        let name = "-123456789abcdefghijklmnopqrst_v";
+        let check = |text: &str, is_found: bool| {
+            assert_eq!(
+                text.replace("NAME", name).parse().ok(),
+                is_found.then(|| FileName(name.to_owned())),
+                "{text}"
+            );
+        };
+        check("NAME", true);
+        check("https://example.org:5443/upload/NAME/cat.jpg", true);
+        check("aesgcm://example.org/chat/upload/NAME/upload/a.jpg#0123", true);
+        ["", "NAMEx", "../NAME", "https://example.org/NAME/a.jpg"].iter().for_each(|text| check(text, false));
+    }
+}

@@ -1,0 +1,252 @@
+//! `stentor report`: the reports of users about spam and abuse (XEP-0377).
+
+use std::fmt;
+use std::str::FromStr;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Key, Query, Rows};
+use stentor_entities::chores::reports::{self, Report};
+use stentor_entities::chores::{Order, timestamp};
+use stentor_xmpp::BareJid;
+
+use crate::cli::{Failure, Terminal};
+use crate::inputs::{Domain, Person, text_input};
+use crate::limits::REPORTS_PAGE;
+use crate::listing::{HostList, Listing};
+use crate::walk::{Owners, Walk};
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+
+/// Names a report: `ID@DOMAIN`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReportId(String, BareJid);
+
+impl FromStr for ReportId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parts = text
+            .split_once('@')
+            .filter(|(id, _)| id.len() == 20 && id.bytes().all(|it| it.is_ascii_hexdigit()));
+        let id =
+            parts.and_then(|(id, host)| Some(Self(id.to_ascii_lowercase(), BareJid::new(None, host).ok()?)));
+        id.ok_or("write an id as `stentor report list` shows it")
+    }
+}
+
+impl fmt::Display for ReportId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.0, self.1)
+    }
+}
+
+text_input!(ReportId, "report", "fe6412345678abcdef01@example.org");
+
+/// List the reports of users about spam and abuse, the newest of each domain first
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    /// List only the reports by users of this domain
+    #[arg(long)]
+    pub host: Option<Domain>,
+    /// List only the reports about this address
+    #[arg(long)]
+    pub about: Option<Person>,
+    /// `next` of the previous page
+    #[arg(skip)]
+    pub after: Option<String>,
+    /// The most entries of a page
+    #[arg(skip)]
+    pub limit: Option<u16>,
+}
+
+/// A report in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReportEntry {
+    /// The id that dismisses it.
+    pub id: String,
+    /// When it was made.
+    pub time: String,
+    /// The account that made it.
+    pub reporter: String,
+    /// The bare address that it is about.
+    pub reported: String,
+    /// The resource of that address, if the report names one. In a room it is the nickname.
+    pub resource: Option<String>,
+    /// `spam`, `abuse`, `none`, or another reason that the client has named.
+    pub reason: String,
+    /// What the user wrote.
+    pub comment: String,
+    /// The times of the reported messages, or their ids if the account does not know them.
+    pub messages: Vec<String>,
+    /// The number of further reported messages.
+    pub more_messages: u64,
+}
+
+fn entry(host: &Key, report: Report) -> ReportEntry {
+    let id = ReportId(report.id(), host.jid().clone()).to_string();
+    let Report { at, reporter, reported, reason, comment, messages, more, .. } = report;
+    let (reported, resource) = match reported.split_once('/') {
+        Some((bare, resource)) => (bare.to_owned(), Some(resource.to_owned())),
+        None => (reported, None),
+    };
+    ReportEntry {
+        id,
+        time: timestamp(at),
+        reporter,
+        reported,
+        resource,
+        reason,
+        comment,
+        messages,
+        more_messages: more,
+    }
+}
+
+/// A host's reports behind an id, and the id of the last one if more may follow.
+async fn page(
+    context: &Context,
+    host: &Key,
+    about: Option<&str>,
+    after: Option<&str>,
+    limit: u32,
+) -> Answer<(Vec<Report>, Option<String>)> {
+    let rows = context.rows(host, vec![reports::page(about, after, limit, Context::now())]).await?;
+    let is_full = matches!(&rows[..], [Rows::Records(records)] if records.len() >= limit as usize);
+    let (found, last) = reports::read(&rows);
+    Ok((found, last.filter(|_| is_full)))
+}
+
+impl HostList for List {
+    type Entry = ReportEntry;
+
+    fn probe(&self) -> Vec<Query> {
+        vec![reports::page(self.about.as_deref().map(BareJid::as_str), None, 1, Context::now())]
+    }
+
+    async fn page(
+        &self,
+        context: &Context,
+        host: &Key,
+        after: Option<&str>,
+        limit: u32,
+    ) -> Answer<(Vec<ReportEntry>, Option<String>)> {
+        let (found, next) =
+            page(context, host, self.about.as_deref().map(BareJid::as_str), after, limit).await?;
+        Ok((found.into_iter().map(|report| entry(host, report)).collect(), next))
+    }
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("report.list", Role::Moderate, Effect::Reads).long();
+    type Output = Listing<ReportEntry>;
+
+    fn target(&self) -> Target {
+        Target::filtered(self.host.as_deref().map(String::as_str))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+        let scope = context.scope(self.host.as_ref(), caller)?;
+        let limit = self.limit.unwrap_or(REPORTS_PAGE).min(REPORTS_PAGE);
+        Listing::read(context, &self, scope.as_deref(), self.after.as_deref(), Some(limit)).await
+    }
+
+    fn lines(&self, listing: &Self::Output) -> Vec<String> {
+        let mut lines = Vec::new();
+        for report in &listing.entries {
+            let ReportEntry { id, time, reporter, reported, reason, .. } = report;
+            let resource: String = report.resource.iter().map(|resource| format!("/{resource}")).collect();
+            lines.push(format!("{time}  {reporter} reported {reported}{resource}: {reason}"));
+            lines.push(format!("  id:        {id}"));
+            lines.extend(report.comment.lines().map(|line| format!("  comment:   {line}")));
+            let more = (report.more_messages > 0).then(|| format!("and {} more", report.more_messages));
+            let messages: Vec<String> = report.messages.iter().cloned().chain(more).collect();
+            lines.extend((!messages.is_empty()).then(|| format!("  messages:  {}", messages.join(", "))));
+        }
+        if lines.is_empty() { vec!["there are no reports".to_owned()] } else { lines }
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_listing(self, |list| &mut list.after)
+    }
+}
+
+/// Take a report off the list, or all about one address
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Dismiss {
+    /// The report's id
+    #[arg(required_unless_present = "about", conflicts_with_all = ["about", "host"])]
+    pub id: Option<ReportId>,
+    /// Dismiss all reports about this address instead
+    #[arg(long)]
+    pub about: Option<Person>,
+    /// With an address: only the reports by users of this domain
+    #[arg(long)]
+    pub host: Option<Domain>,
+}
+
+/// The result of a dismissal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Dismissed {
+    /// The number of reports that have left the list.
+    pub dismissed: u64,
+}
+
+/// Dismisses the reports about an address, at one host or at all. A dry run only counts them.
+pub(super) async fn dismiss_about(
+    context: &Context,
+    about: &BareJid,
+    scope: Option<&str>,
+    is_dry: bool,
+) -> Answer<u64> {
+    let (about, mut walk, mut count) = (Some(about.as_str()), Walk::new(context, Owners::Hosts, scope), 0);
+    while let Some(hosts) = walk.next().await? {
+        for host in context.having(hosts, &[reports::page(about, None, 1, Context::now())]).await? {
+            let mut after = Some(String::new());
+            while let Some(position) = after {
+                let found;
+                (found, after) = page(context, &host, about, Some(&position), REPORTS_PAGE.into()).await?;
+                count += found.len() as u64;
+                if !is_dry {
+                    context
+                        .order::<u64>(&host, Order::Dismiss(found.iter().map(Report::id).collect()))
+                        .await?;
+                }
+            }
+        }
+    }
+    Ok(count)
+}
+
+impl Operation for Dismiss {
+    const ABOUT: About = About::new("report.dismiss", Role::Moderate, Effect::Destroys).long();
+    type Output = Dismissed;
+
+    fn target(&self) -> Target {
+        let target = Target::filtered(self.host.as_deref().map(String::as_str));
+        let target = self.about.iter().fold(target, Target::naming);
+        self.id.iter().fold(target, |target, id| target.and_domain(id.1.domain()).detail(id.to_string()))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Dismissed> {
+        let scope = context.scope(self.host.as_ref(), caller)?;
+        let dismissed = match (self.id, self.about) {
+            (None, Some(about)) => dismiss_about(context, &about, scope.as_deref(), false).await?,
+            (Some(id), None) => {
+                context.expect_served(id.1.domain())?;
+                let count =
+                    context.order(&Key::User(id.1.clone()), Order::Dismiss(vec![id.0.clone()])).await?;
+                let missing = || ControlError::not_found(format!("there is no report {id}, or not any more"));
+                count.filter(|count| *count > 0).ok_or_else(missing)?
+            }
+            _ => return Err(ControlError::refused("name either a report or an address")),
+        };
+        Ok(Dismissed { dismissed })
+    }
+
+    fn lines(&self, Dismissed { dismissed }: &Dismissed) -> Vec<String> {
+        vec![format!("dismissed reports: {dismissed}")]
+    }
+}

@@ -1,0 +1,165 @@
+//! `stentor trace`: what became of the messages between two addresses. It never shows their text.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::Key;
+use stentor_entities::chores::trace::{self, Journey, MESSAGES_MAX, Stage, View, WATCH_MINUTES};
+use stentor_entities::chores::{Order, timestamp};
+use stentor_xmpp::BareJid;
+
+use crate::inputs::Person;
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+
+const LAST: u16 = 20;
+
+/// Show what became of the last messages between two addresses, without their text
+///
+/// For the next 15 minutes, the server also notes when their messages are pushed and delivered, and those that are not
+/// stored. So if the answer does not explain a problem, let the user try again, and repeat the command.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Trace {
+    /// An account of this server
+    pub jid: Person,
+    /// The other side: an account, a room, or an address of another server
+    pub other: Person,
+    /// The number of messages
+    #[arg(long, default_value_t = LAST, value_parser = clap::value_parser!(u16).range(1..=i64::from(MESSAGES_MAX)))]
+    #[serde(default = "last")]
+    #[schemars(range(min = 1, max = MESSAGES_MAX))]
+    pub limit: u16,
+}
+
+fn last() -> u16 {
+    LAST
+}
+
+/// The last messages between two addresses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Traced {
+    /// The oldest first.
+    pub messages: Vec<TracedMessage>,
+    /// True if there may be older ones.
+    pub has_older: bool,
+    /// Facts about both sides that explain what happens to their messages now.
+    pub notes: Vec<String>,
+}
+
+/// The way of one message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TracedMessage {
+    /// The sender.
+    pub from: String,
+    /// The recipient.
+    pub to: String,
+    /// The id that the sender's client gave it.
+    pub id: Option<String>,
+    /// Its last step: `waiting`, `delivered` or `refused`.
+    pub state: String,
+    /// Its steps, in order.
+    pub steps: Vec<TracedStep>,
+}
+
+/// A step on the way of a message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TracedStep {
+    /// `accepted`, `stored`, `pushed`, `waiting`, `delivered` or `refused`.
+    pub step: String,
+    /// When it happened, if that is known.
+    pub time: Option<String>,
+    /// The reason, or a detail.
+    pub reason: Option<String>,
+}
+
+impl Operation for Trace {
+    const ABOUT: About = About::new("trace", Role::Moderate, Effect::Discloses).long();
+    type Output = Traced;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid).detail(self.other.to_string())
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Traced> {
+        let (one, other, limit) = (&*self.jid, &*self.other, u32::from(self.limit));
+        if one == other || !(1..=MESSAGES_MAX).contains(&limit) {
+            return Err(ControlError::refused(format!(
+                "a trace needs two addresses, and shows 1 to {MESSAGES_MAX} messages"
+            )));
+        }
+        let views = [
+            view(context, caller, one, other, limit).await?,
+            view(context, caller, other, one, limit).await?,
+        ];
+        let [first, second] = views.each_ref().map(Option::as_ref);
+        if first.or(second).is_none() {
+            return Err(ControlError::not_found(format!(
+                "neither {one} nor {other} is an account or a room of this server"
+            )));
+        }
+        let (journeys, has_older) = trace::merge(first, second, limit as usize);
+        let notes = views.into_iter().flatten().flat_map(|view| view.obstacle.into_iter().chain(view.notes));
+        let messages = journeys.into_iter().map(|journey| self.message(journey)).collect();
+        Ok(Traced { messages, has_older, notes: notes.collect() })
+    }
+
+    fn lines(&self, traced: &Traced) -> Vec<String> {
+        let mut lines = Vec::from_iter(traced.has_older.then(|| "(there may be older messages)".to_owned()));
+        for TracedMessage { from, to, id, state, steps } in &traced.messages {
+            let id: String = id.iter().map(|id| format!(", id {id}")).collect();
+            lines.push(format!("{from} to {to}{id}: {state}"));
+            for TracedStep { step, time, reason } in steps {
+                let (time, reason) = (time.as_deref().unwrap_or("-"), reason.as_deref().unwrap_or_default());
+                lines.push(format!("  {step:9}  {time:24}  {reason}").trim_end().to_owned());
+            }
+        }
+        lines.extend(traced.messages.is_empty().then(|| "no message between them is known".to_owned()));
+        lines.extend(traced.notes.iter().map(|note| format!("note: {note}")));
+        lines.push(format!("Messages of the next {WATCH_MINUTES} minutes will show with all their times."));
+        lines
+    }
+}
+
+impl Trace {
+    fn message(&self, journey: Journey) -> TracedMessage {
+        let (from, to) =
+            if journey.is_from_first { (&self.jid, &self.other) } else { (&self.other, &self.jid) };
+        let step = |step: trace::Step| TracedStep {
+            step: name(step.stage).to_owned(),
+            time: step.at.map(timestamp),
+            reason: step.reason,
+        };
+        let steps: Vec<TracedStep> = journey.steps.into_iter().map(step).collect();
+        let state = steps.last().map(|last| last.step.clone()).unwrap_or_default();
+        TracedMessage { from: from.to_string(), to: to.to_string(), id: journey.id, state, steps }
+    }
+}
+
+fn name(stage: Stage) -> &'static str {
+    match stage {
+        Stage::Accepted => "accepted",
+        Stage::Stored => "stored",
+        Stage::Pushed => "pushed",
+        Stage::Waiting => "waiting",
+        Stage::Delivered => "delivered",
+        Stage::Refused => "refused",
+    }
+}
+
+/// What one side knows. `None` if it is no account or room of this server, or of the caller's domain.
+async fn view(
+    context: &Context,
+    caller: &Caller,
+    own: &BareJid,
+    peer: &BareJid,
+    limit: u32,
+) -> Answer<Option<View>> {
+    let is_allowed = caller.domain.is_none() || caller.domain == context.host_of(own.domain());
+    let (owner, noun) = match context.hosts().entity_of(&own.to_jid()).filter(|_| is_allowed) {
+        Some(owner @ Key::User(_)) => (owner, "account"),
+        Some(owner @ Key::Room(_)) => (owner, "room"),
+        _ => return Ok(None),
+    };
+    let view = context.order(&owner, Order::Trace(trace::Trace { peer: peer.to_string(), limit })).await?;
+    Ok(Some(view.unwrap_or_else(|| View::vacant(format!("there is no {noun} {own}")))))
+}
