@@ -29,7 +29,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     (
         "admin",
         &[
-            "auth", "config", "engine", "entities", "files", "net", "runtime", "store", "upload", "xml",
+            "auth", "config", "engine", "entities", "files", "http", "net", "runtime", "store", "upload", "xml",
             "xmpp",
         ],
     ),
