@@ -9,6 +9,7 @@
 //!
 //! The crate `net` handles TLS, WebSocket (RFC 7395) and BOSH sessions (XEP-0124). The crate `admin` has the API.
 
+pub mod browser;
 pub mod limits;
 mod metrics;
 mod public;
@@ -18,8 +19,9 @@ mod source;
 pub use metrics::{Kind, Metric};
 pub use public::{
     AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Domains,
-    Guest, GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, Share, Shares,
-    Site, UploadPlace, UploadSettings, Visit, check_bucket,
+    Guest, GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, ResetLink,
+    Resets, Share, Shares, Site, UploadPlace, UploadSettings, Visit, check_bucket,
 };
+pub use public::{Files, FilesError, Holding, Ranking, UploadedFile};
 pub use server::HttpServer;
 pub use source::{Source, Told};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stentor_admin::domains::{Keeper, Member};
+use stentor_admin::monitor::Monitor;
 use stentor_admin::socket::{ControlServer, Desk};
 use stentor_admin::{Context, Phase, Process, ad_hoc, members};
 use stentor_auth::ServerSecret;
@@ -75,14 +76,16 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let hosts = Arc::new(wiring::hosts_with(&config, &slots, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
-    runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper)));
+    let monitor = Monitor::new();
+    runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper), Arc::clone(&monitor)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     let services = services(&config, &runtime, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, &runtime, &services)?;
-    accepting.extend(wiring::accept_web(web_ports, &config, slots, &runtime, &services)?);
+    let (accepting_web, files) = wiring::accept_web(web_ports, &config, slots, &runtime, &services)?;
+    accepting.extend(accepting_web);
     if let Some(federation) = &federation {
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
@@ -98,10 +101,13 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         federation: federation.clone(),
         cluster: cluster.clone(),
         keeper,
+        files,
         process: Arc::clone(&server) as _,
+        monitor,
         phase: sender,
         started: Instant::now(),
     };
+    accepting.push(tokio::spawn(Monitor::run(context.clone())));
     runtime.shared().on_call(ad_hoc::receiver(&context));
     wiring::accept_admin(admin_ports, &context)?;
     desk.open(context);

@@ -16,6 +16,7 @@ mod metrics;
 mod mongodb;
 mod ports;
 mod postgres;
+mod resets;
 mod secret;
 mod served;
 mod settings;
