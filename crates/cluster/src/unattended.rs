@@ -176,6 +176,7 @@ mod tests {
                 weight: 1,
                 wire: (1, 1),
                 settings: 0,
+                levels: Default::default(),
             };
             table.join(id, info);
         }

@@ -1,6 +1,6 @@
 //! The routing table: the members, and the owner of each slot. It grows with members, never with users.
 
-use crate::{Epoch, MemberId, Slot};
+use crate::{Epoch, FormatLevels, MemberId, Slot};
 use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -20,6 +20,9 @@ pub struct MemberInfo {
     pub wire: (u16, u16),
     /// A digest of the settings that must be equal on all members.
     pub settings: u64,
+    /// The format levels that it reads.
+    #[serde(default)]
+    pub levels: FormatLevels,
 }
 
 /// A member in the table.

@@ -4,7 +4,7 @@ use crate::pubsub::node::People;
 use crate::user::KnownHashes;
 use crate::{ByHost, CallServers, Component, Delegations, Domains, Host, Profile, Role};
 use std::sync::Arc;
-use stentor_engine::Planted;
+use stentor_engine::{FormatLevel, Planted};
 use stentor_upload::SlotKey;
 
 /// The limits of one account.
@@ -131,6 +131,8 @@ pub struct Hosts {
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
     /// takes over.
     pub is_clustered: bool,
+    /// The format level in force. Entities store and send nothing of a higher one.
+    pub level: FormatLevel,
     /// The meaning of the capability hashes that clients send (XEP-0115), as far as a client has explained them.
     pub(crate) known_hashes: Arc<KnownHashes>,
     /// The people who have subscribed to nodes.
@@ -158,6 +160,7 @@ impl Hosts {
             delegations: Delegations::default(),
             calls: CallServers::default(),
             is_clustered: false,
+            level: FormatLevel::NEWEST,
             known_hashes: Arc::default(),
             subscribers: Arc::default(),
             seed: [0; 32],
@@ -166,11 +169,12 @@ impl Hosts {
         }
     }
 
-    /// These settings, with the data of `before` that belongs to the process: its stored domains, its start time, its
-    /// secrets, the known capabilities of clients, the addresses of subscribers, and the space for uploads.
+    /// These settings, with the data of `before` that belongs to the process: its stored domains, its format level, its
+    /// start time, its secrets, the known capabilities of clients, the addresses of subscribers, and the space for uploads.
     pub fn instead_of(self, before: &Self) -> Self {
         Self {
             domains: self.domains.instead_of(&before.domains),
+            level: before.level,
             started: before.started,
             seed: before.seed,
             known_hashes: Arc::clone(&before.known_hashes),

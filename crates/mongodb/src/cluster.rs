@@ -3,7 +3,7 @@
 //!
 //! | field | is |
 //! |---|---|
-//! | `format` | the version of the layout |
+//! | `format` | the format level, which is also the version of the layout |
 //! | `revision` | a number that grows with each change, except for renewals |
 //! | `version`, `table` | the version of the routing table, and the rest of it as JSON |
 //! | `leases` | for each member's id, its `counter`, and the id of its last `renewal` |
@@ -13,13 +13,14 @@
 
 use crate::connection::{Connection, Level};
 use crate::fence::Fence;
-use crate::layout::{FORMAT, Holder};
+use crate::layout::Holder;
+use crate::level;
 use crate::trouble::Trouble;
 use mongodb::bson::{Bson, Document, doc};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use stentor_engine::{Epoch, Member, MemberId, Owner, Slot, Table};
+use stentor_engine::{Epoch, FormatLevel, Member, MemberId, Owner, Slot, Table};
 
 pub(crate) const REGISTER: &str = "register";
 pub(crate) const KEY: &str = "cluster";
@@ -82,7 +83,7 @@ pub(crate) fn missing() -> Trouble {
 
 /// The fields of a new store.
 pub(crate) fn first_revision() -> Document {
-    doc! { "format": FORMAT, "revision": 0_i64, "version": 0_i64, "table": json(&StoredTable::default()), "leases": {} }
+    doc! { "format": level::stored(FormatLevel::NEWEST), "revision": 0_i64, "version": 0_i64, "table": json(&StoredTable::default()), "leases": {} }
 }
 
 fn json(table: &StoredTable) -> String {

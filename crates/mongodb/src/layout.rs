@@ -22,8 +22,6 @@ use stentor_engine::{LogId, MemberId, Slot};
 use stentor_store::rules::Facts;
 use stentor_store::{Fault, Mark, Owner};
 
-/// The version of this layout, and of the document in `cluster.rs`.
-pub(crate) const FORMAT: i64 = 1;
 pub(crate) const ROWS: &str = "rows";
 /// The names of the indexes.
 pub(crate) const BY_KEY: &str = "_id_";

@@ -22,6 +22,7 @@ mod fence;
 mod heads;
 mod lane;
 mod layout;
+mod level;
 pub mod limits;
 mod lookups;
 mod part;

@@ -141,6 +141,10 @@ impl Reader for MongoReader {
         Arc::clone(&self.0.connection.statements)
     }
 
+    fn format(&self) -> Arc<dyn stentor_store::Format> {
+        Arc::new(crate::level::MongoFormat(Arc::clone(&self.0)))
+    }
+
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
         export::rows(&self.0, each)
     }

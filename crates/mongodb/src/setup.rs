@@ -2,13 +2,14 @@
 //! several members at the same time.
 
 use crate::cluster::{self, KEY, REGISTER};
-use crate::connection::{Connection, Level};
-use crate::layout::{BY_CONTACT, BY_MARK, FORMAT, ROWS, slot_start};
+use crate::connection::Connection;
+use crate::layout::{BY_CONTACT, BY_MARK, ROWS, slot_start};
+use crate::level;
 use crate::limits::{ANSWER_TIME_MAX, SETUP_TIME_MAX};
 use crate::placement::{chunks, namespace};
 use crate::trouble::Trouble;
 use mongodb::bson::{Bson, Document, doc};
-use stentor_engine::Slot;
+use stentor_engine::{FormatLevel, Slot};
 
 /// The version of the protocol of MongoDB 8.0.
 const WIRE_VERSION_MIN: i32 = 25;
@@ -44,14 +45,14 @@ impl Topology {
 /// Returns true if the database has shards.
 pub(crate) fn run(connection: &Connection) -> Result<bool, Trouble> {
     let is_sharded = matches!(Topology::of(connection)?, Topology::Sharded);
-    match cluster::fields(connection, doc! { "format": 1 }, Level::Confirmed, ANSWER_TIME_MAX)? {
+    match level::read(connection)? {
         None => create(connection, is_sharded)?,
-        Some(found) if found.get_i64("format")? == FORMAT => {}
+        Some(found) if FormatLevel::READ.contains(found) => {}
         Some(found) => {
             return Err(Trouble::Final(format!(
-                "its collections have version {}, and this program knows version {FORMAT}: use a later version of this \
+                "its collections have format level {found}, and this program reads {}: use a later version of this \
                  program",
-                found.get_i64("format")?
+                FormatLevel::READ
             )));
         }
     }

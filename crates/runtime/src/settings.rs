@@ -9,8 +9,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use stentor_cluster::arbiter::Driver;
 use stentor_cluster::wire::Source;
-use stentor_engine::{Ask, Command, Event};
+use stentor_engine::{Ask, Command, Event, FormatLevel};
 use stentor_entities::{Domains, Host, Hosts};
+use tokio::sync::Notify;
 
 /// See the module.
 pub(crate) struct Settings {
@@ -18,11 +19,18 @@ pub(crate) struct Settings {
     /// The number of changes. It grows after the settings were replaced.
     generation: AtomicU32,
     changing: Mutex<()>,
+    /// Wakes those that wait for a format level.
+    raised: Notify,
 }
 
 impl Settings {
     pub(crate) fn new(hosts: Arc<Hosts>) -> Self {
-        Self { hosts: ArcSwap::new(hosts), generation: AtomicU32::new(0), changing: Mutex::new(()) }
+        Self {
+            hosts: ArcSwap::new(hosts),
+            generation: AtomicU32::new(0),
+            changing: Mutex::new(()),
+            raised: Notify::new(),
+        }
     }
 
     pub(crate) fn hosts(&self) -> Arc<Hosts> {
@@ -46,6 +54,32 @@ impl Administration {
     pub fn reconfigure(&self, hosts: Hosts, derive: Derive) {
         self.shared.settings.replace(|before| hosts.instead_of(before));
         self.shared.derive.store(Arc::new(derive));
+    }
+
+    /// The format level in force. It only rises.
+    pub fn level(&self) -> FormatLevel {
+        self.shared.settings.hosts.load().level
+    }
+
+    /// Resolves once this level is in force.
+    pub async fn reached_level(&self, level: FormatLevel) {
+        loop {
+            let raised = self.shared.settings.raised.notified();
+            if self.level() >= level {
+                return;
+            }
+            raised.await;
+        }
+    }
+
+    /// Puts a level in force that the store has. Every later event is handled with it.
+    pub fn raise_level(&self, level: FormatLevel) {
+        self.shared.settings.replace(|before| {
+            let mut hosts = before.clone();
+            hosts.level = level.max(before.level);
+            hosts
+        });
+        self.shared.settings.raised.notify_waiters();
     }
 
     /// Changes the table of domains. Every later event is handled with the new one. `change` returns the hosts that

@@ -53,9 +53,10 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     }));
     let opening = async {
         let ground = wiring::ground(&config).await?;
-        wiring::read_catalog(&ground.store).await.map(|catalog| (ground, catalog))
+        let level = wiring::read_level(&ground.store).await?;
+        wiring::read_catalog(&ground.store).await.map(|catalog| (ground, level, catalog))
     };
-    let (ground, catalog) = tokio::select! {
+    let (ground, level, catalog) = tokio::select! {
         opened = opening => opened?,
         // Joining takes as long as the store does not answer.
         () = told_to_end(&mut signals, &phase) => {
@@ -70,7 +71,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let Ground { store, membership, joined, secret } = ground;
     let slots = SlotKey::derive(&secret.derive("uploads"));
     let member = joined.as_ref().map(Member::of);
-    let hosts = Arc::new(wiring::hosts_with(&config, &slots, &catalog, member.as_ref())?);
+    let hosts = Arc::new(wiring::hosts_with(&config, &slots, level, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
     runtime.shared().answer_by(operations::answer_members(Arc::clone(&keeper)));

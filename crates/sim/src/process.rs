@@ -55,6 +55,7 @@ fn info(at: usize) -> MemberInfo {
         weight: 4,
         wire: stentor_cluster::wire::Version::RANGE,
         settings: 7,
+        levels: Default::default(),
     }
 }
 

@@ -183,6 +183,7 @@ impl Writer {
             weight: 1,
             wire: (1, 1),
             settings: 0,
+            levels: Default::default(),
         };
         let RegisterReply::Joined { member, .. } = register.ask(&RegisterRequest::Join(info)) else {
             return Err("the member cannot join".into());

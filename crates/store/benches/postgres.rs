@@ -173,6 +173,7 @@ impl Load {
             weight: 1,
             wire: (1, 1),
             settings: 0,
+            levels: Default::default(),
         };
         let member = match postgres.ask(&RegisterRequest::Join(info)) {
             RegisterReply::Joined { member, .. } => member,

@@ -1,5 +1,6 @@
 //! The interface of a storage engine: commit a batch, answer questions, export all rows, and restore them.
 
+use crate::format::Format;
 use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, VALUE_BYTES_MAX};
 use crate::marks::{List, Mark};
 use crate::readers::Reading;
@@ -135,6 +136,9 @@ pub trait Reader: Send {
     fn statements(&self) -> Arc<AtomicU64> {
         Arc::default()
     }
+
+    /// The format level of the store.
+    fn format(&self) -> Arc<dyn Format>;
 
     /// Passes every row of one state of the store to `each`, owner after owner, until `each` returns false.
     ///

@@ -1,17 +1,23 @@
 //! The directory of a store. It is private and locked, and a file in it names the engine and the format.
 
+use crate::backend::Fault;
+use crate::format::{Format, LevelError, Numbering};
 use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use stentor_engine::FormatLevel;
 
 /// Only the server's user has access, because the directory contains messages and password hashes.
 const MODE: u32 = 0o700;
 const MARKER: &str = "store.json";
 const LOCK: &str = "lock";
-/// The format that this program writes: the layout of rows, and the kinds of values in them.
-const FORMAT: u32 = 4;
-/// The oldest format that it reads. Format 3 adds records and fields, which older programs would overlook or drop.
+const FILES: &str = "rows";
+/// The formats of the levels. A format is the layout of rows, and the kinds of values in them.
+const FORMATS: Numbering = Numbering(4);
+const FORMAT_MAX: u32 = FORMATS.number(FormatLevel::NEWEST);
+/// The oldest format that is migrated. Format 3 adds records and fields, which older programs would overlook or drop.
 /// Format 4 adds marks, which they would not keep up to date. So the number changes first, and `ordered/migrate.rs`
 /// builds the marks afterwards.
 const FORMAT_MIN: u32 = 2;
@@ -53,8 +59,16 @@ pub enum DirectoryError {
 /// The directory of an open store. It is unlocked when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Directory {
-    path: PathBuf,
+    marker: Arc<MarkerFile>,
     lock: File,
+}
+
+/// The file that names the engine and the format.
+#[derive(Debug)]
+struct MarkerFile {
+    directory: PathBuf,
+    engine: &'static str,
+    level: Mutex<FormatLevel>,
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -75,57 +89,83 @@ impl Directory {
             Err(TryLockError::WouldBlock) => return Err(DirectoryError::InUse(path.to_owned())),
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
-        let directory = Self { path: path.to_owned(), lock };
-        directory.check_marker(engine)?;
+        let marker =
+            MarkerFile { directory: path.to_owned(), engine, level: Mutex::new(FormatLevel::NEWEST) };
+        let directory = Self { marker: Arc::new(marker), lock };
+        directory.marker.check()?;
         Ok(directory)
     }
 
     /// The folder for the engine's files.
     pub(crate) fn files(&self) -> PathBuf {
-        self.path.join("rows")
+        self.marker.directory.join(FILES)
     }
 
-    fn check_marker(&self, engine: &'static str) -> Result<(), DirectoryError> {
-        let path = self.path.join(MARKER);
+    pub(crate) fn format(&self) -> Arc<dyn Format> {
+        self.marker.clone()
+    }
+}
+
+impl MarkerFile {
+    /// Reads the level from the file. A new directory gets the newest one.
+    fn check(&self) -> Result<(), DirectoryError> {
+        let (path, engine) = (self.directory.join(MARKER), self.engine);
         let failed = |error| DirectoryError::Io { path: path.clone(), error };
         let text = match fs::read(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return self.mark(engine).map_err(failed);
+                return self.write(FormatLevel::NEWEST).map_err(failed);
             }
             Err(error) => return Err(failed(error)),
         };
         let unreadable = |reason| DirectoryError::Unreadable { path: path.clone(), reason };
         let marker: Marker = serde_json::from_slice(&text).map_err(|error| unreadable(error.to_string()))?;
-        if !(FORMAT_MIN..=FORMAT).contains(&marker.format) {
-            let advice = if marker.format > FORMAT { "; use a later version of this program" } else { "" };
+        if !(FORMAT_MIN..=FORMAT_MAX).contains(&marker.format) {
+            let advice =
+                if marker.format > FORMAT_MAX { "; use a later version of this program" } else { "" };
             let reason =
-                format!("format {}, where {FORMAT_MIN} to {FORMAT} are known{advice}", marker.format);
+                format!("format {}, where {FORMAT_MIN} to {FORMAT_MAX} are known{advice}", marker.format);
             return Err(unreadable(reason));
         }
         if marker.engine != engine {
-            let (path, found) = (self.path.clone(), marker.engine);
+            let (path, found) = (self.directory.clone(), marker.engine);
             return Err(DirectoryError::OtherEngine { path, found, asked: engine });
         }
-        if marker.format < FORMAT {
-            self.mark(engine).map_err(failed)?;
-            tracing::info!(format = FORMAT, "migrated the store to a new format");
+        let level = FORMATS.level(marker.format);
+        if marker.format < FORMATS.number(level) {
+            self.write(level).map_err(failed)?;
+            tracing::info!(format = FORMATS.number(level), "migrated the store to a new format");
         }
+        *self.level.lock().unwrap_or_else(PoisonError::into_inner) = level;
         Ok(())
     }
 
     /// Writes the file under another name first, so that a crash leaves no incomplete one.
-    fn mark(&self, engine: &str) -> io::Result<()> {
-        let text = serde_json::to_vec(&Marker { format: FORMAT, engine: engine.to_owned() })?;
-        let draft = self.path.join("store.json.new");
+    fn write(&self, level: FormatLevel) -> io::Result<()> {
+        let text =
+            serde_json::to_vec(&Marker { format: FORMATS.number(level), engine: self.engine.to_owned() })?;
+        let draft = self.directory.join("store.json.new");
         let mut file = File::create(&draft)?;
         file.write_all(&text)?;
         file.write_all(b"\n")?;
         file.sync_all()?;
-        fs::rename(&draft, self.path.join(MARKER))?;
-        DirBuilder::new().recursive(true).mode(MODE).create(self.files())?;
-        sync_directory(&self.path)?;
-        self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync_directory)
+        fs::rename(&draft, self.directory.join(MARKER))?;
+        DirBuilder::new().recursive(true).mode(MODE).create(self.directory.join(FILES))?;
+        sync_directory(&self.directory)?;
+        self.directory.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync_directory)
+    }
+}
+
+impl Format for MarkerFile {
+    fn level(&self) -> Result<FormatLevel, Fault> {
+        Ok(*self.level.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
+        let mut known = self.level.lock().unwrap_or_else(PoisonError::into_inner);
+        self.write(level).map_err(Fault::from)?;
+        *known = level;
+        Ok(())
     }
 }
 

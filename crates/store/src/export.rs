@@ -2,7 +2,7 @@
 //! password hashes and the secret, so the file must be private.
 
 use crate::backend::{Fault, Reader};
-use crate::export_format::{End, Line, Secret, VERSION};
+use crate::export_format::{End, Line, Secret, VERSIONS};
 use crate::export_pace::Paced;
 use crate::store::Store;
 use sha2::{Digest, Sha256};
@@ -24,6 +24,9 @@ pub enum ExportError {
     /// The store could not be read.
     #[error(transparent)]
     Store(#[from] Fault),
+    /// The format level rose between the first line and the first row.
+    #[error("the store's format level rose while the export began; make it again")]
+    LevelRose,
 }
 
 impl Store {
@@ -47,23 +50,27 @@ pub fn export(
     to: &mut dyn Write,
 ) -> Result<Summary, ExportError> {
     let mut out = Hashing { to: BufWriter::with_capacity(64 * 1024, to), hash: Sha256::new() };
-    write_line(&mut out, &Line::StentorExport(VERSION))?;
+    let format = reader.format();
+    let level = format.level()?;
+    write_line(&mut out, &Line::StentorExport(VERSIONS.number(level)))?;
     if let Some(secret) = secret {
         write_line(&mut out, &secret.line())?;
     }
     let (mut rows, mut failed) = (0, None);
-    reader.rows(&mut |row| match write_line(&mut out, &Line::from(row)) {
-        Ok(()) => {
-            rows += 1;
-            true
+    let mut write = |row| {
+        // The first row shows that the state is fixed. If the level is still the same, the state has nothing of a later one.
+        if rows == 0 && format.level()? != level {
+            return Err(ExportError::LevelRose);
         }
-        Err(error) => {
-            failed = Some(error);
-            false
-        }
+        rows += 1;
+        Ok(write_line(&mut out, &Line::from(row))?)
+    };
+    reader.rows(&mut |row| {
+        failed = write(row).err();
+        failed.is_none()
     })?;
     if let Some(error) = failed {
-        return Err(error.into());
+        return Err(error);
     }
     let sha256 = data_encoding::HEXLOWER.encode(&out.hash.clone().finalize());
     write_line(&mut out, &Line::End(End { rows, sha256 }))?;

@@ -1,24 +1,28 @@
 //! The format of an export. It is text, and independent of the engine.
 //!
-//! Version 2 is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":2}`. The second can be
+//! It is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":3}`. The second can be
 //! `{"secret":…}`, with the server's secret. The rows follow (`record`, `entry`, `tail`), each with its owner.
 //! The last line is `{"end":{"rows":…,"sha256":…}}`, with the hash of all lines before it. A value is text if it is
 //! valid UTF-8, and base64 otherwise. Other kinds of lines are refused, so they need another version in the first line.
 //!
 //! Empty lines, lines that begin with `#` or `//`, and blanks around a line are ignored, also by the hash.
 //!
-//! Version 1 has no secret, and only the values of the store's format 2.
+//! The version names the format level of the values: 2 for level 1, and 3 for level 2. Version 1 has no secret, and
+//! only the values of the store's format 2.
 
 use crate::backend::is_contact;
+use crate::format::Numbering;
 use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::row::{OwnedRow, Owner, Row};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stentor_engine::LogId;
+use stentor_engine::{FormatLevel, LogId};
 
-pub(crate) const VERSION: u32 = 2;
+/// The versions of the format levels.
+pub(crate) const VERSIONS: Numbering = Numbering(2);
+pub(crate) const VERSION_MAX: u32 = VERSIONS.number(FormatLevel::NEWEST);
 
 /// The server's secret. Login tokens are only valid with it, so it belongs to the rows.
 #[derive(Clone, Copy, PartialEq, Eq)]

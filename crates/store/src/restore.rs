@@ -2,7 +2,8 @@
 
 use crate::backend::{Backend, Fault};
 use crate::directory::{Directory, DirectoryError, sync_directory};
-use crate::export_format::{End, Line, Secret, VERSION};
+use crate::export_format::{End, Line, Secret, VERSION_MAX, VERSIONS};
+use crate::format::LevelError;
 use crate::limits::EXPORT_LINE_BYTES_MAX;
 use crate::restore_lanes::{self, Portions};
 use crate::row::OwnedRow;
@@ -50,9 +51,12 @@ pub enum ImportError {
     /// The engine failed.
     #[error(transparent)]
     Store(#[from] Fault),
+    /// The store did not take the format level of the export. No row was imported.
+    #[error(transparent)]
+    Level(#[from] LevelError),
     /// A later version of this program wrote the export. No row was imported.
     #[error(
-        "the export has version {0}, where 1 to {VERSION} are known; use a later version of this program"
+        "the export has version {0}, where 1 to {VERSION_MAX} are known; use a later version of this program"
     )]
     Newer(u32),
     /// The input does not begin like an export. No row was imported.
@@ -129,7 +133,7 @@ fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Imp
     Ok(summary)
 }
 
-/// Writes an export into an open, empty store.
+/// Writes an export into an open, empty store. The store gets the format level of the export.
 ///
 /// # Errors
 /// See [`ImportError`]. Except after [`ImportError::HasRows`], the store has some of the rows.
@@ -143,14 +147,15 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Imported
         return Err(ImportError::HasRows);
     }
     let mut lines = Lines { from, hash: Sha256::new(), line: 0 };
-    match lines.next() {
-        Ok(Some((Line::StentorExport(1..=VERSION), _))) => {}
-        Ok(Some((Line::StentorExport(version), _))) if version > VERSION => {
+    let level = match lines.next() {
+        Ok(Some((Line::StentorExport(version @ 1..=VERSION_MAX), _))) => VERSIONS.level(version),
+        Ok(Some((Line::StentorExport(version), _))) if version > VERSION_MAX => {
             return Err(ImportError::Newer(version));
         }
         Ok(_) | Err(ImportError::Line { .. }) => return Err(ImportError::NoExport),
         Err(error) => return Err(error),
-    }
+    };
+    backend.reader().format().set_level(level)?;
     restore_lanes::write(backend, |portions| read_rows(&mut lines, portions))
 }
 

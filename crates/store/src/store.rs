@@ -3,6 +3,7 @@
 use crate::backend::{Backend, Failure, Fault, Reader};
 use crate::directory::{Directory, DirectoryError};
 use crate::export_format::Secret;
+use crate::format::Format;
 use crate::limits::{SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
 use crate::marks::{List, Mark};
 use crate::memory::MemoryBackend;
@@ -105,6 +106,8 @@ pub fn open_backend(config: &Config) -> Result<Box<dyn Backend>, OpenError> {
 }
 
 fn open_engine(config: &Config, directory: Directory) -> Result<Box<dyn Backend>, Fault> {
+    #[cfg(any(feature = "fjall", feature = "sled"))]
+    let directory_format = directory.format();
     // sled panics on some kinds of damage.
     let open = || -> Result<Box<dyn Backend>, Fault> {
         match config.engine {
@@ -112,12 +115,12 @@ fn open_engine(config: &Config, directory: Directory) -> Result<Box<dyn Backend>
             #[cfg(feature = "fjall")]
             Engine::Fjall => {
                 let table = crate::ordered::fjall::Fjall::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::open(table)?))
+                Ok(Box::new(crate::ordered::Ordered::open(table)?.with_format(directory_format)))
             }
             #[cfg(feature = "sled")]
             Engine::Sled => {
                 let table = crate::ordered::sled::Sled::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::open(table)?))
+                Ok(Box::new(crate::ordered::Ordered::open(table)?.with_format(directory_format)))
             }
             #[cfg(not(all(feature = "fjall", feature = "sled")))]
             _ => Err(Fault::Engine(format!("not built: {directory:?}"))),
@@ -174,6 +177,7 @@ struct Inner {
     sets: Arc<Queue<(u16, WriteSet)>>,
     questions: Readers,
     statements: Arc<AtomicU64>,
+    format: Arc<dyn Format>,
     /// Wakes the sweeper.
     erasures: Arc<Queue<()>>,
     arbiters: Arc<Arbiters>,
@@ -251,6 +255,7 @@ impl Store {
             sets,
             questions,
             statements,
+            format: backend.reader().format(),
             erasures: Arc::clone(&erasures),
             arbiters,
             exporter,
@@ -322,6 +327,11 @@ impl Store {
     /// The time that the engine took for each batch of writes.
     pub fn commit_times(&self) -> &Histogram {
         &self.inner.arbiters.commit_times
+    }
+
+    /// The format level of the store. Its calls block.
+    pub fn format(&self) -> Arc<dyn Format> {
+        Arc::clone(&self.inner.format)
     }
 
     /// The number of statements that were sent to the database, for reads and commits. Zero without a database.

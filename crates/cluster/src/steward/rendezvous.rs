@@ -75,7 +75,15 @@ pub(super) mod tests {
 
     pub(crate) fn info(name: &str, weight: u16) -> MemberInfo {
         let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
-        MemberInfo { name: name.into(), link: address, gossip: address, weight, wire: (1, 1), settings: 0 }
+        MemberInfo {
+            name: name.into(),
+            link: address,
+            gossip: address,
+            weight,
+            wire: (1, 1),
+            settings: 0,
+            levels: Default::default(),
+        }
     }
 
     /// The owner of each slot, as an index into the list of members.

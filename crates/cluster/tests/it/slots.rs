@@ -42,7 +42,15 @@ fn began() -> Arc<Table> {
     for id in [ME, OTHER] {
         let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
         let name = id.0.to_string().into();
-        let info = MemberInfo { name, link: address, gossip: address, weight: 1, wire: (1, 1), settings: 0 };
+        let info = MemberInfo {
+            name,
+            link: address,
+            gossip: address,
+            weight: 1,
+            wire: (1, 1),
+            settings: 0,
+            levels: Default::default(),
+        };
         table.join(id, info);
     }
     Arc::new(table)

@@ -45,7 +45,7 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use stentor_cluster::limits::GOSSIP_DATAGRAM_BYTES_MAX;
 use stentor_cluster::{Ending, GossipKeys};
-use stentor_engine::MemberInfo;
+use stentor_engine::{FormatLevel, MemberInfo};
 use stentor_store::Register;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::oneshot;
@@ -100,6 +100,7 @@ impl Cluster {
             weight: config.weight,
             wire: config.wire,
             settings: config.settings,
+            levels: FormatLevel::READ,
         };
         let thread = Thread {
             info,

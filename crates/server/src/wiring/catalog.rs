@@ -1,16 +1,26 @@
-//! The stored domains at the start. The runtime needs them before it loads an entity.
+//! The format level and the stored domains at the start. The runtime needs them before it loads an entity.
 
 use stentor_config::{Config, settings_digest};
+use stentor_engine::FormatLevel;
 use stentor_entities::Hosts;
 use stentor_store::Store;
 use stentor_upload::SlotKey;
 use tokio::time::sleep;
 
+use super::cluster::blocking;
 use super::error::ServeError;
 use super::settings;
 use crate::control::ControlErrorKind;
 use crate::domains::{self, Changes, Member};
 use crate::limits::DOMAIN_WORK_PAUSE;
+
+/// Reads the level. Call this after the server has joined: the level may have risen since the store was opened, but
+/// cannot rise beyond a member.
+pub(crate) async fn read_level(store: &Store) -> Result<FormatLevel, ServeError> {
+    let format = store.format();
+    let level = blocking(move || format.level()).await?.map_err(ServeError::Lane)?;
+    FormatLevel::READ.contains(level).then_some(level).ok_or(ServeError::Level(level))
+}
 
 /// Reads the catalog. This waits as long as the store does not answer.
 pub(crate) async fn read_catalog(store: &Store) -> Result<Changes, ServeError> {
@@ -25,10 +35,11 @@ pub(crate) async fn read_catalog(store: &Store) -> Result<Changes, ServeError> {
     }
 }
 
-/// The settings of the entities, with the domains of the catalog.
+/// The settings of the entities, with the level and the domains of the store.
 pub(crate) fn hosts_with(
     config: &Config,
     slots: &SlotKey,
+    level: FormatLevel,
     catalog: &Changes,
     member: Option<&Member>,
 ) -> Result<Hosts, ServeError> {
@@ -37,6 +48,7 @@ pub(crate) fn hosts_with(
         return Err(ServeError::Anew("the members changed their hosts while this one joined".to_owned()));
     }
     let mut hosts = settings::hosts(config, slots)?;
+    hosts.level = level;
     for record in &catalog.domains {
         hosts.domains.store(record);
     }

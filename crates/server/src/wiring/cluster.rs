@@ -100,7 +100,9 @@ fn warn_of_risks(settings: &dyn DatabaseSettings) {
 
 /// Runs work that waits for the store on a thread of its own, so that signals are still handled. If a signal ends the
 /// start, nobody waits for the thread.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ServeError> {
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ServeError> {
     let (done, result) = oneshot::channel();
     let thread = thread::Builder::new().name("stentor-start".to_owned());
     let run = move || drop(done.send(work()));

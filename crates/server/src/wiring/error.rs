@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use stentor_cluster::Ending;
+use stentor_engine::FormatLevel;
 use stentor_runtime::cluster::JoinError;
 
 use super::cluster;
@@ -32,6 +33,12 @@ pub(crate) enum ServeError {
     /// The store gives this member no connection for writing.
     #[error("store: {0}")]
     Lane(stentor_store::Fault),
+    /// The store's level rose while this server started.
+    #[error(
+        "store: it has format level {}, and this program reads {}: use a later version of this program",
+        .0, FormatLevel::READ
+    )]
+    Level(FormatLevel),
     /// A part of the start failed on its own thread.
     #[error("the server could not start: {0}")]
     Broken(String),
@@ -101,6 +108,7 @@ impl ServeError {
             Self::Join(_)
             | Self::Differs(..)
             | Self::Domains(_)
+            | Self::Level(_)
             | Self::NoMember(_)
             | Self::Anew(_)
             | Self::Unusable(_)

@@ -22,7 +22,7 @@ mod tests;
 mod uploads;
 mod web;
 
-pub(crate) use catalog::{hosts_with, read_catalog};
+pub(crate) use catalog::{hosts_with, read_catalog, read_level};
 pub(crate) use certificates::check_certificates;
 pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};
 pub(crate) use components::accept_components;

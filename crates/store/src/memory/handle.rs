@@ -2,17 +2,19 @@
 
 use super::Memory;
 use crate::backend::{Backend, Failure, Fault, Reader, Refusal};
+use crate::format::{Format, LevelError, Volatile, check_members};
 use crate::marks::{List, Mark};
 use crate::register::{LaneId, Register, Shared};
 use crate::row::OwnedRow;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use stentor_engine::{Batch, Key, Query, RegisterReply, RegisterRequest, Rows};
+use stentor_engine::{Batch, FormatLevel, Key, Query, RegisterReply, RegisterRequest, Rows, TableChange};
 
 /// [`Memory`] as a storage engine. Nothing is saved to disk. Clones share the data, so that it can be opened again,
 /// and by several members.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryBackend {
     memory: Arc<RwLock<Memory>>,
+    level: Arc<Volatile>,
     /// The lane of this member, if the store has members.
     lane: Option<LaneId>,
 }
@@ -40,7 +42,7 @@ impl Register for MemoryBackend {
 
 impl Shared for MemoryBackend {
     fn backend(&self, lane: LaneId) -> Result<Box<dyn Backend>, Fault> {
-        Ok(Box::new(Self { memory: Arc::clone(&self.memory), lane: Some(lane) }))
+        Ok(Box::new(Self { lane: Some(lane), ..self.clone() }))
     }
 }
 
@@ -68,6 +70,26 @@ impl Backend for MemoryBackend {
     }
 }
 
+impl Format for MemoryBackend {
+    fn level(&self) -> Result<FormatLevel, Fault> {
+        self.level.level()
+    }
+
+    fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
+        let mut memory = self.write();
+        if let RegisterReply::Table(table) = memory.ask(&RegisterRequest::Table)
+            && !table.members().is_empty()
+        {
+            check_members(table.members().values().map(|member| &member.info), level)?;
+            memory.ask(&RegisterRequest::Change(TableChange {
+                base: table.version(),
+                ..TableChange::default()
+            }));
+        }
+        self.level.set_level(level)
+    }
+}
+
 /// The reason for the failure after a member has lost its lane.
 const FENCED: &str = "this member was fenced";
 
@@ -75,6 +97,10 @@ impl Reader for MemoryBackend {
     fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows> {
         let memory = self.read();
         queries.iter().map(|query| memory.query(owner, query)).collect()
+    }
+
+    fn format(&self) -> Arc<dyn Format> {
+        Arc::new(self.clone())
     }
 
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {

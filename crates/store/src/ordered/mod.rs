@@ -16,6 +16,7 @@ mod staged;
 mod tests;
 
 use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper, by_owner};
+use crate::format::{Format, Volatile};
 use crate::marks::facts::Changed;
 use crate::marks::{List, Mark};
 use crate::row::{OwnedRow, Owner, Row};
@@ -71,6 +72,7 @@ pub(crate) struct Ordered<T> {
     failure: Arc<OnceLock<String>>,
     /// The writer and the sweeper take turns, because each changes what it has just read.
     turn: Arc<Mutex<()>>,
+    format: Arc<dyn Format>,
 }
 
 impl<T: Table> Ordered<T> {
@@ -80,8 +82,18 @@ impl<T: Table> Ordered<T> {
         Ok(Self::new(table))
     }
 
+    /// The same store, whose level is saved here.
+    pub(crate) fn with_format(self, format: Arc<dyn Format>) -> Self {
+        Self { format, ..self }
+    }
+
     fn new(table: T) -> Self {
-        Self { table, failure: Arc::new(OnceLock::new()), turn: Arc::default() }
+        Self {
+            table,
+            failure: Arc::new(OnceLock::new()),
+            turn: Arc::default(),
+            format: Arc::new(Volatile::default()),
+        }
     }
 
     fn take_turn(&self) -> MutexGuard<'_, ()> {
@@ -189,6 +201,10 @@ impl<T: Table> Reader for Ordered<T> {
             .iter()
             .map(|query| answer(query).unwrap_or_else(|fault| Rows::Failed(fault.to_string())))
             .collect()
+    }
+
+    fn format(&self) -> Arc<dyn Format> {
+        Arc::clone(&self.format)
     }
 
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {

@@ -1,11 +1,16 @@
-//! Creates the tables, and migrates them to the current version.
+//! Creates the tables, and migrates those that are older than format levels. Only `level.rs` migrates them further.
 
 use super::config::{PostgresError, Target};
 use super::session::{Live, Session, Trouble};
+use crate::format::Numbering;
 use std::time::Duration;
-use tokio_postgres::Error;
+use stentor_engine::FormatLevel;
+use tokio_postgres::{Error, Transaction};
 
 /// Each entry migrates the tables from the version before. Versions are counted from 1.
+///
+/// From version 8 on, an entry runs while members work, so it must be quick. It only adds, and may be repeated: a restore
+/// gives new tables the version of its backup.
 const MIGRATIONS: &[&str] = &[
     include_str!("sql/0001.sql"),
     include_str!("sql/0002.sql"),
@@ -14,7 +19,14 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sql/0005.sql"),
     include_str!("sql/0006.sql"),
     include_str!("sql/0007.sql"),
+    include_str!("sql/0008.sql"),
 ];
+
+/// The versions of the format levels.
+pub(super) const VERSIONS: Numbering = Numbering(7);
+
+const _: () =
+    assert!(MIGRATIONS.len() == VERSIONS.number(FormatLevel::NEWEST) as usize, "each level has a version");
 
 /// The longest time for the update of the tables to a new version. It may have to create an index of all messages.
 const TIME_MAX: Duration = Duration::from_secs(4 * 3_600);
@@ -26,7 +38,7 @@ pub(super) fn quoted(name: &str) -> String {
 
 /// Creates or migrates the tables. Several members may do this at the same time.
 pub(super) fn run(session: &mut Session, target: &Target) -> Result<(), PostgresError> {
-    let known = i32::try_from(MIGRATIONS.len()).unwrap_or(i32::MAX);
+    let known = version_of(FormatLevel::NEWEST);
     let failed = |trouble: Trouble| PostgresError::Database {
         place: target.place.clone(),
         reason: trouble.to_string(),
@@ -41,11 +53,8 @@ pub(super) fn run(session: &mut Session, target: &Target) -> Result<(), Postgres
             Err(trouble) => return Err(failed(trouble)),
         }
     }
-    let asked = "SELECT version FROM schema_version";
-    let found = session
-        .retry(target.patience, async |live| live.client.query_one(asked, &[]).await?.try_get::<_, i32>(0));
-    let found = found.map_err(failed)?;
-    let is_behind = found < known;
+    let found = session.retry(target.patience, version).map_err(failed)?;
+    let is_behind = found < version_at_start(found);
     if is_behind && found > 0 {
         tracing::info!("migrating the database's tables; with many messages this takes minutes");
     }
@@ -82,14 +91,35 @@ async fn make_versions(live: &mut Live, schema: &str) -> Result<(), Error> {
 async fn migrate(live: &mut Live) -> Result<i32, Error> {
     let transaction = live.client.transaction().await?;
     transaction.batch_execute("SET LOCAL statement_timeout = 0").await?;
-    let row = transaction.query_one("SELECT version FROM schema_version FOR UPDATE", &[]).await?;
-    let found: i32 = row.try_get(0)?;
-    let done = usize::try_from(found).unwrap_or_default();
-    for (version, sql) in (1i32..).zip(MIGRATIONS).skip(done) {
+    let found = lock_version(&transaction).await?;
+    apply(&transaction, found, version_at_start(found)).await?;
+    transaction.commit().await?;
+    Ok(found)
+}
+
+/// The version that a server needs of tables that have this one. New tables get the newest level.
+fn version_at_start(found: i32) -> i32 {
+    version_of(if found == 0 { FormatLevel::NEWEST } else { FormatLevel::READ.0 })
+}
+
+pub(super) fn version_of(level: FormatLevel) -> i32 {
+    VERSIONS.number(level).cast_signed()
+}
+
+pub(super) async fn version(live: &mut Live) -> Result<i32, Error> {
+    live.client.query_one("SELECT version FROM schema_version", &[]).await?.try_get(0)
+}
+
+pub(super) async fn lock_version(transaction: &Transaction<'_>) -> Result<i32, Error> {
+    transaction.query_one("SELECT version FROM schema_version FOR UPDATE", &[]).await?.try_get(0)
+}
+
+/// Runs the migrations after the version `found`, up to `wanted`.
+pub(super) async fn apply(transaction: &Transaction<'_>, found: i32, wanted: i32) -> Result<(), Error> {
+    for (version, sql) in (1..=wanted).zip(MIGRATIONS).filter(|(version, _)| *version > found) {
         transaction.batch_execute(sql).await?;
         transaction.execute("UPDATE schema_version SET version = $1", &[&version]).await?;
         tracing::info!(version, "migrated the database's tables to a new version");
     }
-    transaction.commit().await?;
-    Ok(found)
+    Ok(())
 }

@@ -6,6 +6,7 @@
 //! - `statement.rs`: the parts of that statement that a batch needs. `rows.rs`: turns a batch into parameters.
 //! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`, `sweeper.rs`: the backend. `register.rs`: leases and the
 //!   routing table.
+//! - `migrate.rs`: creates the tables, and migrates old ones. `level.rs`: reads and raises the format level.
 //! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
 //!   fails.
 //! - `siblings.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
@@ -22,6 +23,7 @@ mod dial;
 mod durability;
 mod export;
 mod lane;
+mod level;
 mod marks;
 mod migrate;
 mod names;

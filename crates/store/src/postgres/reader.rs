@@ -2,9 +2,11 @@
 
 use super::config::Target;
 use super::export;
+use super::level::PostgresFormat;
 use super::questions;
 use super::session::{Purpose, Session, Trouble, outside};
 use crate::backend::{Fault, Reader};
+use crate::format::Format;
 use crate::marks::{List, Mark};
 use crate::readers::Reading;
 use crate::row::OwnedRow;
@@ -64,6 +66,10 @@ impl Reader for PostgresReader {
 
     fn statements(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.target.statements)
+    }
+
+    fn format(&self) -> Arc<dyn Format> {
+        Arc::new(PostgresFormat(Arc::clone(&self.target)))
     }
 
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {

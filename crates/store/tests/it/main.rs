@@ -17,6 +17,7 @@ mod golden;
 mod hanging;
 mod kill;
 mod lanes;
+mod levels;
 mod log;
 mod marks_in_postgres;
 mod members;

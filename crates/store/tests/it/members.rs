@@ -95,6 +95,7 @@ pub(crate) fn info(name: &str) -> MemberInfo {
         weight: 100,
         wire: (1, 2),
         settings: u64::MAX - 1,
+        levels: Default::default(),
     }
 }
 

@@ -81,6 +81,9 @@ fn version(server: &Server, config: &PostgresConfig) -> i32 {
     one_row(server, config, "SELECT version FROM schema_version").get(0)
 }
 
+/// The version of format level 1, to which older tables are migrated.
+const MIGRATED: i32 = 7;
+
 /// The version of tables that the program has just created.
 fn current(server: &Server) -> i32 {
     let config = server.config();
@@ -93,7 +96,7 @@ fn records_and_logs_are_kept() {
     let Some(server) = Server::shared() else { return };
     let config = of_version_1(server, ALONE);
     let postgres = Postgres::open(&config).unwrap();
-    assert_eq!(version(server, &config), current(server));
+    assert_eq!(version(server, &config), MIGRATED);
     assert_eq!(postgres.secret([9; 32]).unwrap(), [7; 32]);
     let mut lane = postgres.alone().unwrap();
     let (juliet, long) = (user("juliet@example.org"), "k".repeat(3_000));
@@ -169,7 +172,7 @@ fn simultaneous_upgrades_succeed() {
             scope.spawn(|| Postgres::open(&config).unwrap().claim("capulet").unwrap());
         }
     });
-    assert_eq!(version(server, &config), current(server));
+    assert_eq!(version(server, &config), MIGRATED);
 }
 
 /// Two versions of the program use one database. The older one explains what to do, and changes nothing.
@@ -179,7 +182,7 @@ fn a_newer_database_is_refused() {
     let config = of_version_1(server, ALONE);
     Postgres::open(&config).unwrap();
     let current = current(server);
-    execute(server, &config, "UPDATE schema_version SET version = version + 1");
+    execute(server, &config, &format!("UPDATE schema_version SET version = {current} + 1"));
     let refused = Postgres::open(&config).map(|_| ()).unwrap_err();
     let PostgresError::Newer { found, known } = refused else { panic!("{refused}") };
     assert_eq!((found, known), (current + 1, current));

@@ -60,7 +60,15 @@ pub(crate) fn keys(bytes: &[u8]) -> GossipKeys {
 
 fn info(member: u64) -> MemberInfo {
     let name = format!("m{member}").into_boxed_str();
-    MemberInfo { name, link: address(member), gossip: address(member), weight: 1, wire: (1, 1), settings: 0 }
+    MemberInfo {
+        name,
+        link: address(member),
+        gossip: address(member),
+        weight: 1,
+        wire: (1, 1),
+        settings: 0,
+        levels: Default::default(),
+    }
 }
 
 impl Network {

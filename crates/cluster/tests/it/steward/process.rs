@@ -8,7 +8,15 @@ use stentor_engine::{MemberId, MemberInfo, Slot, Table};
 
 pub(crate) fn info(name: &str) -> MemberInfo {
     let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
-    MemberInfo { name: name.into(), link: address, gossip: address, weight: 4, wire: (1, 1), settings: 7 }
+    MemberInfo {
+        name: name.into(),
+        link: address,
+        gossip: address,
+        weight: 4,
+        wire: (1, 1),
+        settings: 7,
+        levels: Default::default(),
+    }
 }
 
 pub(crate) struct Process {

@@ -15,6 +15,7 @@ fn info(name: &str) -> MemberInfo {
         weight: 1,
         wire: Version::RANGE,
         settings: 0,
+        levels: Default::default(),
     }
 }
 

@@ -113,6 +113,7 @@ pub(crate) async fn pair() -> Pair {
                 weight: 1,
                 wire: stentor_cluster::wire::Version::RANGE,
                 settings: 0,
+                levels: Default::default(),
             },
         );
     }

@@ -1,0 +1,83 @@
+//! The format level: one number for what a server may store, and what it may send to other members.
+//!
+//! A program reads all data of [`FormatLevel::READ`], whichever level is in force. The level only limits what it writes
+//! and sends. So the previous program can run beside it, and in its place, until the operator raises the level.
+
+use core::fmt;
+use serde::{Deserialize, Serialize};
+
+/// See the module. A level that another program names may be unknown to this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FormatLevel(u16);
+
+impl FormatLevel {
+    /// The level of the last program that knew nothing of levels.
+    pub const V1: Self = Self(1);
+    /// Adds stored domains and certificates, tokens, the audit log, and the records of imports and operations.
+    pub const V2: Self = Self(2);
+    /// The level of a new store, and the one to which an upgrade leads.
+    pub const NEWEST: Self = Self::V2;
+    /// The levels that this program reads.
+    pub const READ: FormatLevels = FormatLevels(Self::V1, Self::NEWEST);
+
+    /// The level with this number.
+    pub const fn new(number: u16) -> Self {
+        Self(number)
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u16 {
+        self.0
+    }
+
+    /// Checks that this level, which is in force, allows something. `what` is the subject of the error's sentence.
+    ///
+    /// # Errors
+    /// This level is below `needed`.
+    pub fn require(self, needed: Self, what: impl fmt::Display) -> Result<(), LevelTooLow> {
+        if self >= needed { Ok(()) } else { Err(LevelTooLow { what: what.to_string(), needed, level: self }) }
+    }
+}
+
+impl fmt::Display for FormatLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The lowest and the highest level that a program reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormatLevels(pub FormatLevel, pub FormatLevel);
+
+impl FormatLevels {
+    /// True if the program reads this level.
+    pub fn contains(self, level: FormatLevel) -> bool {
+        (self.0..=self.1).contains(&level)
+    }
+}
+
+/// The levels of a member that announces none.
+impl Default for FormatLevels {
+    fn default() -> Self {
+        Self(FormatLevel::V1, FormatLevel::V1)
+    }
+}
+
+impl fmt::Display for FormatLevels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0 == self.1 { self.0.fmt(f) } else { write!(f, "{} to {}", self.0, self.1) }
+    }
+}
+
+/// Something has to wait for a higher level. Nothing was changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{what} needs format level {needed}, and the store has level {level}: run `stentor cluster upgrade finish` once \
+     no server has to go back to the previous version"
+)]
+pub struct LevelTooLow {
+    what: String,
+    needed: FormatLevel,
+    level: FormatLevel,
+}
