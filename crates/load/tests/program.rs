@@ -35,6 +35,7 @@ fn invalid_arguments_are_reported() {
         (&["chaos", "--minutes", "1e9"], "lower --minutes"),
         (&["chaos", "--schedule", "/none.txt"], "/none.txt"),
         (&["chaos", "--program", "/none"], "/none"),
+        (&["chaos", "--upgrade-from", "/none"], "--upgrade-from /none"),
         (&[&["chaos", "--insecure", "--fault", "kill"], &connect[..]].concat(), "cannot be used with"),
         (
             &[&["chaos", "--insecure", "--schedule", schedule], &connect[..]].concat(),

@@ -11,6 +11,7 @@ mod random;
 mod report;
 mod testbed;
 mod traffic;
+mod upgrade;
 mod verdict;
 
 use std::rc::Rc;
@@ -25,6 +26,7 @@ use self::report::Report;
 pub(crate) use self::testbed::Partitions;
 use self::testbed::{Design, Testbed};
 use self::traffic::{Kind, Plan, Servers, Traffic};
+use self::upgrade::Upgrade;
 use self::verdict::Demands;
 
 /// A run proves nothing if less than one in so many of the planned messages is acknowledged.
@@ -36,7 +38,8 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
     crate::process::raise_open_files_limit().map_err(|error| format!("open files: {error}"))?;
     let seed = options.seed.map_or_else(|| random::fresh().map(|number| number % 1_000_000), Ok)?;
     let (schedule, length) = options.schedule(seed)?;
-    let run = Run { options, seed, accounts: options.accounts()?, schedule, length, clock: Clock::start() };
+    let (accounts, upgrade) = (options.accounts()?, options.upgrade(seed)?);
+    let run = Run { options, seed, accounts, upgrade, schedule, length, clock: Clock::start() };
     if let Some(folder) = &options.report {
         std::fs::create_dir_all(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     }
@@ -80,6 +83,7 @@ struct Run<'a> {
     options: &'a Options,
     seed: u64,
     accounts: usize,
+    upgrade: Option<Upgrade>,
     schedule: Schedule,
     /// The duration of the traffic.
     length: Millis,
@@ -111,7 +115,7 @@ impl Run<'_> {
     fn design(&self) -> Result<Design, String> {
         let kinds = self.options.traffic();
         Ok(Design {
-            program: self.options.program()?,
+            program: self.upgrade.as_ref().map_or_else(|| self.options.program(), |it| Ok(it.old.clone()))?,
             store: self.options.store,
             script: self.options.script()?,
             members: self.options.members.into(),
@@ -137,6 +141,10 @@ impl Run<'_> {
         let traffic = Traffic::new(plan, self.clock);
         let mut clients = traffic.start()?;
         let faults = async |times| faults::carry_out(&self.schedule, testbed, &traffic, times).await;
+        let upgrade = async |times| match self.upgrade.as_ref().zip(testbed) {
+            Some((upgrade, testbed)) => upgrade.carry_out(testbed, &traffic, times).await,
+            None => Ok(()),
+        };
         let panicked = async {
             while let Some(result) = clients.join_next().await {
                 result.map_err(|error| format!("a client failed: {error}"))?;
@@ -145,7 +153,7 @@ impl Run<'_> {
         };
         let patience = self.options.patience.0.as_millis().min(1 << 32) as Millis;
         tokio::select! {
-            result = phases::conduct(&traffic, self.length, patience, faults) => result,
+            result = phases::conduct(&traffic, self.length, patience, faults, upgrade) => result,
             result = panicked => result,
             never = report::show_live(&traffic, self.length) => match never {},
         }

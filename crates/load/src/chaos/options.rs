@@ -10,6 +10,7 @@ use super::faults::{self, Schedule};
 use super::history::Millis;
 use super::testbed::Store;
 use super::traffic::{self, Component, Server, Servers};
+use super::upgrade::Upgrade;
 use crate::common::{Seconds, certificates, resolve};
 
 /// The most messages of a run. The history keeps each, with about a kilobyte.
@@ -61,6 +62,9 @@ pub(crate) struct Options {
     /// The server to test [default: stentor, beside this program]
     #[arg(long, value_name = "FILE", env = "STENTOR_PROGRAM")]
     program: Option<PathBuf>,
+    /// Begin with this older server. Go to the tested one, back and forth, and finish the upgrade. There are no other faults, unless you name them
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "domain")]
+    upgrade_from: Option<PathBuf>,
     /// The command by which the user started the run.
     #[arg(long, hide = true, default_value = "stentor-load chaos")]
     called: String,
@@ -181,6 +185,7 @@ impl Options {
         let names: Vec<&str> = self.fault.iter().map(String::as_str).collect();
         match names.as_slice() {
             _ if self.own.domain.is_some() => Ok(Vec::new()),
+            [] if self.upgrade_from.is_some() => Ok(Vec::new()),
             [] if self.store.has_nodes() => Ok(faults::Kind::of_database(self.store).to_vec()),
             [] => Ok(possible.filter(|kind| !kind.needs_faketime() && !kind.needs_standby()).collect()),
             ["all"] => Ok(possible.collect()),
@@ -219,6 +224,12 @@ impl Options {
         program
             .canonicalize()
             .map_err(|error| format!("{}: {error}; name the server with --program", program.display()))
+    }
+
+    pub(super) fn upgrade(&self, seed: u64) -> Result<Option<Upgrade>, String> {
+        let Some(old) = &self.upgrade_from else { return Ok(None) };
+        let old = old.canonicalize().map_err(|error| format!("--upgrade-from {}: {error}", old.display()))?;
+        Ok(Some(Upgrade { old, new: self.program()?, seed }))
     }
 
     /// The script that runs the database, if that has several nodes.
@@ -296,6 +307,7 @@ impl Options {
             ("traffic", list(self.traffic.iter().map(name).collect())),
             ("fault", list(self.fault.clone())),
             ("schedule", self.schedule.as_ref().map(|file| quoted(&file.to_string_lossy()))),
+            ("upgrade-from", self.upgrade_from.as_ref().map(|file| quoted(&file.to_string_lossy()))),
             ("recover-within", self.recover_within.map(|time| time.0.as_secs_f64().to_string())),
         ];
         let flags: String =

@@ -8,12 +8,13 @@ use super::verdict;
 const CHORES_PATIENCE: Millis = 30_000;
 
 /// Runs all phases, and returns the history. `faults` gets the start and the end of the traffic, and returns when all
-/// is healed.
+/// is healed. `under_load` gets the same, and the traffic goes on until it returns.
 pub(super) async fn conduct(
     traffic: &Traffic,
     length: Millis,
     patience: Millis,
     faults: impl AsyncFnOnce((Millis, Millis)) -> Result<(), String>,
+    under_load: impl AsyncFnOnce((Millis, Millis)) -> Result<(), String>,
 ) -> Result<History, String> {
     let (clock, history) = (traffic.clock, &traffic.history);
     for phase in [Phase::Create, Phase::Join] {
@@ -30,6 +31,8 @@ pub(super) async fn conduct(
     history.borrow_mut().traffic = start..end;
     traffic.enter(Phase::Talk);
     let talk = async {
+        under_load((start, end)).await?;
+        history.borrow_mut().traffic.end = end.max(clock.now());
         clock.wait_until(end).await;
         traffic.enter(Phase::Drain);
         Ok(())

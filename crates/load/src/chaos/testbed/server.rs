@@ -17,7 +17,7 @@ use super::process::{self, Ending, Frozen, Guard, Process};
 use super::{DEADLINE, write};
 use crate::chaos::history::{Millis, pause};
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     Kill,
     /// SIGTERM, at which a member moves its accounts to the others.
@@ -33,9 +33,9 @@ pub(super) struct Program {
 }
 
 impl Program {
-    /// A command of the program. The user's variables must not change its settings.
-    pub(super) fn command(&self) -> Command {
-        let mut command = Command::new(&self.path);
+    /// A command of the program at this path. The user's variables must not change its settings.
+    fn command(&self, path: &Path) -> Command {
+        let mut command = Command::new(path);
         for (name, _) in std::env::vars_os() {
             if name.to_str().is_some_and(|name| name.starts_with("STENTOR__") || name == "STENTOR_CONFIG") {
                 command.env_remove(name);
@@ -46,7 +46,7 @@ impl Program {
     }
 
     pub(super) async fn run(&self, arguments: &[&str]) -> Result<String, String> {
-        process::run(&self.guard, self.command().args(arguments)).await
+        process::run(&self.guard, self.command(&self.path).args(arguments)).await
     }
 }
 
@@ -54,6 +54,8 @@ pub(crate) struct Server {
     /// Also the name of its files.
     pub(super) name: String,
     program: Rc<Program>,
+    /// The file with which it starts next.
+    path: RefCell<PathBuf>,
     /// Where it answers `/ready`.
     http: SocketAddr,
     process: RefCell<Option<Process>>,
@@ -62,7 +64,8 @@ pub(crate) struct Server {
 
 impl Server {
     pub(super) fn new(name: String, program: Rc<Program>, http: SocketAddr) -> Self {
-        Self { name, program, http, process: RefCell::default(), turn: Mutex::default() }
+        let path = RefCell::new(program.path.clone());
+        Self { name, program, path, http, process: RefCell::default(), turn: Mutex::default() }
     }
 
     pub(super) fn file(&self, extension: &str) -> PathBuf {
@@ -74,9 +77,24 @@ impl Server {
         self.turn.lock().await
     }
 
+    /// Sets the program for its next starts, and for its commands.
+    pub(crate) fn use_program(&self, path: &Path) {
+        self.path.replace(path.to_owned());
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.program.command(&self.path.borrow());
+        command.arg("--config").arg(self.file("toml")).args(arguments);
+        command
+    }
+
+    /// Runs a command with its settings, and returns the output.
+    pub(crate) async fn ask(&self, arguments: &[&str]) -> Result<String, String> {
+        process::run(&self.program.guard, &mut self.command(arguments)).await
+    }
+
     pub(crate) fn start(&self) -> Result<(), String> {
-        let mut command = self.program.command();
-        command.arg("--config").arg(self.file("toml")).arg("serve");
+        let mut command = self.command(&["serve"]);
         if let Some(library) = &self.program.faketime {
             let clock = self.file("clock");
             if !clock.exists() {
