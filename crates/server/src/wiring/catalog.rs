@@ -1,5 +1,8 @@
 //! The format level and the stored domains at the start. The runtime needs them before it loads an entity.
 
+use stentor_admin::ControlErrorKind;
+use stentor_admin::domains::{self, Changes, Member};
+use stentor_admin::limits::DOMAIN_WORK_PAUSE;
 use stentor_config::{Config, settings_digest};
 use stentor_engine::FormatLevel;
 use stentor_entities::Hosts;
@@ -10,9 +13,6 @@ use tokio::time::sleep;
 use super::cluster::blocking;
 use super::error::ServeError;
 use super::settings;
-use crate::control::ControlErrorKind;
-use crate::domains::{self, Changes, Member};
-use crate::limits::DOMAIN_WORK_PAUSE;
 
 /// Reads the level. Call this after the server has joined: the level may have risen since the store was opened, but
 /// cannot rise beyond a member.
