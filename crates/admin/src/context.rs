@@ -60,7 +60,7 @@ pub struct Context {
 impl Context {
     /// The format level in force.
     pub fn level(&self) -> u16 {
-        2
+        self.administration.level().number()
     }
 
     /// The configuration in force.

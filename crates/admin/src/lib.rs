@@ -22,6 +22,7 @@ pub mod qr;
 mod requests;
 pub mod socket;
 mod target;
+pub mod upgrade;
 
 pub use caller::{Caller, Identity, Role};
 pub use context::{Context, Phase, Process};

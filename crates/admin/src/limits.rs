@@ -87,6 +87,13 @@ pub const DOMAIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The pause before a member continues a change of domains that had to wait.
 pub const DOMAIN_WORK_PAUSE: Duration = Duration::from_secs(5);
 
+/// The time limit for all members to learn of a new format level. It is longer than the others need to remove a dead
+/// member.
+pub const LEVEL_CHANGE_TIME: Duration = Duration::from_secs(12);
+
+/// The least time between two questions for the format level, to the store or to a member.
+pub const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
+
 /// Accounts, rooms, nodes or records of a removed domain that are listed at once.
 pub const ERASED_PAGE: u32 = 128;
 

@@ -25,6 +25,8 @@ enum Question {
     Sessions { accounts: Vec<String> },
     /// See [`Keeper::answer_member`].
     Domains,
+    /// See [`Administration::follow_level`]; the answer is the level.
+    Level,
 }
 
 type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
@@ -32,6 +34,11 @@ type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
 /// The question that makes a member apply the changes of domains.
 pub(crate) fn domains_question() -> Bytes {
     serde_json::to_vec(&Question::Domains).unwrap_or_default().into()
+}
+
+/// The question that makes a member read the format level.
+pub(crate) fn level_question() -> Bytes {
+    serde_json::to_vec(&Question::Level).unwrap_or_default().into()
 }
 
 /// The function that answers other members.
@@ -53,6 +60,7 @@ fn answer(administration: Administration, keeper: Arc<Keeper>, question: Bytes) 
                 serde_json::to_vec(&count_here(&administration, &accounts.unwrap_or_default()).await)
             }
             Ok(Question::Domains) => return keeper.answer_member().await,
+            Ok(Question::Level) => serde_json::to_vec(&administration.follow_level().await.ok()),
             Err(_) => return Bytes::new(),
         };
         answer.unwrap_or_default().into()

@@ -16,6 +16,7 @@ mod driver;
 mod entities;
 mod entity_actor;
 mod federation;
+mod level;
 pub mod limits;
 mod lists;
 mod local;

@@ -1,6 +1,7 @@
 //! The settings of the entities, with the table of domains. They are replaced as a whole, and an entity takes the new
 //! ones before its next event. So a change costs nothing for entities that rest.
 
+use crate::level::Raising;
 use crate::local::Local;
 use crate::start::{Administration, Derive};
 use arc_swap::ArcSwap;
@@ -9,9 +10,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use stentor_cluster::arbiter::Driver;
 use stentor_cluster::wire::Source;
-use stentor_engine::{Ask, Command, Event, FormatLevel};
+use stentor_engine::{Ask, Command, Event};
 use stentor_entities::{Domains, Host, Hosts};
-use tokio::sync::Notify;
 
 /// See the module.
 pub(crate) struct Settings {
@@ -19,8 +19,7 @@ pub(crate) struct Settings {
     /// The number of changes. It grows after the settings were replaced.
     generation: AtomicU32,
     changing: Mutex<()>,
-    /// Wakes those that wait for a format level.
-    raised: Notify,
+    pub(crate) raising: Raising,
 }
 
 impl Settings {
@@ -29,7 +28,7 @@ impl Settings {
             hosts: ArcSwap::new(hosts),
             generation: AtomicU32::new(0),
             changing: Mutex::new(()),
-            raised: Notify::new(),
+            raising: Raising::default(),
         }
     }
 
@@ -42,7 +41,7 @@ impl Settings {
         self.generation.load(Ordering::Acquire)
     }
 
-    fn replace(&self, next: impl FnOnce(&Hosts) -> Hosts) {
+    pub(crate) fn replace(&self, next: impl FnOnce(&Hosts) -> Hosts) {
         let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
         self.hosts.store(Arc::new(next(&self.hosts())));
         self.generation.fetch_add(1, Ordering::Release);
@@ -54,32 +53,6 @@ impl Administration {
     pub fn reconfigure(&self, hosts: Hosts, derive: Derive) {
         self.shared.settings.replace(|before| hosts.instead_of(before));
         self.shared.derive.store(Arc::new(derive));
-    }
-
-    /// The format level in force. It only rises.
-    pub fn level(&self) -> FormatLevel {
-        self.shared.settings.hosts.load().level
-    }
-
-    /// Resolves once this level is in force.
-    pub async fn reached_level(&self, level: FormatLevel) {
-        loop {
-            let raised = self.shared.settings.raised.notified();
-            if self.level() >= level {
-                return;
-            }
-            raised.await;
-        }
-    }
-
-    /// Puts a level in force that the store has. Every later event is handled with it.
-    pub fn raise_level(&self, level: FormatLevel) {
-        self.shared.settings.replace(|before| {
-            let mut hosts = before.clone();
-            hosts.level = level.max(before.level);
-            hosts
-        });
-        self.shared.settings.raised.notify_waiters();
     }
 
     /// Changes the table of domains. Every later event is handled with the new one. `change` returns the hosts that

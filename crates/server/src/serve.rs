@@ -77,6 +77,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
     runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
+    tokio::spawn(stentor_admin::upgrade::follow(runtime.administration(), cluster.clone()));
     let services = services(&config, &runtime, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let serves = format!("serves {}", domains(&config).join(", "));

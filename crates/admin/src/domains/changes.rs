@@ -122,7 +122,6 @@ impl Keeper {
         domains: &[String],
         plan: impl Fn(&Hosts, Vec<DomainRecord>) -> Result<Vec<DomainRecord>, ControlError>,
     ) -> Result<Standings, ControlError> {
-        self.require_catalog("a stored domain", ControlErrorKind::Refused)?;
         let turn = self.changing.lock().await;
         let (begun, unannounced) = (Instant::now(), self.unannounced());
         let mut has_tried = false;
@@ -153,11 +152,6 @@ impl Keeper {
         unannounced.announce().await
     }
 
-    /// Checks that the catalog may be written. A program of level 1 would not read it.
-    fn require_catalog(&self, what: &str, kind: ControlErrorKind) -> Result<(), ControlError> {
-        self.administration.level().require(FormatLevel::V2, what).map_err(|low| error(kind, low.to_string()))
-    }
-
     /// Stores a change that follows this position, and applies it here. False if it may not have been stored.
     async fn commit(&self, change: Change, after: LogId) -> Result<bool, ControlError> {
         let reply = self.administration.ask(catalog::key(), change.command(after)).await;
@@ -173,7 +167,9 @@ impl Keeper {
         if self.is_agreed(known) {
             return Ok(());
         }
-        self.require_catalog("changing them while members run", ControlErrorKind::Conflict)?;
+        // A program of level 1 does not read the salt, so it could only join with the hosts of before.
+        let allowed = self.administration.level().require(FormatLevel::V2, "changing them while members run");
+        allowed.map_err(ControlError::conflict)?;
         let standings = self.ask_members().await?;
         let others: Vec<_> =
             standings.iter().filter(|(_, it)| it.digest != known.digest).map(|(name, _)| &**name).collect();

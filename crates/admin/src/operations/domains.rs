@@ -142,7 +142,7 @@ pub struct DomainEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("domain.list", Role::Read, Effect::Reads);
+    const ABOUT: About = About::new("domain.list", Role::Read, Effect::Reads).level(1);
     type Output = Page<DomainEntry>;
 
     fn target(&self) -> Target {

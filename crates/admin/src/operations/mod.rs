@@ -13,6 +13,7 @@ pub mod rooms;
 pub mod s2s;
 pub mod server;
 pub mod sessions;
+pub mod upgrade;
 pub mod user_list;
 pub mod users;
 
@@ -58,6 +59,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<cluster::Locate>(),
     Entry::of::<cluster::Slots>(),
     Entry::of::<cluster::Drain>(),
+    Entry::of::<upgrade::Status>(),
+    Entry::of::<upgrade::Finish>(),
     Entry::of::<backup::Backup>(),
     Entry::of::<backup::Stream>(),
     Entry::of::<server::Status>(),
@@ -67,6 +70,7 @@ pub static OPERATIONS: &[Entry] = &[
 
 /// The help of each group of commands. The program itself has the groups `check` and `cluster`.
 pub static GROUPS: &[(&str, &str)] = &[
+    ("cluster.upgrade", "Show and finish an upgrade, also of a single server"),
     ("domain", "Add, list, close and remove domains"),
     ("user", "Create, change and list accounts"),
     ("session", "List and end the sessions of connected clients"),

@@ -7,6 +7,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::{Change, Config, Diff};
+use stentor_engine::FormatLevel;
 use stentor_runtime::Administration;
 
 use crate::cli::{Failure, Terminal, duration};
@@ -41,6 +42,9 @@ pub struct ServerStatus {
     pub sessions: Option<u64>,
     /// The space for uploaded files. `None` if no host allows uploads.
     pub uploads: Option<UploadStatus>,
+    /// True if new features wait for `stentor cluster upgrade finish`.
+    #[serde(default)]
+    pub is_upgrading: bool,
 }
 
 /// The space for uploaded files.
@@ -84,6 +88,7 @@ impl Operation for Status {
             is_draining: *context.phase.borrow() != Phase::Running,
             sessions: Some(sessions as u64),
             uploads: UploadStatus::of(&context.administration),
+            is_upgrading: context.administration.level() < FormatLevel::NEWEST,
         })
     }
 
@@ -103,6 +108,8 @@ impl Operation for Status {
             let free = uploads.free_bytes.map_or("no limit".to_owned(), |bytes| megabytes(bytes) + " free");
             format!("uploads:   {} used, {free}", megabytes(uploads.used_bytes))
         }));
+        let unfinished = "upgrade:   not finished, see `stentor cluster upgrade status`";
+        lines.extend(status.is_upgrading.then(|| unfinished.to_owned()));
         lines
     }
 }

@@ -90,6 +90,11 @@ impl ClusterHandle {
         Arc::clone(&self.published.table.borrow())
     }
 
+    /// The name of this member.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// A table that has every member that joined before this call. It waits for the store. `None` after the end of the
     /// membership.
     pub async fn fresh_table(&self) -> Option<Arc<Table>> {

@@ -19,6 +19,12 @@ use super::settings;
 pub(crate) async fn read_level(store: &Store) -> Result<FormatLevel, ServeError> {
     let format = store.format();
     let level = blocking(move || format.level()).await?.map_err(ServeError::Lane)?;
+    if level < FormatLevel::NEWEST {
+        tracing::info!(
+            format_level = level.number(),
+            "the upgrade is not finished; new features wait for `stentor cluster upgrade finish`"
+        );
+    }
     FormatLevel::READ.contains(level).then_some(level).ok_or(ServeError::Level(level))
 }
 

@@ -106,6 +106,11 @@ impl Running {
                 self.services.addresses.streams(),
             ),
             gauge("stentor_sessions", "Logged-in clients with a resource", sessions),
+            gauge(
+                "stentor_format_level",
+                "The format level in force",
+                administration.level().number().into(),
+            ),
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
             gauge("stentor_store_write_sets_waiting", "Groups of writes that wait for the store", sets),
             gauge("stentor_store_queries_waiting", "Reads that wait for the store", queries),

@@ -52,6 +52,7 @@ mod tls;
 mod tokens;
 mod told;
 mod unoffered;
+mod upgrade;
 mod web;
 mod xml;
 

@@ -1,0 +1,175 @@
+//! `stentor cluster upgrade status` and `finish`: the format level, also of a single server.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::FormatLevel;
+use stentor_store::LevelError;
+
+use crate::cli::table;
+use crate::{
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+};
+
+/// Show the format level, and which members still have an older program
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Status {}
+
+/// How far an upgrade is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UpgradeReport {
+    /// The format level in force.
+    pub level: u16,
+    /// The level to which `finish` leads: the newest one of this server's program.
+    pub newest_level: u16,
+    /// True if the two are the same.
+    pub is_finished: bool,
+    /// The members, by their names. A single server has none.
+    pub members: Vec<MemberLevels>,
+}
+
+/// The format levels that a member's program reads.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberLevels {
+    /// The member.
+    pub name: String,
+    /// The lowest one.
+    pub lowest_level: u16,
+    /// The highest one.
+    pub highest_level: u16,
+}
+
+impl UpgradeReport {
+    fn of(context: &Context) -> Self {
+        let table = context.cluster.as_ref().map(|cluster| cluster.table());
+        let members = table.iter().flat_map(|table| table.members().values()).map(|member| MemberLevels {
+            name: member.info.name.to_string(),
+            lowest_level: member.info.levels.0.number(),
+            highest_level: member.info.levels.1.number(),
+        });
+        let mut members: Vec<_> = members.collect();
+        members.sort_by(|one, other| one.name.cmp(&other.name));
+        let (level, newest_level) = (context.level(), FormatLevel::NEWEST.number());
+        Self { level, newest_level, is_finished: level == newest_level, members }
+    }
+
+    /// The level, and what to do next.
+    fn advice(&self) -> String {
+        let Self { level, newest_level, members, .. } = self;
+        let below = |level: u16| {
+            let members = members.iter().filter(|member| member.highest_level < level);
+            Some(members.map(|member| &*member.name).collect::<Vec<_>>().join(", "))
+                .filter(|it| !it.is_empty())
+        };
+        let goal = members.iter().map(|member| member.highest_level).fold(*newest_level, u16::max);
+        match below(goal) {
+            Some(old) => {
+                format!("format level {level}: upgrade {old}, then run `stentor cluster upgrade finish`")
+            }
+            None if self.is_finished => format!("format level {level}: the upgrade is finished"),
+            None => format!(
+                "format level {level}: you can go back, or run `stentor cluster upgrade finish` for level {goal}"
+            ),
+        }
+    }
+}
+
+impl Operation for Status {
+    const ABOUT: About = About::new("cluster.upgrade.status", Role::Read, Effect::Reads).level(1);
+    type Output = UpgradeReport;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<UpgradeReport> {
+        Ok(UpgradeReport::of(context))
+    }
+
+    fn lines(&self, report: &UpgradeReport) -> Vec<String> {
+        let row = |MemberLevels { name, lowest_level, highest_level }: &MemberLevels| {
+            let levels = (*lowest_level..=*highest_level).map(|level| level.to_string());
+            vec![name.clone(), levels.collect::<Vec<_>>().join(", ")]
+        };
+        let rows: Vec<_> = report.members.iter().map(row).collect();
+        let mut lines = if rows.is_empty() { Vec::new() } else { table(&["MEMBER", "READS LEVELS"], &rows) };
+        lines.push(report.advice());
+        lines
+    }
+}
+
+/// Raise the format level, which turns on the new features. The previous version cannot run afterwards
+///
+/// This is refused while a member has the previous version. It returns when all members use the new level. A server
+/// without a cluster needs it too.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Finish {}
+
+impl Operation for Finish {
+    const ABOUT: About = About::new("cluster.upgrade.finish", Role::Administer, Effect::Destroys).level(1);
+    type Output = UpgradeReport;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<UpgradeReport> {
+        context.administration.raise_level().await.map_err(|error| match error {
+            LevelError::Unread { .. } => {
+                ControlError::conflict(format!("{error}. Upgrade or stop them first"))
+            }
+            LevelError::Store(_) => {
+                ControlError::unavailable(format!("the store failed: {error}. Run the command again"))
+            }
+        })?;
+        if let Some(cluster) = &context.cluster {
+            crate::upgrade::announce(&context.administration, cluster).await.map_err(|silent| {
+                let message = format!(
+                    "the format level is raised, but {silent} does not answer; members follow by themselves"
+                );
+                ControlError::new(ControlErrorKind::TimedOut, message)
+            })?;
+        }
+        Ok(UpgradeReport::of(context))
+    }
+
+    fn lines(&self, report: &UpgradeReport) -> Vec<String> {
+        vec![report.advice()]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_names_the_next_step() {
+        for (level, highest, expected) in [
+            (
+                1,
+                &[][..],
+                "format level 1: you can go back, or run `stentor cluster upgrade finish` for level 2",
+            ),
+            (
+                1,
+                &[2, 2],
+                "format level 1: you can go back, or run `stentor cluster upgrade finish` for level 2",
+            ),
+            (1, &[1, 2, 1], "format level 1: upgrade a, c, then run `stentor cluster upgrade finish`"),
+            (2, &[2, 2], "format level 2: the upgrade is finished"),
+            // This member is the old one.
+            (2, &[2, 3], "format level 2: upgrade a, then run `stentor cluster upgrade finish`"),
+        ] {
+            let member = |(name, &highest_level): (char, &u16)| MemberLevels {
+                name: name.into(),
+                lowest_level: 1,
+                highest_level,
+            };
+            let members = ('a'..).zip(highest).map(member).collect();
+            let report = UpgradeReport { level, newest_level: 2, is_finished: level == 2, members };
+            assert_eq!(report.advice(), expected);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! A single server on a store of the previous format level, before and after `stentor cluster upgrade finish`.
+
+use std::fs;
+use std::path::Path;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::client::Client;
+use crate::server::{Server, address};
+use crate::told::figures;
+
+const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
+const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
+const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
+
+/// Checks the level in each place that has it. Returns a backup.
+#[track_caller]
+fn has_level(server: &Server, level: u8) -> String {
+    let status = server.told(&STATUS);
+    assert_eq!([&status["level"], &status["is_finished"]], [&json!(level), &json!(level == 2)], "{status}");
+    assert_eq!(server.told(&["status"])["is_upgrading"], level == 1);
+    assert_eq!(figures(server.http.unwrap())["stentor_format_level"], f64::from(level));
+    let marker = fs::read_to_string(server.folder().join("data/store/store.json")).unwrap();
+    assert!(marker.starts_with(&format!("{{\"format\":{},", level + 3)), "{marker}");
+    let backup = String::from_utf8(server.command(&["backup", "-"]).stdout).unwrap();
+    assert!(backup.starts_with(&format!("{{\"stentor_export\":{}}}", level + 1)), "{backup:.40}");
+    backup
+}
+
+#[test]
+fn existing_store_waits_for_finish() {
+    let server = Server::start(&[]);
+    has_level(&server, 2);
+    let old = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden/2da2d77/fjall.tar.gz");
+    let server = server.kill_and_unpack(&old);
+    assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
+
+    let refused = server.command(&ADD_DOMAIN);
+    let told = String::from_utf8_lossy(&refused.stderr);
+    assert!(refused.status.code() == Some(1) && told.contains("`stentor cluster upgrade finish`"), "{told}");
+    server.account("new@example.org");
+    assert!(server.command(&["reload"]).status.success());
+    let before = has_level(&server, 1);
+    assert!(!before.contains("stentor.invalid"), "the server's own entities have no rows");
+
+    let mut client = Client::online(&server, address("upgrade"), "new@example.org/a");
+    for _ in 0..2 {
+        assert_eq!(server.told(&FINISH)["level"], 2);
+    }
+    client.settle();
+    assert!(server.command(&ADD_DOMAIN).status.success());
+    let server = server.kill_and_restart();
+    has_level(&server, 2);
+
+    let backup = server.folder().join("before");
+    fs::write(&backup, before).unwrap();
+    let mut server = server.kill_and_restore(&backup);
+    has_level(&server, 1);
+    server.signal(Signal::TERM);
+    assert_eq!(server.ended(), Some(0));
+}
