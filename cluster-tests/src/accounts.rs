@@ -18,9 +18,14 @@ const SALT: &[u8] = b"cluster-tests";
 /// Returns a backup with `count` accounts: `load0`, `load1` and so on. Each account is a contact of the others in its
 /// group of `group` accounts.
 pub fn backup(count: u32, group: u32) -> Result<String, String> {
+    backup_of_level(2, count, group)
+}
+
+/// The same for a store of this format level.
+pub fn backup_of_level(level: u8, count: u32, group: u32) -> Result<String, String> {
     let credentials = credentials()?.to_string();
     let contact = json!({"v": 1, "subscription": "both", "listed": true}).to_string();
-    let mut lines = vec![json!({"stentor_export": 1})];
+    let mut lines = vec![json!({"stentor_export": level + 1})];
     for number in 0..count {
         lines.push(record(number, "account", "credentials", &credentials));
         let first = number - number % group;

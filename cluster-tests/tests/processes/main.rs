@@ -24,3 +24,4 @@ mod seed;
 mod sensors;
 mod standby;
 mod turn;
+mod upgrade;

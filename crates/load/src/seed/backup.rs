@@ -1,4 +1,4 @@
-//! Writes version 2 of Stentor's backup format: a JSON object in each line, and the hash of all lines at the end.
+//! Writes version 3 of Stentor's backup format: a JSON object in each line, and the hash of all lines at the end.
 
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -55,7 +55,7 @@ impl<W: Write> Backup<W> {
         let (output, shown) =
             (BufWriter::with_capacity(BUFFER_BYTES, output), (!is_quiet).then(Instant::now));
         let mut backup = Self { output, hash: Sha256::new(), line: Vec::new(), rows: 0, shown };
-        backup.write(&Line::StentorExport(2))?;
+        backup.write(&Line::StentorExport(3))?;
         backup.write(&Line::Secret { owner: "", base64: &BASE64.encode(random::<32>()?) })?;
         Ok(backup)
     }

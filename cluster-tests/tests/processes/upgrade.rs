@@ -1,0 +1,50 @@
+//! Members on a store of the previous format level. `scripts/test.d/upgrade` runs them beside the previous program.
+
+use std::fs;
+use stentor_cluster_tests::{accounts, server};
+
+const MEMBERS: [&str; 2] = ["a", "b"];
+const FINISH: &str = "`stentor cluster upgrade finish`";
+const HOST: &str = "[[host]]\ndomain = 'h.example'\ncertificate = '../made/certificates/h.example.crt'\n\
+                    key = '../made/certificates/h.example.key'\n";
+
+#[test]
+fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    cluster.run(&["init", "h.example", "--folder", "made"])?;
+    cluster.restore(&accounts::backup_of_level(1, 2, 1)?)?;
+    cluster.start(&MEMBERS)?;
+    let status = cluster.ask("a", &["cluster", "upgrade", "status"])?;
+    let members = status.get("members").and_then(|members| members.as_array()).ok_or("no members")?;
+    assert_eq!(members.iter().filter(|member| member["highest_level"] == 2).count(), 2, "{status}");
+    assert!(cluster.ask("a", &["domain", "add", "s.example"]).is_err_and(|told| told.contains(FINISH)));
+
+    // Even if all members have the same new hosts, an old program could not join them any more.
+    for name in MEMBERS {
+        assert_eq!(cluster.metric(name, "stentor_format_level")?, 1);
+        let file = cluster.keys_of(name).with_file_name("stentor.toml");
+        fs::read_to_string(&file)
+            .and_then(|text| fs::write(&file, text + HOST))
+            .map_err(|e| e.to_string())?;
+        assert!(cluster.ask(name, &["reload"])?.to_string().contains(FINISH));
+    }
+    let add_user = ["user", "add", "u@h.example", "--password", accounts::PASSWORD];
+    let is_open = |cluster: &server::Cluster| {
+        let list = cluster.ask("b", &["domain", "list"])?;
+        Ok(list
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|it| it["domain"] == "h.example" && it["state"] == "open"))
+    };
+    assert!(!is_open(&cluster)?);
+
+    cluster.ask("a", &["cluster", "upgrade", "finish"])?;
+    for name in MEMBERS {
+        assert_eq!(cluster.metric(name, "stentor_format_level")?, 2, "{name}");
+    }
+    cluster.until("the reload takes effect", is_open)?;
+    cluster.ask("b", &add_user)?;
+    cluster.ask("b", &["domain", "add", "s.example"]).map(drop)
+}
