@@ -25,3 +25,4 @@ mod seed;
 mod sensors;
 mod standby;
 mod turn;
+mod upgrade;

@@ -33,6 +33,7 @@ pub mod socket;
 mod submit;
 mod target;
 mod tokens;
+pub mod upgrade;
 mod walk;
 
 pub use audit::{Deed, Outcome};

@@ -28,6 +28,8 @@ enum Question {
     Domains,
     /// See [`Monitor::report`].
     Report,
+    /// See [`Administration::follow_level`]; the answer is the level.
+    Level,
 }
 
 type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
@@ -40,6 +42,11 @@ pub(crate) fn domains_question() -> Bytes {
 /// The question for a member's part of the overview.
 pub(crate) fn report_question() -> Bytes {
     serde_json::to_vec(&Question::Report).unwrap_or_default().into()
+}
+
+/// The question that makes a member read the format level.
+pub(crate) fn level_question() -> Bytes {
+    serde_json::to_vec(&Question::Level).unwrap_or_default().into()
 }
 
 /// The function that answers other members.
@@ -72,6 +79,7 @@ fn answer(
             }
             Ok(Question::Report) => serde_json::to_vec(&monitor.report(&administration).await),
             Ok(Question::Domains) => return keeper.answer_member().await,
+            Ok(Question::Level) => serde_json::to_vec(&administration.follow_level().await.ok()),
             Err(_) => return Bytes::new(),
         };
         answer.unwrap_or_default().into()

@@ -1,6 +1,7 @@
 //! The settings of the entities, with the table of domains. They are replaced as a whole, and an entity takes the new
 //! ones before its next event. So a change costs nothing for entities that rest.
 
+use crate::level::Raising;
 use crate::local::Local;
 use crate::start::{Administration, Derive};
 use arc_swap::ArcSwap;
@@ -18,11 +19,17 @@ pub(crate) struct Settings {
     /// The number of changes. It grows after the settings were replaced.
     generation: AtomicU32,
     changing: Mutex<()>,
+    pub(crate) raising: Raising,
 }
 
 impl Settings {
     pub(crate) fn new(hosts: Arc<Hosts>) -> Self {
-        Self { hosts: ArcSwap::new(hosts), generation: AtomicU32::new(0), changing: Mutex::new(()) }
+        Self {
+            hosts: ArcSwap::new(hosts),
+            generation: AtomicU32::new(0),
+            changing: Mutex::new(()),
+            raising: Raising::default(),
+        }
     }
 
     pub(crate) fn hosts(&self) -> Arc<Hosts> {
@@ -34,7 +41,7 @@ impl Settings {
         self.generation.load(Ordering::Acquire)
     }
 
-    fn replace(&self, next: impl FnOnce(&Hosts) -> Hosts) {
+    pub(crate) fn replace(&self, next: impl FnOnce(&Hosts) -> Hosts) {
         let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
         self.hosts.store(Arc::new(next(&self.hosts())));
         self.generation.fetch_add(1, Ordering::Release);

@@ -56,9 +56,10 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     }));
     let opening = async {
         let ground = wiring::ground(&config).await?;
-        wiring::read_catalog(&ground.store).await.map(|catalog| (ground, catalog))
+        let level = wiring::read_level(&ground.store).await?;
+        wiring::read_catalog(&ground.store).await.map(|catalog| (ground, level, catalog))
     };
-    let (ground, catalog) = tokio::select! {
+    let (ground, level, catalog) = tokio::select! {
         opened = opening => opened?,
         // Joining takes as long as the store does not answer.
         () = told_to_end(&mut signals, &phase) => {
@@ -73,12 +74,13 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let Ground { store, membership, joined, secret } = ground;
     let slots = SlotKey::derive(&secret.derive("uploads"));
     let member = joined.as_ref().map(Member::of);
-    let hosts = Arc::new(wiring::hosts_with(&config, &slots, &catalog, member.as_ref())?);
+    let hosts = Arc::new(wiring::hosts_with(&config, &slots, level, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
     let monitor = Monitor::new();
     runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper), Arc::clone(&monitor)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
+    tokio::spawn(stentor_admin::upgrade::follow(runtime.administration(), cluster.clone()));
     let services = services(&config, &runtime, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let serves = format!("serves {}", domains(&config).join(", "));

@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use stentor_engine::{LogId, Reply};
+use stentor_engine::{FormatLevel, LogId, Reply};
 use stentor_entities::catalog::{self, Change};
 use stentor_entities::{DomainRecord, Host, Hosts, RemovalStep, State};
 use stentor_xmpp::prepare_domainpart;
@@ -167,6 +167,9 @@ impl Keeper {
         if self.is_agreed(known) {
             return Ok(());
         }
+        // A program of level 1 does not read the salt, so it could only join with the hosts of before.
+        let allowed = self.administration.level().require(FormatLevel::V2, "changing them while members run");
+        allowed.map_err(ControlError::conflict)?;
         let standings = self.ask_members().await?;
         let others: Vec<_> =
             standings.iter().filter(|(_, it)| it.digest != known.digest).map(|(name, _)| &**name).collect();

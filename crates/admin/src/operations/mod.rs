@@ -31,6 +31,7 @@ pub mod sessions;
 pub mod space;
 pub mod tokens;
 pub mod trace;
+pub mod upgrade;
 pub mod user_list;
 pub mod users;
 pub mod whoami;
@@ -106,6 +107,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<cluster::Locate>(),
     Entry::of::<cluster::Slots>(),
     Entry::of::<cluster::Drain>(),
+    Entry::of::<upgrade::Status>(),
+    Entry::of::<upgrade::Finish>(),
     Entry::of::<backup::Backup>(),
     Entry::of::<backup::Stream>(),
     Entry::of::<server::Status>(),
@@ -117,6 +120,7 @@ pub static OPERATIONS: &[Entry] = &[
 
 /// The help of each group of commands. The program itself has the groups `check` and `cluster`.
 pub static GROUPS: &[(&str, &str)] = &[
+    ("cluster.upgrade", "Show and finish an upgrade, also of a single server"),
     ("domain", "Add, list, close and remove domains"),
     ("user", "Create, change and list accounts"),
     ("session", "List and end the sessions of connected clients"),

@@ -26,7 +26,7 @@ mod uploads;
 mod web;
 
 pub(crate) use admin::{accept_admin, bind_admin_ports};
-pub(crate) use catalog::{hosts_with, read_catalog};
+pub(crate) use catalog::{hosts_with, read_catalog, read_level};
 pub(crate) use certificates::check_certificates;
 pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};
 pub(crate) use components::accept_components;
