@@ -1,5 +1,6 @@
 //! Real servers and real clients as processes. `README.md` says what each module does.
 
+mod acme;
 mod browser;
 mod chaos;
 mod cluster_script;

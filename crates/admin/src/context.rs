@@ -12,6 +12,7 @@ use stentor_runtime::Administration;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
+use crate::certificates::Keystore;
 use crate::domains::Keeper;
 use crate::operations::server::ReloadReport;
 use crate::{Answer, ControlError};
@@ -49,6 +50,8 @@ pub struct Context {
     pub cluster: Option<ClusterHandle>,
     /// Changes the stored domains.
     pub keeper: Arc<Keeper>,
+    /// The stored certificates.
+    pub keystore: Arc<Keystore>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
     /// A change of it stops the server.
@@ -60,7 +63,7 @@ pub struct Context {
 impl Context {
     /// The format level in force.
     pub fn level(&self) -> u16 {
-        2
+        self.administration.level().number()
     }
 
     /// The configuration in force.

@@ -48,14 +48,9 @@ impl Context {
     }
 
     fn check_level(&self, about: &About) -> Answer<()> {
-        let (needed, level) = (about.level, self.level());
-        if needed <= level {
-            return Ok(());
-        }
-        Err(ControlError::not_configured(format!(
-            "`{}` needs format level {needed}, but the data still has level {level}: finish the upgrade first",
-            about.command()
-        )))
+        let what = format!("`{}`", about.command());
+        let needed = stentor_engine::FormatLevel::new(about.level);
+        self.administration.level().require(needed, what).map_err(ControlError::not_configured)
     }
 
     async fn carry_out(

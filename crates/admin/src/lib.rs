@@ -6,6 +6,7 @@
 
 mod audit;
 mod caller;
+pub mod certificates;
 pub mod cli;
 mod context;
 mod dispatch;

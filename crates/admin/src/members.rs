@@ -11,6 +11,7 @@ use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::Administration;
 use stentor_xmpp::BareJid;
 
+use crate::certificates::Keystore;
 use crate::domains::Keeper;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
 use crate::{ControlError, ControlErrorKind};
@@ -25,6 +26,8 @@ enum Question {
     Sessions { accounts: Vec<String> },
     /// See [`Keeper::answer_member`].
     Domains,
+    /// See [`Keystore::answer_member`].
+    Certificates,
 }
 
 type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
@@ -34,12 +37,27 @@ pub(crate) fn domains_question() -> Bytes {
     serde_json::to_vec(&Question::Domains).unwrap_or_default().into()
 }
 
-/// The function that answers other members.
-pub fn answer_members(keeper: Arc<Keeper>) -> impl Fn(Administration, Bytes) -> Answered {
-    move |administration, question| answer(administration, Arc::clone(&keeper), question)
+/// The question that makes a member apply the changes of the keystore.
+pub(crate) fn certificates_question() -> Bytes {
+    serde_json::to_vec(&Question::Certificates).unwrap_or_default().into()
 }
 
-fn answer(administration: Administration, keeper: Arc<Keeper>, question: Bytes) -> Answered {
+/// The function that answers other members.
+pub fn answer_members(
+    keeper: Arc<Keeper>,
+    keystore: Arc<Keystore>,
+) -> impl Fn(Administration, Bytes) -> Answered {
+    move |administration, question| {
+        answer(administration, Arc::clone(&keeper), Arc::clone(&keystore), question)
+    }
+}
+
+fn answer(
+    administration: Administration,
+    keeper: Arc<Keeper>,
+    keystore: Arc<Keystore>,
+    question: Bytes,
+) -> Answered {
     Box::pin(async move {
         let answer = match serde_json::from_slice(&question) {
             Ok(Question::Loaded { after, limit }) => {
@@ -53,6 +71,7 @@ fn answer(administration: Administration, keeper: Arc<Keeper>, question: Bytes) 
                 serde_json::to_vec(&count_here(&administration, &accounts.unwrap_or_default()).await)
             }
             Ok(Question::Domains) => return keeper.answer_member().await,
+            Ok(Question::Certificates) => return keystore.answer_member().await,
             Err(_) => return Bytes::new(),
         };
         answer.unwrap_or_default().into()

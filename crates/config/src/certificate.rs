@@ -18,6 +18,7 @@ use super::chain;
 use super::dates::{seconds, wrong_dates};
 use super::host::HostConfig;
 use super::mistake::{Mistake, Place, Severity};
+use super::tls::TlsConfig;
 use super::tree::Node;
 use crate::limits::PEM_BYTES_MAX;
 
@@ -37,9 +38,20 @@ const SRV_NAME: &str = "1.3.6.1.5.5.7.8.7";
 const XMPP_ADDRESS: &str = "1.3.6.1.5.5.7.8.5";
 
 /// The mistakes in the files of `host`. Its settings begin with `name`, and are in `table`.
-pub(super) fn check(host: &HostConfig, name: &str, table: Option<&Node>, now: SystemTime) -> Vec<Mistake> {
+pub(super) fn check(
+    host: &HostConfig,
+    tls: &TlsConfig,
+    name: &str,
+    table: Option<&Node>,
+    now: SystemTime,
+) -> Vec<Mistake> {
     let mut check = Check::new(name, table);
-    let certificates = check.certified(&host.certificate, &host.key);
+    let is_named = check.is_written("certificate") || check.is_written("key");
+    let certificates = if is_named || tls.reads_files(host) {
+        check.certified(&host.certificate, &host.key)
+    } else {
+        Vec::new()
+    };
     if let Some(leaf) = certificates.first() {
         check.dates(&host.certificate, leaf, now);
         // A profile has no domain.
@@ -65,7 +77,7 @@ pub(super) fn check(host: &HostConfig, name: &str, table: Option<&Node>, now: Sy
 
 /// The problems with the certificate of a stored domain, in words.
 pub fn certificate_problems(host: &HostConfig, now: SystemTime) -> Vec<String> {
-    check(host, "profile", None, now).into_iter().map(|mistake| mistake.what).collect()
+    check(host, &TlsConfig::default(), "profile", None, now).into_iter().map(|mistake| mistake.what).collect()
 }
 
 /// The kind of content that a file has.
@@ -234,7 +246,7 @@ impl<'a> Check<'a> {
         if domain.is_empty() || covers(leaf, domain) {
             return;
         }
-        let names = names(leaf);
+        let names = certificate_names(leaf);
         let what = format!("{} is not for {domain}, but for: {}", path.display(), names.join(", "));
         self.note(Severity::Error, "certificate", what, "a certificate with the domain among its names");
     }
@@ -282,18 +294,18 @@ fn rsa_bits(leaf: &CertificateDer<'_>) -> Option<usize> {
 }
 
 /// True if the certificate is valid for `domain`, by a DNS name, an SRV name or an XMPP address (RFC 6120 13.7.1.2).
-fn covers(leaf: &CertificateDer<'_>, domain: &str) -> bool {
+pub fn covers(leaf: &CertificateDer<'_>, domain: &str) -> bool {
     let Ok(ascii) = idna::domain_to_ascii(domain) else { return false };
     let by_name = ParsedCertificate::try_from(leaf).ok().zip(ServerName::try_from(ascii.clone()).ok());
     if by_name.is_some_and(|(leaf, name)| rustls::client::verify_server_name(&leaf, &name).is_ok()) {
         return true;
     }
     let service = format!("_xmpp-client.{ascii}");
-    names(leaf).iter().any(|name| name.eq_ignore_ascii_case(&service) || name == domain)
+    certificate_names(leaf).iter().any(|name| name.eq_ignore_ascii_case(&service) || name == domain)
 }
 
 /// The names of a certificate: DNS names and addresses, and the SRV names and XMPP addresses in it.
-fn names(leaf: &CertificateDer<'_>) -> Vec<String> {
+pub fn certificate_names(leaf: &CertificateDer<'_>) -> Vec<String> {
     let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return Vec::new() };
     let Ok(Some(extension)) = certificate.subject_alternative_name() else { return Vec::new() };
     let names = extension.value.general_names.iter().filter_map(|name| match name {

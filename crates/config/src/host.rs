@@ -34,6 +34,8 @@ pub struct HostConfig {
     pub certificate: PathBuf,
     /// PEM file of the certificate's private key.
     pub key: PathBuf,
+    /// True if the server orders and renews the certificate.
+    pub acme: bool,
     /// PEM file of the authorities that sign clients' certificates (SASL EXTERNAL).
     pub client_authorities: Option<PathBuf>,
     /// PEM files of the revocation lists of these authorities. They are read again at each reload.
@@ -77,6 +79,7 @@ impl Default for HostConfig {
             domain: String::new(),
             certificate: PathBuf::new(),
             key: PathBuf::new(),
+            acme: false,
             client_authorities: None,
             client_crls: Vec::new(),
             keep: true,
@@ -103,6 +106,7 @@ impl Component for HostConfig {
         live("domain", &At(|host: &mut Self| &mut host.domain, DomainName)),
         live("certificate", &At(|host: &mut Self| &mut host.certificate, File)),
         live("key", &At(|host: &mut Self| &mut host.key, File)),
+        live("acme", &At(|host: &mut Self| &mut host.acme, Flag)),
         live("client_authorities", &At(|host: &mut Self| &mut host.client_authorities, Optional(File))),
         live(
             "client_crls",

@@ -5,6 +5,7 @@
 //! component's table (`SETTINGS`): key, rule, and whether a reload applies it.
 
 mod access_key;
+mod acme;
 mod auth;
 mod by_domain;
 mod calls;
@@ -48,9 +49,10 @@ mod web;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+pub use acme::AcmeConfig;
 pub use auth::{AuthConfig, Mechanism};
 pub use calls::{CallServerConfig, CallsConfig};
-pub use certificate::certificate_problems;
+pub use certificate::{certificate_names, certificate_problems, covers};
 pub use chain::in_order;
 pub use cluster::{
     ClusterConfig, GossipKeyBytes, GossipKeysError, MEMBER_DOMAIN, difference, is_label, is_of_authority,
@@ -94,6 +96,8 @@ pub struct Config {
     pub listen: ListenConfig,
     /// TLS of all hosts.
     pub tls: TlsConfig,
+    /// The authority that certificates are ordered from.
+    pub acme: AcmeConfig,
     /// Authentication of clients.
     pub auth: AuthConfig,
     /// Where accounts and messages are kept.
@@ -134,6 +138,7 @@ impl Default for Config {
             data: PathBuf::from("data"),
             listen: ListenConfig::default(),
             tls: TlsConfig::default(),
+            acme: AcmeConfig::default(),
             auth: AuthConfig::default(),
             store: StoreConfig::default(),
             cluster: None,
@@ -159,6 +164,7 @@ impl Component for Config {
         restart("data", &At(|config: &mut Self| &mut config.data, File)),
         live("listen", &At(|config: &mut Self| &mut config.listen, Section)),
         live("tls", &At(|config: &mut Self| &mut config.tls, Section)),
+        live("acme", &At(|config: &mut Self| &mut config.acme, Section)),
         live("auth", &At(|config: &mut Self| &mut config.auth, Section)),
         live("store", &At(|config: &mut Self| &mut config.store, Section)),
         live("cluster", &At(|config: &mut Self| &mut config.cluster, cluster::Membership)),
@@ -217,12 +223,13 @@ impl Config {
         let (config, mut mistakes, root) = read(path, &text, environment);
         for (index, host) in config.hosts.iter().enumerate() {
             let node = root.get("host").and_then(|hosts| hosts.item(index));
-            mistakes.extend(certificate::check(host, &format!("host.{index}"), node, now));
+            mistakes.extend(certificate::check(host, &config.tls, &format!("host.{index}"), node, now));
         }
         for (index, profile) in config.profiles.iter().enumerate().filter(|(_, it)| it.has_one_certificate())
         {
             let node = root.get("profile").and_then(|profiles| profiles.item(index));
-            mistakes.extend(certificate::check(&profile.settings, &format!("profile.{index}"), node, now));
+            let name = format!("profile.{index}");
+            mistakes.extend(certificate::check(&profile.settings, &config.tls, &name, node, now));
         }
         mistakes.extend(cluster::check_files(&config, &root, now));
         mistakes.extend(secrets::check(&config, &root));
@@ -323,6 +330,8 @@ impl Config {
         let named = [
             &mut self.store.password_file,
             &mut self.store.authority,
+            &mut self.tls.secret_file,
+            &mut self.acme.authority,
             &mut self.calls.secret_file,
             &mut self.s3.credentials_file,
         ];
@@ -373,6 +382,7 @@ fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, V
         components::check(&config, &root, &mut reader);
         store::check(&config, &root, &mut reader);
         s3::check(&config, &root, &mut reader);
+        acme::check(&config, &root, &mut reader);
         cluster::check(&config, &root, &mut reader);
     }
     if reader.is_partial {

@@ -32,7 +32,7 @@ impl Config {
     pub fn listeners(&self) -> Vec<Listener> {
         let link = self.cluster.as_ref().map(|cluster| cluster.link);
         let federated = |addresses| if self.federation.enabled { addresses } else { &[][..] };
-        let all: [(_, _, &[SocketAddr]); 9] = [
+        let all: [(_, _, &[SocketAddr]); 10] = [
             ("listen.c2s", "clients", &self.listen.c2s),
             ("listen.c2s_tls", "clients", &self.listen.c2s_tls),
             ("web.listen", "browsers and uploads", &self.web.listen),
@@ -40,6 +40,7 @@ impl Config {
             ("federation.listen_tls", "other servers", federated(&self.federation.listen_tls)),
             ("components.listen", "components", &self.components.listen),
             ("components.listen_tls", "components", &self.components.listen_tls),
+            ("acme.listen", "the certificate authority", self.acme.addresses()),
             ("http.listen", "health and metrics", &self.http.listen),
             ("cluster.link", "members", link.as_slice()),
         ];

@@ -1,5 +1,5 @@
 //! Checks the files with secrets that the server shares with other programs: the database, components and TURN
-//! servers. Also those with the authorities for the certificates of other servers.
+//! servers. Also those with the secrets for stored keys, and with the authorities for the certificates of other servers.
 
 use std::path::Path;
 
@@ -15,6 +15,16 @@ pub(super) fn check(config: &Config, root: &Table) -> Vec<Mistake> {
         let mut check = Check::new("store", root.get("store"));
         let allowed = "a file whose first line is the password";
         check_line(&mut check, "password_file", path, Content::Private, allowed);
+        mistakes.extend(check.mistakes);
+    }
+    if let Some(path) = &config.tls.secret_file {
+        let mut check = Check::new("tls", root.get("tls"));
+        check.keys("secret_file", path);
+        mistakes.extend(check.mistakes);
+    }
+    if config.acme.directory.is_some() && config.acme.authority.is_some() {
+        let mut check = Check::new("acme", root.get("acme"));
+        check.authorities("authority", config.acme.authority.as_slice());
         mistakes.extend(check.mistakes);
     }
     if config.federation.enabled {

@@ -25,6 +25,10 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.web.public_url.clone_from(&config.web.public_url);
     expected.web.disk_reserve_bytes = config.web.disk_reserve_bytes;
     expected.calls.secret_file.clone_from(&config.calls.secret_file);
+    expected.tls.secret_file.clone_from(&config.tls.secret_file);
+    expected.acme.directory.clone_from(&config.acme.directory);
+    expected.acme.terms_agreed = config.acme.terms_agreed;
+    expected.acme.authority.clone_from(&config.acme.authority);
     expected.s3.clone_from(&config.s3);
     for host in &mut expected.hosts {
         let given = host.clone();

@@ -1,7 +1,11 @@
 //! `[tls]`: the TLS settings of all hosts. A host's certificate is in its own section.
 
-use super::rule::OneOf;
-use super::setting::{At, Component, Setting, live};
+use std::path::PathBuf;
+
+use super::host::HostConfig;
+use super::rule::{File, OneOf, Optional, Several};
+use super::setting::{At, Component, Reader, Rule, Setting, live};
+use super::tree::Node;
 
 /// A version of TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,14 +22,57 @@ pub enum TlsVersion {
 pub struct TlsConfig {
     /// The oldest version accepted.
     pub version_min: TlsVersion,
+    /// The file with the secrets that encrypt the keys of stored certificates. Without it, none can be stored.
+    pub secret_file: Option<PathBuf>,
+    /// The ids of secrets that nobody has any more. Keys that they have encrypted count as absent.
+    pub lost_secrets: Vec<String>,
+}
+
+impl TlsConfig {
+    /// True if a host's certificate is read from its files. With a secret, the store can have it instead. Then the files
+    /// need not exist.
+    pub fn reads_files(&self, host: &HostConfig) -> bool {
+        let is_absent = |path: &PathBuf| matches!(path.try_exists(), Ok(false));
+        self.secret_file.is_none() || !is_absent(&host.certificate) || !is_absent(&host.key)
+    }
 }
 
 impl Component for TlsConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[live(
-        "version_min",
-        &At(
-            |config: &mut Self| &mut config.version_min,
-            OneOf(&[("1.2", TlsVersion::V1_2), ("1.3", TlsVersion::V1_3)]),
+    const SETTINGS: &'static [Setting<Self>] = &[
+        live(
+            "version_min",
+            &At(
+                |config: &mut Self| &mut config.version_min,
+                OneOf(&[("1.2", TlsVersion::V1_2), ("1.3", TlsVersion::V1_3)]),
+            ),
         ),
-    )];
+        live("secret_file", &At(|config: &mut Self| &mut config.secret_file, Optional(File))),
+        live(
+            "lost_secrets",
+            &At(|config: &mut Self| &mut config.lost_secrets, Several { item: SecretId, min: 0, max: 16 }),
+        ),
+    ];
+}
+
+/// The id of a secret, as the server's messages show it.
+struct SecretId;
+
+impl Rule<String> for SecretId {
+    fn allowed(&self) -> String {
+        "ids of 8 hexadecimal digits in lower case".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        let is_id = text.len() == 8 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        if !is_id {
+            // Somebody may have written the secret itself here. No message may quote it.
+            reader.mistake(&node.place, "is no id of a secret".to_owned(), self.allowed());
+        }
+        is_id.then(|| text.to_owned())
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
 }

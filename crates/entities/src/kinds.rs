@@ -2,6 +2,7 @@
 //! without knowing their kinds.
 
 use crate::catalog::{self, Catalog};
+use crate::keystore::{self, Keystore};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
         Key::Room(_) => of::<Room>(key, epoch, hosts),
         Key::Node(_) => of::<ServiceNode>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Catalog>(key, epoch, hosts),
+        Key::Service(ref it) if it.as_str() == keystore::ADDRESS => of::<Keystore>(key, epoch, hosts),
         Key::Service(ref domain) if hosts.has_nodes(domain.domain()) => of::<NodeService>(key, epoch, hosts),
         Key::Service(_) => of::<RoomService>(key, epoch, hosts),
         Key::Domain(_) => of::<RemoteDomain>(key, epoch, hosts),

@@ -14,6 +14,7 @@ mod domains;
 mod host;
 mod incoming;
 mod internal;
+pub mod keystore;
 mod kinds;
 mod limit;
 mod mail;

@@ -10,12 +10,14 @@
 //! The crate `net` handles TLS, WebSocket (RFC 7395) and BOSH sessions (XEP-0124). There is no API or console for
 //! administration.
 
+mod challenges;
 pub mod limits;
 mod metrics;
 mod public;
 mod server;
 mod source;
 
+pub use challenges::Challenges;
 pub use metrics::{Kind, Metric};
 pub use public::{
     AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Domains,

@@ -5,6 +5,9 @@ use std::time::Duration;
 /// Connections at the same time: some probes and scrapers, each with a few. More wait in the listener's backlog.
 pub const CONNECTIONS_MAX: usize = 64;
 
+/// The same for the challenges of a certificate authority. It connects from a few places, but everybody can reach the port.
+pub const CHALLENGE_CONNECTIONS_MAX: usize = 256;
+
 /// Connections that wait to be accepted. The caller opens the listeners with this backlog.
 pub const BACKLOG: i32 = 64;
 

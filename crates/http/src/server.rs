@@ -17,10 +17,10 @@ use actix_web::{App, HttpResponse, web};
 use crate::limits::{CONNECTIONS_MAX, IDLE, LINGER, REQUEST_TIME, SOURCE_TIME};
 use crate::{Source, metrics};
 
-const TEXT: &str = "text/plain; charset=utf-8";
+pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
-/// The administrators' HTTP server. It has a thread of its own. End it with [`HttpServer::stop`]. Dropping it ends it
-/// at once.
+/// A server for plain HTTP: that of the administrators, or that for challenges. It has a thread of its own. End it with
+/// [`HttpServer::stop`]. Dropping it ends it at once.
 pub struct HttpServer {
     handle: ServerHandle,
 }
@@ -31,10 +31,18 @@ impl HttpServer {
     /// # Errors
     /// The thread could not be started, or a socket cannot be used.
     pub fn start(listeners: Vec<TcpListener>, source: Arc<dyn Source>) -> io::Result<Self> {
+        Self::spawn("http", move || server(listeners, source))
+    }
+
+    /// Runs the server that `build` makes, on a thread with this name.
+    pub(crate) fn spawn(
+        name: &str,
+        build: impl FnOnce() -> io::Result<Server> + Send + 'static,
+    ) -> io::Result<Self> {
         let (tell, told) = sync_channel(1);
-        thread::Builder::new().name("http".to_owned()).spawn(move || {
+        thread::Builder::new().name(name.to_owned()).spawn(move || {
             let ended = System::new().block_on(async {
-                let server = server(listeners, source)?;
+                let server = build()?;
                 // The caller waits for this.
                 let _ = tell.send(server.handle());
                 server.await
@@ -103,14 +111,14 @@ async fn metrics(source: web::Data<dyn Source>) -> HttpResponse {
 }
 
 /// The answer of the rest of the server, unless it takes too long.
-async fn in_time<T>(told: impl Future<Output = T>) -> Result<T, String> {
+pub(crate) async fn in_time<T>(told: impl Future<Output = T>) -> Result<T, String> {
     timeout(SOURCE_TIME, told)
         .await
         .map_err(|_| format!("no answer within {} seconds", SOURCE_TIME.as_secs()))
 }
 
 /// The answer describes this moment, so no proxy may cache it.
-fn answer(status: StatusCode, media_type: &str, body: String) -> HttpResponse {
+pub(crate) fn answer(status: StatusCode, media_type: &str, body: String) -> HttpResponse {
     let mut answer = HttpResponse::build(status);
     answer.insert_header((CONTENT_TYPE, media_type)).insert_header((CACHE_CONTROL, "no-store")).body(body)
 }

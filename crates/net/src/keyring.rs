@@ -1,18 +1,19 @@
 //! The certificates and keys of the hosts. The ports for clients, browsers and other servers share them.
 
-use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::ServerConfig;
+use rustls::server::{ClientHello, ResolvesServerCert, StoresServerSessions};
 use rustls::sign::CertifiedKey;
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// What TLS needs to know about the domains of this server.
 pub trait CertificateSource: fmt::Debug + Send + Sync {
     /// The host whose certificate a domain shows to other servers: the domain itself, or the host of a service.
     fn host_of(&self, domain: &str) -> Option<Box<str>>;
 
-    /// The certificate of a host that was not given to [`Certificates::new`](crate::Certificates::new). It is called
-    /// in each handshake, so it must be quick.
+    /// The certificate of a host. It comes before one that was given to
+    /// [`Certificates::new`](crate::Certificates::new). It is called in each handshake, so it must be quick.
     fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>>;
 }
 
@@ -21,20 +22,25 @@ pub trait CertificateSource: fmt::Debug + Send + Sync {
 pub(crate) struct Keyring {
     /// The certificates that were given at the start, by the domain of their host.
     pub given: HashMap<String, Arc<CertifiedKey>>,
-    /// For peers that name no domain, or an unknown one.
-    pub first: Arc<CertifiedKey>,
+    /// The first of those hosts, and its certificate.
+    pub first: (String, Arc<CertifiedKey>),
     pub source: Box<dyn CertificateSource>,
 }
 
 impl Keyring {
     /// The certificate of a host.
     pub(crate) fn of_host(&self, host: &str) -> Option<Arc<CertifiedKey>> {
-        self.given.get(host).cloned().or_else(|| self.source.certificate_of(host))
+        self.source.certificate_of(host).or_else(|| self.given.get(host).cloned())
     }
 
     /// The certificate that a host, or one of its services, shows to other servers.
     pub(crate) fn of_domain(&self, domain: &str) -> Option<Arc<CertifiedKey>> {
         self.of_host(&self.source.host_of(domain)?)
+    }
+
+    /// The certificate for peers that name no domain, or an unknown one.
+    pub(crate) fn of_first(&self) -> Arc<CertifiedKey> {
+        self.source.certificate_of(&self.first.0).unwrap_or_else(|| Arc::clone(&self.first.1))
     }
 }
 
@@ -49,13 +55,70 @@ pub(crate) struct Resolver {
     pub keyring: Arc<Keyring>,
     /// [`Keyring::of_host`] or [`Keyring::of_domain`].
     pub find: fn(&Keyring, &str) -> Option<Arc<CertifiedKey>>,
-    /// For peers that name no domain with a certificate.
-    pub fallback: Arc<CertifiedKey>,
+    /// For peers that name no domain with a certificate. `None`: that of the first host.
+    pub fallback: Option<Arc<CertifiedKey>>,
 }
 
 impl ResolvesServerCert for Resolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let named = hello.server_name().and_then(|name| (self.find)(&self.keyring, &domain_in(name)));
-        Some(named.unwrap_or_else(|| Arc::clone(&self.fallback)))
+        Some(named.or_else(|| self.fallback.clone()).unwrap_or_else(|| self.keyring.of_first()))
+    }
+}
+
+/// The certificate of one handshake with a client. The client binds its login to the certificate that it has seen (RFC
+/// 5929 4), and the source can replace that at any time. So this remembers the certificate, and lets the client resume
+/// only a TLS session that began with it.
+#[derive(Debug)]
+pub(crate) struct Shown {
+    resolver: Resolver,
+    sessions: Arc<dyn StoresServerSessions>,
+    certificate: OnceLock<Arc<CertifiedKey>>,
+}
+
+impl Shown {
+    /// Returns a copy of the settings for one handshake, and what that will show.
+    pub(crate) fn by(settings: &ServerConfig, resolver: Resolver) -> (Arc<ServerConfig>, Arc<Self>) {
+        let sessions = Arc::clone(&settings.session_storage);
+        let shown = Arc::new(Self { resolver, sessions, certificate: OnceLock::new() });
+        let mut settings = settings.clone();
+        (settings.cert_resolver, settings.session_storage) = (shown.clone(), shown.clone());
+        (Arc::new(settings), shown)
+    }
+
+    /// The server's own certificate, once the client has sent its hello.
+    pub(crate) fn leaf(&self) -> Option<&[u8]> {
+        Some(self.certificate.get()?.cert.first()?)
+    }
+
+    /// The name of a session in the cache. A certificate ends with its signature, which no other one has.
+    fn session(&self, id: &[u8]) -> Vec<u8> {
+        let end = self.leaf().and_then(<[u8]>::last_chunk::<32>).unwrap_or(&[0; 32]);
+        [id, end].concat()
+    }
+}
+
+impl ResolvesServerCert for Shown {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let found = self.resolver.resolve(hello)?;
+        Some(Arc::clone(self.certificate.get_or_init(|| found)))
+    }
+}
+
+impl StoresServerSessions for Shown {
+    fn put(&self, id: Vec<u8>, value: Vec<u8>) -> bool {
+        self.sessions.put(self.session(&id), value)
+    }
+
+    fn get(&self, id: &[u8]) -> Option<Vec<u8>> {
+        self.sessions.get(&self.session(id))
+    }
+
+    fn take(&self, id: &[u8]) -> Option<Vec<u8>> {
+        self.sessions.take(&self.session(id))
+    }
+
+    fn can_cache(&self) -> bool {
+        self.sessions.can_cache()
     }
 }

@@ -1,7 +1,7 @@
 //! TLS with a certificate for each virtual host. The host is found by SNI (RFC 6066 3), and certificates are replaced
 //! without a restart.
 
-use crate::keyring::{CertificateSource, Keyring, Resolver, domain_in};
+use crate::keyring::{CertificateSource, Keyring, Resolver, Shown, domain_in};
 use arc_swap::ArcSwap;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, ring};
@@ -72,46 +72,26 @@ struct Configs {
     direct: Arc<ServerConfig>,
     /// For browsers, which are not asked for a certificate.
     web: Arc<ServerConfig>,
-    /// For STARTTLS with a host that was not given. Each connection gets a copy with the certificate of its host.
+    /// For STARTTLS with a host that was not given. It has no authorities for its clients.
     further: Arc<ServerConfig>,
 }
 
-impl Configs {
-    /// A host that has a certificate. One that was not given has no authorities for its clients.
-    fn host(&self, domain: &str) -> Option<Host> {
-        if let Some(host) = self.hosts.get(domain) {
-            return Some(host.clone());
-        }
-        let key = self.keyring.of_host(domain)?;
-        let mut starttls = ServerConfig::clone(&self.further);
-        starttls.cert_resolver = resolver(&self.keyring, &key);
-        let end_point = key.cert.first().and_then(|leaf| tls_server_end_point(leaf));
-        Some(Host { domain: domain.to_owned(), key, starttls: Arc::new(starttls), end_point, clients: None })
-    }
-}
-
-fn resolver(keyring: &Arc<Keyring>, fallback: &Arc<CertifiedKey>) -> Arc<Resolver> {
-    Arc::new(Resolver {
-        keyring: Arc::clone(keyring),
-        find: Keyring::of_host,
-        fallback: Arc::clone(fallback),
-    })
+fn resolver(keyring: &Arc<Keyring>, fallback: Option<Arc<CertifiedKey>>) -> Resolver {
+    Resolver { keyring: Arc::clone(keyring), find: Keyring::of_host, fallback }
 }
 
 #[derive(Clone)]
 struct Host {
     domain: String,
-    key: Arc<CertifiedKey>,
     starttls: Arc<ServerConfig>,
-    end_point: Option<Vec<u8>>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 /// A handshake, with the certificates at its beginning. Others may replace them meanwhile.
 pub(crate) struct Handshake {
     configs: Arc<Configs>,
-    /// The host of the stream, for STARTTLS.
-    host: Option<Host>,
+    config: Arc<ServerConfig>,
+    shown: Arc<Shown>,
 }
 
 impl Certificates {
@@ -133,22 +113,30 @@ impl Certificates {
     }
 
     /// The domain and the certificate of each host that was given.
-    pub fn shown(&self) -> Vec<(String, CertificateDer<'static>)> {
+    pub fn given(&self) -> Vec<(String, CertificateDer<'static>)> {
         let configs = self.current.load();
-        let hosts = configs.hosts.values();
-        hosts.filter_map(|host| Some((host.domain.clone(), host.key.cert.first()?.clone()))).collect()
+        let hosts = configs.keyring.given.iter();
+        hosts.filter_map(|(domain, key)| Some((domain.clone(), key.cert.first()?.clone()))).collect()
     }
 
     /// For STARTTLS on a stream to this host.
     pub(crate) fn starttls(&self, host: &str) -> Handshake {
         let configs = self.current.load_full();
-        let host = configs.host(host).unwrap_or_else(|| configs.first.clone());
-        Handshake { configs, host: Some(host) }
+        let key = configs.keyring.of_host(host);
+        let settings = match configs.hosts.get(host) {
+            Some(given) => &given.starttls,
+            None if key.is_some() => &configs.further,
+            None => &configs.first.starttls,
+        };
+        let (config, shown) = Shown::by(settings, resolver(&configs.keyring, key));
+        Handshake { configs, config, shown }
     }
 
     /// For TLS from the first byte (XEP-0368).
     pub(crate) fn direct(&self) -> Handshake {
-        Handshake { configs: self.current.load_full(), host: None }
+        let configs = self.current.load_full();
+        let (config, shown) = Shown::by(&configs.direct, resolver(&configs.keyring, None));
+        Handshake { configs, config, shown }
     }
 
     /// For other servers.
@@ -164,16 +152,14 @@ impl Certificates {
 
 impl Handshake {
     pub(crate) fn config(&self) -> Arc<ServerConfig> {
-        Arc::clone(self.host.as_ref().map_or(&self.configs.direct, |host| &host.starttls))
+        Arc::clone(&self.config)
     }
 
     /// The results of the handshake that the stream needs.
     pub(crate) fn info(&self, connection: &rustls::ServerConnection) -> TlsInfo {
         let sni = connection.server_name().map(domain_in);
-        let named = sni.as_deref().and_then(|domain| self.configs.host(domain));
-        let host = named.as_ref().or(self.host.as_ref()).unwrap_or(&self.configs.first);
         let client = connection.peer_certificates().and_then(|chain| self.client(chain));
-        TlsInfo { bindings: bindings(connection, host), client, sni }
+        TlsInfo { bindings: bindings(connection, &self.shown), client, sni }
     }
 
     /// The users in a client's certificate. An authority is only trusted for the users of the host that lists it. So
@@ -192,12 +178,12 @@ impl Handshake {
 
 /// No channel bindings on TLS 1.2. Clients would use `tls-unique` there (RFC 5802 6.1), which rustls does not offer,
 /// and then would not try to log in without it.
-fn bindings(connection: &rustls::ServerConnection, host: &Host) -> ChannelBindings {
+fn bindings(connection: &rustls::ServerConnection, shown: &Shown) -> ChannelBindings {
     if connection.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
         return ChannelBindings::default();
     }
     let exporter = connection.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None).ok();
-    ChannelBindings::new(exporter, host.end_point.clone())
+    ChannelBindings::new(exporter, shown.leaf().and_then(tls_server_end_point))
 }
 
 impl fmt::Debug for Certificates {
@@ -220,22 +206,22 @@ fn configs(
         all_authorities.roots.extend(client_authorities.roots.iter().cloned());
         given.push((domain, key, client_authorities, client_crls));
     }
-    let first = given.first().map(|(_, key, ..)| Arc::clone(key)).ok_or(TlsError::None)?;
+    let first =
+        given.first().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key))).ok_or(TlsError::None)?;
     let keys = given.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
     let keyring = Arc::new(Keyring { given: keys.collect(), first, source });
     let mut hosts = Vec::new();
-    for (domain, key, authorities, crls) in given {
+    for (domain, _, authorities, crls) in given {
         let clients = verifier(authorities, crls, &provider)?;
-        let starttls = config(&keyring, &key, clients.clone(), &[], oldest, &provider)?;
-        let end_point = key.cert.first().and_then(|leaf| tls_server_end_point(leaf));
-        hosts.push(Host { domain, key, starttls, end_point, clients });
+        let starttls = config(&keyring, clients.clone(), &[], oldest, &provider)?;
+        hosts.push(Host { domain, starttls, clients });
     }
     let first = hosts.first().cloned().ok_or(TlsError::None)?;
     let clients = verifier(all_authorities, Vec::new(), &provider)?;
-    let direct = config(&keyring, &first.key, clients, &[b"xmpp-client"], oldest, &provider)?;
-    let web = config(&keyring, &first.key, None, &[b"http/1.1"], oldest, &provider)?;
+    let direct = config(&keyring, clients, &[b"xmpp-client"], oldest, &provider)?;
+    let web = config(&keyring, None, &[b"http/1.1"], oldest, &provider)?;
     let hosts = hosts.into_iter().map(|host| (host.domain.clone(), host)).collect();
-    let further = config(&keyring, &first.key, None, &[], oldest, &provider)?;
+    let further = config(&keyring, None, &[], oldest, &provider)?;
     Ok(Configs { keyring, hosts, first, direct, web, further })
 }
 
@@ -266,7 +252,6 @@ pub(crate) fn versions(oldest: OldestTls) -> &'static [&'static rustls::Supporte
 
 fn config(
     keyring: &Arc<Keyring>,
-    fallback: &Arc<CertifiedKey>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
     alpn: &[&[u8]],
     oldest: OldestTls,
@@ -279,7 +264,7 @@ fn config(
         None => builder.with_no_client_auth(),
         Some(clients) => builder.with_client_cert_verifier(Arc::new(Asking(clients))),
     };
-    let mut config = builder.with_cert_resolver(resolver(keyring, fallback));
+    let mut config = builder.with_cert_resolver(Arc::new(resolver(keyring, None)));
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
     // RFC 9266 4.2, RFC 7627: without it, an attacker between two connections can make them share their secrets.
     config.require_ems = true;

@@ -1,26 +1,27 @@
 //! TLS handshakes in memory: the certificate that a client gets, and the information for the stream.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use rcgen::generate_simple_self_signed;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConnection};
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, ServerConnection};
 use stentor_stream::TlsInfo;
 
 use crate::CertificateSource;
 use crate::tls::{Certificates, HostCertificate, OldestTls};
 
-/// A server whose hosts have no services.
-#[derive(Debug)]
-struct Source;
+/// A server whose hosts have no services. It may have a certificate for all of them.
+#[derive(Clone, Debug, Default)]
+struct Source(Arc<Mutex<Option<Arc<CertifiedKey>>>>);
 
 impl CertificateSource for Source {
     fn host_of(&self, domain: &str) -> Option<Box<str>> {
         Some(domain.into())
     }
 
-    fn certificate_of(&self, _: &str) -> Option<Arc<rustls::sign::CertifiedKey>> {
-        None
+    fn certificate_of(&self, _: &str) -> Option<Arc<CertifiedKey>> {
+        self.0.lock().unwrap().clone()
     }
 }
 
@@ -35,17 +36,26 @@ fn host(domain: &str, name: &str) -> HostCertificate {
     }
 }
 
-/// Connects as a client with TLS from the first byte, and asks for `name`. Checks the server's certificate, and
-/// returns the information for the stream.
-fn connect(certificates: &Certificates, known: &[CertificateDer<'static>], name: &str) -> TlsInfo {
+/// A client that trusts these certificates.
+fn client(known: &[CertificateDer<'static>]) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     known.iter().for_each(|one| roots.add(one.clone()).unwrap());
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let mut config = config.with_root_certificates(roots).with_no_client_auth();
     config.alpn_protocols = vec![b"xmpp-client".to_vec()];
+    Arc::new(config)
+}
+
+/// Connects with TLS from the first byte, and asks for `name`. Checks the server's certificate, and returns the
+/// information for the stream.
+fn connect(
+    certificates: &Certificates,
+    config: &Arc<ClientConfig>,
+    name: &str,
+) -> (TlsInfo, ClientConnection) {
     let mut client =
-        ClientConnection::new(Arc::new(config), ServerName::try_from(name.to_owned()).unwrap()).unwrap();
+        ClientConnection::new(Arc::clone(config), ServerName::try_from(name.to_owned()).unwrap()).unwrap();
     let handshake = certificates.direct();
     let mut server = ServerConnection::new(handshake.config()).unwrap();
     while client.is_handshaking() || server.is_handshaking() {
@@ -58,15 +68,31 @@ fn connect(certificates: &Certificates, known: &[CertificateDer<'static>], name:
         client.read_tls(&mut sent.as_slice()).unwrap();
         client.process_new_packets().expect("the certificate is for that name");
     }
-    handshake.info(&server)
+    (handshake.info(&server), client)
 }
 
 #[test]
 fn unicode_domain_has_its_own_certificate() {
     let hosts = vec![host("example.org", "example.org"), host("münchen.example", "xn--mnchen-3ya.example")];
     let known: Vec<_> = hosts.iter().flat_map(|host| host.chain.clone()).collect();
-    let certificates = Certificates::new(hosts, Box::new(Source), OldestTls::V1_2).unwrap();
+    let certificates = Certificates::new(hosts, Box::new(Source::default()), OldestTls::V1_2).unwrap();
     for (name, domain) in [("example.org", "example.org"), ("XN--mnchen-3ya.example", "münchen.example")] {
-        assert_eq!(connect(&certificates, &known, name).sni.as_deref(), Some(domain));
+        assert_eq!(connect(&certificates, &client(&known), name).0.sni.as_deref(), Some(domain));
     }
+}
+
+/// A client that resumed would bind its login to the old certificate, and fail.
+#[test]
+fn replaced_certificate_ends_resumption() {
+    let (old, new, source) =
+        (host("a.example", "a.example"), host("a.example", "a.example"), Source::default());
+    let client = client(&[old.chain.clone(), new.chain.clone()].concat());
+    let certificates = Certificates::new(vec![old], Box::new(source.clone()), OldestTls::V1_2).unwrap();
+    let next = || connect(&certificates, &client, "a.example").1;
+    assert_eq!(next().handshake_kind(), Some(HandshakeKind::Full));
+    assert_eq!(next().handshake_kind(), Some(HandshakeKind::Resumed));
+    let key = CertifiedKey::from_der(new.chain.clone(), new.key, &rustls::crypto::ring::default_provider());
+    *source.0.lock().unwrap() = Some(Arc::new(key.unwrap()));
+    assert_eq!(next().peer_certificates(), Some(&*new.chain));
+    assert_eq!(next().handshake_kind(), Some(HandshakeKind::Resumed));
 }

@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use stentor_admin::certificates::{Keystore, Settings};
 use stentor_admin::domains::{Keeper, check_configuration};
 use stentor_admin::operations::server::ReloadReport;
 use stentor_admin::{Answer, ControlError, ControlErrorKind, Phase, Process};
@@ -37,6 +38,8 @@ pub(crate) struct Connections {
     pub(crate) services: Arc<Services>,
     /// For connections with other servers.
     pub(crate) federation: Option<Arc<Federation>>,
+    /// The stored certificates.
+    pub(crate) keystore: Arc<Keystore>,
 }
 
 impl Server {
@@ -68,7 +71,10 @@ impl Server {
         let reloaded = match self.read_again() {
             Ok((mut report, hosts, derive)) => {
                 let digest = settings_digest(&self.config());
-                if let Some(warning) = self.keeper.reload(hosts, derive, digest).await {
+                let waits = self.keeper.reload(hosts, derive, digest).await;
+                self.connections.keystore.look_again();
+                wiring::warn_of_certificates(&self.config(), &self.connections.keystore);
+                if let Some(warning) = waits {
                     tracing::warn!(warning, "the reload waits for other members");
                     report.warnings.push(warning);
                 }
@@ -95,7 +101,8 @@ impl Server {
         let changes = Config::diff(&config, &loaded.config);
         let next = config.reloaded(&loaded.config);
         let table = wiring::Table(self.connections.services.administration.clone());
-        let certificates = wiring::load_certificates(&next, &table);
+        let key_settings = Settings::new(&next, &self.connections.keystore.table()).map_err(refused)?;
+        let certificates = wiring::load_certificates(&next, &table, &self.connections.keystore);
         let certificates = certificates.map_err(|error| refused(error.to_string()))?;
         let secret = self.connections.services.settings.load().secret().clone();
         let slots = SlotKey::derive(&secret.derive("uploads"));
@@ -109,7 +116,8 @@ impl Server {
         }
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
-        let Connections { services, federation } = &self.connections;
+        let Connections { services, federation, keystore } = &self.connections;
+        keystore.reconfigure(key_settings);
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {
             federation.tls.store(Arc::new(tls));

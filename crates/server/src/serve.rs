@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use stentor_admin::certificates::Keystore;
 use stentor_admin::domains::{Keeper, Member};
 use stentor_admin::socket::{ControlServer, Desk};
 use stentor_admin::{Context, Phase, Process, members};
@@ -43,6 +44,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let socket = ControlServer::bind(&config.control.socket)?;
     let (ports, peer_ports) = (bind_ports(&config)?, bind_peer_ports(&config)?);
     let (web_ports, component_ports) = (wiring::bind_web_ports(&config)?, bind_component_ports(&config)?);
+    let challenge_ports = wiring::bind_challenge_ports(&config)?;
     let http = Http::start(&config)?;
     let (sender, mut phase) = watch::channel(Phase::Running);
     let desk = Arc::new(Desk::new(&config, sender.clone()));
@@ -55,9 +57,10 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let opening = async {
         let ground = wiring::ground(&config).await?;
         let level = wiring::read_level(&ground.store).await?;
-        wiring::read_catalog(&ground.store).await.map(|catalog| (ground, level, catalog))
+        let keys = wiring::read_keystore(&config, &ground.store).await?;
+        wiring::read_catalog(&ground.store).await.map(|catalog| (ground, level, catalog, keys))
     };
-    let (ground, level, catalog) = tokio::select! {
+    let (ground, level, catalog, (keys, key_settings)) = tokio::select! {
         opened = opening => opened?,
         // Joining takes as long as the store does not answer.
         () = told_to_end(&mut signals, &phase) => {
@@ -75,9 +78,11 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let hosts = Arc::new(wiring::hosts_with(&config, &slots, level, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
-    runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper)));
+    let keystore = Keystore::new(runtime.administration(), keys, key_settings);
+    wiring::warn_of_certificates(&config, &keystore);
+    runtime.shared().answer_by(members::answer_members(Arc::clone(&keeper), Arc::clone(&keystore)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
-    let services = services(&config, &runtime, secret.clone())?;
+    let services = services(&config, &runtime, &keystore, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
@@ -87,8 +92,14 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
+    let _challenges = wiring::answer_challenges(challenge_ports, &keystore)?;
+    accepting.push(tokio::task::spawn_local(Arc::clone(&keystore).run(keeper.applied.subscribe())));
     accepting.push(tokio::spawn(Arc::clone(&keeper).run()));
-    let connections = Connections { services: Arc::clone(&services), federation: federation.clone() };
+    let connections = Connections {
+        services: Arc::clone(&services),
+        federation: federation.clone(),
+        keystore: Arc::clone(&keystore),
+    };
     let server =
         Server::new(config, source, logs, Arc::clone(&keeper), connections, cluster.clone(), sender.clone());
     let server = Arc::new(server);
@@ -98,6 +109,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         federation: federation.clone(),
         cluster: cluster.clone(),
         keeper,
+        keystore: Arc::clone(&keystore),
         process: Arc::clone(&server) as _,
         phase: sender,
         started: Instant::now(),
@@ -105,7 +117,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, phase, federation, cluster, somebody });
+        http.tell(Running { services, keystore, phase, federation, cluster, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));
@@ -214,11 +226,16 @@ async fn start_runtime(
     Ok(Runtime::start(arbiters, membership, hosts, store, wiring::derive(config)).await?)
 }
 
-fn services(config: &Config, runtime: &Runtime, secret: ServerSecret) -> Result<Arc<Services>, ServeError> {
+fn services(
+    config: &Config,
+    runtime: &Runtime,
+    keystore: &Arc<Keystore>,
+    secret: ServerSecret,
+) -> Result<Arc<Services>, ServeError> {
     let table = wiring::Table(runtime.administration());
     Ok(Arc::new(Services::new(
         wiring::stream_settings(config, &table, secret),
-        wiring::load_certificates(config, &table)?,
+        wiring::load_certificates(config, &table, keystore)?,
         Arc::new(StoreCredentials::new(runtime.shared())),
         Addresses::new(wiring::address_limits(config)),
         wiring::session_limits(config),

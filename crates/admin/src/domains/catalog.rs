@@ -146,7 +146,7 @@ fn salt_query() -> Query {
 }
 
 /// A page of an owner's records.
-pub(super) async fn page(
+pub(crate) async fn page(
     store: &Store,
     owner: Key,
     collection: stentor_engine::Collection,
@@ -160,7 +160,7 @@ pub(super) async fn page(
 }
 
 /// The store's answers. It needs no runtime, which starts only when the domains are known.
-pub(super) async fn read(store: &Store, owner: Key, queries: Vec<Query>) -> Result<Vec<Rows>, ControlError> {
+pub(crate) async fn read(store: &Store, owner: Key, queries: Vec<Query>) -> Result<Vec<Rows>, ControlError> {
     let (answer, answered) = oneshot::channel();
     let reply = Box::new(move |rows: Vec<Rows>| drop(answer.send(rows)));
     store.query(Question { arbiter: u16::MAX, owner, queries, reply }).map_err(|_| unavailable())?;

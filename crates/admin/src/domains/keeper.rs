@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use stentor_engine::LogId;
-use stentor_entities::{Domains, Hosts};
+use stentor_entities::{DomainRecord, Domains, Hosts};
 use stentor_runtime::{Administration, Derive};
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, Notify, broadcast};
 
 use super::catalog::{self, Changes};
 use super::members::Member;
 use crate::ControlError;
+use crate::certificates::CHANGED_NAMES_MAX;
 
 /// See the module.
 pub struct Keeper {
@@ -20,6 +21,8 @@ pub struct Keeper {
     known: Mutex<Known>,
     /// The changes of one process take turns, so that they do not refuse each other.
     pub(super) changing: Mutex<()>,
+    /// Gets each record after this member has applied it.
+    pub applied: broadcast::Sender<DomainRecord>,
     /// Wakes the worker.
     pub(super) work: Notify,
     /// True if other members may not know of a change that this one has made.
@@ -51,6 +54,7 @@ impl Keeper {
             member,
             known: Mutex::new(known),
             changing: Mutex::new(()),
+            applied: broadcast::Sender::new(CHANGED_NAMES_MAX),
             work: Notify::new(),
             is_unannounced: AtomicBool::new(false),
         })
@@ -79,6 +83,7 @@ impl Keeper {
             }
             closed
         });
+        domains.iter().for_each(|record| drop(self.applied.send(record.clone())));
         match (was_agreed, is_agreed) {
             (false, true) => tracing::info!("all members have the same hosts and profiles again"),
             (true, false) => {

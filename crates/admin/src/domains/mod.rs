@@ -12,6 +12,7 @@ mod removal;
 mod worker;
 
 pub use catalog::{Changes, read_all, removed_until, salt};
+pub(crate) use catalog::{page, read};
 pub(crate) use changes::Addition;
 pub use keeper::{Keeper, check_configuration};
 pub use members::Member;

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::Keeper;
 use super::catalog::{page, read};
+use crate::certificates;
 use crate::limits::{ERASED_PAGE, ERASING_ATTEMPTS_MAX, ERASING_MAX, ERASING_PAUSE};
 use crate::{ControlError, ControlErrorKind};
 
@@ -80,6 +81,7 @@ impl Keeper {
         Ok(self.erase_accounts(&host.domain).await?
             && self.erase_listed(host, &host.rooms).await?
             && self.erase_listed(host, &host.nodes).await?
+            && certificates::erase(&self.administration, &host.domain).await?
             && self.for_each(erasure::services(host), erase_service).await)
     }
 

@@ -73,9 +73,11 @@ impl Operation for Add {
                 "a tenant's name has 1 to 63 lower-case letters, digits and -",
             ));
         }
-        let domains: Vec<_> = self.domains.into_iter().map(|domain| domain.0).collect();
+        let mut domains: Vec<_> = self.domains.into_iter().map(|domain| domain.0).collect();
         let addition = Addition { domains: &domains, profile: &profile.name, tenant: self.tenant.as_deref() };
         context.keeper.add(addition).await?;
+        // These need no files.
+        domains.retain(|domain| !profile.settings.acme && !context.keystore.has_certificate(domain));
         let check = move || {
             let problem = |domain: &String| {
                 let first =

@@ -2,6 +2,7 @@
 
 pub mod archives;
 pub mod backup;
+pub mod certificates;
 pub mod cluster;
 pub mod devices;
 pub mod dns;
@@ -27,6 +28,11 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<domains::Close>(),
     Entry::of::<domains::Open>(),
     Entry::of::<domains::Remove>(),
+    Entry::of::<certificates::Add>(),
+    Entry::of::<certificates::List>(),
+    Entry::of::<certificates::Show>(),
+    Entry::of::<certificates::Renew>(),
+    Entry::of::<certificates::Remove>(),
     Entry::of::<users::Add>(),
     Entry::of::<users::Passwd>(),
     Entry::of::<users::Disable>(),
@@ -68,6 +74,7 @@ pub static OPERATIONS: &[Entry] = &[
 /// The help of each group of commands. The program itself has the groups `check` and `cluster`.
 pub static GROUPS: &[(&str, &str)] = &[
     ("domain", "Add, list, close and remove domains"),
+    ("certificate", "Store, list and renew the certificates of domains"),
     ("user", "Create, change and list accounts"),
     ("session", "List and end the sessions of connected clients"),
     ("archive", "Export or delete the messages in an account's archive"),

@@ -105,15 +105,21 @@ fn check_member(member: &ClusterConfig, table: Option<&Node>, now: SystemTime) -
         }
     }
     if is_named(&member.gossip_keys) {
-        let allowed = "a file with keys that `stentor cluster key` created, one on each line";
-        if let Some(text) = check.read("gossip_keys", &member.gossip_keys, Content::Private, allowed)
-            && let Err(error) = gossip_keys(&text)
-        {
-            let what = format!("{} {error}", member.gossip_keys.display());
-            check.note(Severity::Error, "gossip_keys", what, allowed);
-        }
+        check.keys("gossip_keys", &member.gossip_keys);
     }
     check.mistakes
+}
+
+impl Check<'_> {
+    /// Checks a file in the format of [`read_gossip_keys`].
+    pub(crate) fn keys(&mut self, key: &str, path: &Path) {
+        let allowed = "a file with keys that `stentor cluster key` created, one on each line";
+        if let Some(text) = self.read(key, path, Content::Private, allowed)
+            && let Err(error) = gossip_keys(&text)
+        {
+            self.note(Severity::Error, key, format!("{} {error}", path.display()), allowed);
+        }
+    }
 }
 
 fn why_refused(error: &rustls::Error, member: &ClusterConfig) -> String {

@@ -42,8 +42,8 @@ impl PeerTls {
         oldest: OldestTls,
     ) -> Result<Self, TlsError> {
         let (keyring, provider) = (certificates.keyring(), Arc::new(ring::default_provider()));
-        let server = server_config(resolver(&keyring, Arc::clone(&keyring.first)), oldest, &provider)?;
-        let client = client_config(&keyring.first, oldest, &provider)?;
+        let server = server_config(resolver(&keyring, None), oldest, &provider)?;
+        let client = client_config(&keyring.first.1, oldest, &provider)?;
         Ok(Self { keyring, server, client, authorities: Arc::new(authorities) })
     }
 
@@ -58,7 +58,7 @@ impl PeerTls {
             return Arc::clone(&self.server);
         };
         let mut config = ServerConfig::clone(&self.server);
-        config.cert_resolver = Arc::new(resolver(&self.keyring, key));
+        config.cert_resolver = Arc::new(resolver(&self.keyring, Some(key)));
         config.alpn_protocols.clear();
         Arc::new(config)
     }
@@ -72,7 +72,7 @@ impl PeerTls {
     }
 }
 
-fn resolver(keyring: &Arc<Keyring>, fallback: Arc<CertifiedKey>) -> Resolver {
+fn resolver(keyring: &Arc<Keyring>, fallback: Option<Arc<CertifiedKey>>) -> Resolver {
     Resolver { keyring: Arc::clone(keyring), find: Keyring::of_domain, fallback }
 }
 

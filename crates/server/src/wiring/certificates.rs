@@ -3,6 +3,7 @@
 
 use std::time::SystemTime;
 
+use stentor_admin::certificates::Keystore;
 use stentor_config::{Config, expiry};
 use stentor_http::Metric;
 use stentor_net::Certificates;
@@ -18,17 +19,30 @@ pub(crate) fn check_certificates(config: &Config, connections: &Connections) {
         Ok(false) => {}
         Err(error) => tracing::error!(%error, "could not load the certificates; the old ones stay in use"),
     }
-    for warning in warnings(config, &connections.services.certificates) {
+    let Connections { services, keystore, .. } = connections;
+    for warning in warnings(config, &services.certificates, |host| keystore.has_certificate(host)) {
+        tracing::warn!(%warning, "certificate");
+    }
+    warn_of_certificates(config, keystore);
+}
+
+/// Warns of stored certificates that expire, and of hosts that have no certificate and get none.
+pub(crate) fn warn_of_certificates(config: &Config, keystore: &Keystore) {
+    let bare = config.hosts.iter().filter(|host| !host.acme && !config.tls.reads_files(host));
+    let bare = bare.map(|host| &host.domain).filter(|domain| !keystore.has_certificate(domain));
+    let bare = bare
+        .map(|domain| format!("{domain} shows a self-signed certificate until `stentor certificate add`"));
+    for warning in bare.chain(keystore.warnings()) {
         tracing::warn!(%warning, "certificate");
     }
 }
 
 fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> {
-    let Connections { services, federation } = connections;
+    let Connections { services, federation, keystore } = connections;
     if !is_renewed(config, &services.certificates)? {
         return Ok(false);
     }
-    let renewed = load_certificates(config, &Table(services.administration.clone()))?;
+    let renewed = load_certificates(config, &Table(services.administration.clone()), keystore)?;
     let peers = federation.as_ref().map(|_| federation::peer_tls(config, &renewed)).transpose()?;
     services.certificates.replace(renewed);
     if let Some((federation, tls)) = federation.as_ref().zip(peers) {
@@ -39,29 +53,48 @@ fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> 
 
 /// True if a certificate in the files differs from that in use.
 fn is_renewed(config: &Config, used: &Certificates) -> Result<bool, ServeError> {
-    let used = used.shown();
+    let used = used.given();
     let found = settings::certificates(config)?;
     let is_used =
         |domain: &str, leaf: Option<&_>| used.iter().any(|(of, it)| of == domain && Some(it) == leaf);
-    Ok(!found.iter().all(|found| is_used(&found.domain, found.chain.first())))
+    // A host without files gets another self-signed certificate each time.
+    let mut in_files = config.hosts.iter().zip(&found).filter(|(host, _)| config.tls.reads_files(host));
+    Ok(!in_files.all(|(_, found)| is_used(&found.domain, found.chain.first())))
 }
 
-fn warnings(config: &Config, used: &Certificates) -> Vec<String> {
+/// Warnings of the files of hosts. Those of a host with a stored certificate are not in use.
+fn warnings(config: &Config, used: &Certificates, is_stored: impl Fn(&str) -> bool) -> Vec<String> {
     let now = SystemTime::now();
     let warning = |(domain, leaf)| {
         let host = config.hosts.iter().find(|host| host.domain == domain)?;
         expiry(&host.certificate, &leaf, now)?.1
     };
-    used.shown().into_iter().filter_map(warning).collect()
+    used.given().into_iter().filter(|(domain, _)| !is_stored(domain)).filter_map(warning).collect()
 }
 
-/// The time until the first certificate in use expires.
-pub(crate) fn metric(used: &Certificates) -> Metric {
+/// The time until the first of these certificates expires, among those that no stored one replaces.
+fn seconds_left(used: &Certificates, is_stored: impl Fn(&str) -> bool) -> Option<i64> {
     let now = SystemTime::now();
-    let left = used.shown().into_iter().filter_map(|(_, leaf)| expiry("".as_ref(), &leaf, now));
-    let first = left.map(|(seconds, _)| seconds).min().unwrap_or_default();
-    let help = "Seconds until the first certificate expires";
-    Metric::gauge("stentor_certificate_expiry_seconds", help, first as f64)
+    let shown = used.given().into_iter().filter(|(domain, _)| !is_stored(domain));
+    shown.filter_map(|(_, leaf)| expiry("".as_ref(), &leaf, now)).map(|(seconds, _)| seconds).min()
+}
+
+pub(crate) fn metrics(used: &Certificates, keystore: &Keystore) -> [Metric; 4] {
+    let stored = keystore.expiring(1).into_iter().map(|(_, seconds)| seconds);
+    let first =
+        stored.chain(seconds_left(used, |host| keystore.has_certificate(host))).min().unwrap_or_default();
+    let counts = keystore.counts();
+    [
+        ("stentor_certificate_expiry_seconds", "Seconds until the first certificate expires", first as f64),
+        ("stentor_certificates_stored", "Certificates in the store", counts.stored as f64),
+        (
+            "stentor_certificate_keys_unreadable",
+            "Stored keys whose secret this member lacks",
+            counts.unreadable as f64,
+        ),
+        ("stentor_certificate_orders_failing", "Domains whose last order has failed", counts.failing as f64),
+    ]
+    .map(|(name, help, value)| Metric::gauge(name, help, value))
 }
 
 #[cfg(test)]
@@ -107,12 +140,13 @@ mod tests {
         };
         let used = load();
         assert!(!is_renewed(&config, &used).expect("readable"));
-        let is_over = |used: &Certificates| metric(used).samples.iter().all(|(_, seconds)| *seconds < 0.0);
-        assert!(is_over(&used) && warnings(&config, &used).concat().contains("a.crt expired on"));
+        let is_over = |used: &Certificates| seconds_left(used, |_| false).is_some_and(|seconds| seconds < 0);
+        assert!(is_over(&used) && warnings(&config, &used, |_| false).concat().contains("a.crt expired on"));
+        assert!(warnings(&config, &used, |_| true).is_empty() && seconds_left(&used, |_| true).is_none());
         write(4_000);
         assert!(is_renewed(&config, &used).expect("readable"));
         let next = load();
-        assert!(!is_over(&next) && warnings(&config, &next).is_empty());
+        assert!(!is_over(&next) && warnings(&config, &next, |_| false).is_empty());
         std::fs::remove_file(Path::new(&config.hosts.first().expect("one").key)).expect("removed");
         assert!(is_renewed(&config, &next).is_err());
     }

@@ -55,6 +55,9 @@ pub(crate) enum ServeError {
     /// The stored domains cannot be read, or the configuration does not fit them.
     #[error("domains: {0}")]
     Domains(String),
+    /// The stored certificates cannot be read, or their secret is missing.
+    #[error("certificates: {0}")]
+    Keystore(String),
     /// The cluster has removed this member.
     #[error("cluster: {0}")]
     NoMember(Ending),
@@ -109,6 +112,7 @@ impl ServeError {
             Self::Join(_)
             | Self::Differs(..)
             | Self::Domains(_)
+            | Self::Keystore(_)
             | Self::Level(_)
             | Self::NoMember(_)
             | Self::Anew(_)

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use stentor_admin::Phase;
+use stentor_admin::certificates::Keystore;
 use stentor_config::Config;
 use stentor_http::limits::BACKLOG;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
@@ -69,6 +70,7 @@ fn open(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
 /// The parts that exist once clients are served.
 pub(crate) struct Running {
     pub(crate) services: Arc<Services>,
+    pub(crate) keystore: Arc<Keystore>,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) federation: Option<Arc<Federation>>,
     pub(crate) cluster: Option<ClusterHandle>,
@@ -121,7 +123,7 @@ impl Running {
         metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
         metrics.extend(super::uploads::metrics(administration));
         metrics.push(super::federation::metric(self.federation.as_deref()));
-        metrics.push(super::certificates::metric(&self.services.certificates));
+        metrics.extend(super::certificates::metrics(&self.services.certificates, &self.keystore));
         if let Some(cluster) = &self.cluster
             && let Some(status) = cluster.status().await
         {

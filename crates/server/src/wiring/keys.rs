@@ -1,5 +1,5 @@
-//! Tells TLS which certificate a domain shows. Those of listed hosts are read at the start and at each reload. That of
-//! a stored domain is read from the files of its profile, when a handshake first needs it.
+//! Tells TLS which certificate a domain shows: the stored one, or else that of its files. The files of listed hosts are
+//! read at the start and at each reload. Those of a stored domain are read when a handshake first needs them.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -8,17 +8,45 @@ use std::time::{Instant, SystemTime};
 
 use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
+use stentor_admin::ControlErrorKind;
+use stentor_admin::certificates::{self, Keystore, Settings};
+use stentor_admin::limits::DOMAIN_WORK_PAUSE;
 use stentor_config::{Config, ProfileConfig, expiry};
 use stentor_net::{CertificateSource, Certificates};
+use stentor_store::Store;
+use tokio::time::sleep;
 
 use super::error::{ServeError, Unusable, unusable};
 use super::served::Table;
 use super::settings::{certificates, identity, oldest_tls};
 use crate::limits::{CERTIFICATE_KEPT, CERTIFICATE_MISSED};
 
+/// Reads the stored certificates, and the secrets for their keys. This waits as long as the store does not answer.
+pub(crate) async fn read_keystore(
+    config: &Config,
+    store: &Store,
+) -> Result<(certificates::Table, Settings), ServeError> {
+    let table = loop {
+        match certificates::Table::read(store).await {
+            Err(error) if error.kind == ControlErrorKind::Unavailable => {
+                tracing::warn!(%error, "could not read the stored certificates; trying again");
+                sleep(DOMAIN_WORK_PAUSE).await;
+            }
+            read => break read.map_err(|error| ServeError::Keystore(error.message))?,
+        }
+    };
+    let settings = Settings::new(config, &table).map_err(ServeError::Keystore)?;
+    Ok((table, settings))
+}
+
 /// Reads the certificates of the hosts in the configuration.
-pub(crate) fn load_certificates(config: &Config, table: &Table) -> Result<Certificates, ServeError> {
-    let source = Keys { table: table.clone(), profiles: config.profiles.clone(), read: Mutex::default() };
+pub(crate) fn load_certificates(
+    config: &Config,
+    table: &Table,
+    keystore: &Arc<Keystore>,
+) -> Result<Certificates, ServeError> {
+    let (table, keystore) = (table.clone(), Arc::clone(keystore));
+    let source = Keys { table, keystore, profiles: config.profiles.clone(), read: Mutex::default() };
     Ok(Certificates::new(certificates(config)?, Box::new(source), oldest_tls(config))?)
 }
 
@@ -28,6 +56,7 @@ type Files = (PathBuf, PathBuf);
 #[derive(Debug)]
 struct Keys {
     table: Table,
+    keystore: Arc<Keystore>,
     profiles: Vec<ProfileConfig>,
     /// Domains with the same files share an entry.
     read: Mutex<HashMap<Files, Read>>,
@@ -53,6 +82,9 @@ impl CertificateSource for Keys {
     }
 
     fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        if let Some(stored) = self.keystore.certificate_of(host) {
+            return Some(stored);
+        }
         let hosts = self.table.hosts();
         let profile = hosts.domains.stored_host(host)?.profile_name()?;
         let files = self.profiles.iter().find(|it| it.name == profile)?.files(host);

@@ -1,5 +1,6 @@
 //! Builds the parts of the server from the configuration, and connects them.
 
+mod acme;
 mod catalog;
 mod certificates;
 mod cluster;
@@ -23,15 +24,16 @@ mod tests;
 mod uploads;
 mod web;
 
+pub(crate) use acme::{answer_challenges, bind_challenge_ports};
 pub(crate) use catalog::{hosts_with, read_catalog, read_level};
-pub(crate) use certificates::check_certificates;
+pub(crate) use certificates::{check_certificates, warn_of_certificates};
 pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};
 pub(crate) use components::accept_components;
 pub(crate) use database::{Database, database_settings};
 pub(crate) use error::ServeError;
 pub(crate) use federation::{federation_settings, peer_tls, start_federation};
 pub(crate) use http::{Http, Running};
-pub(crate) use keys::load_certificates;
+pub(crate) use keys::{load_certificates, read_keystore};
 pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
 pub(crate) use postgres::database;
 pub(crate) use secret::{replace_secret, secret_in};

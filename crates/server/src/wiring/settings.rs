@@ -209,10 +209,10 @@ pub(crate) fn derive(config: &Config) -> Derive {
 
 /// The certificates of all hosts, beginning with the first, and the authorities for their users' certificates.
 pub(crate) fn certificates(config: &Config) -> Result<Vec<HostCertificate>, Unusable> {
-    config.hosts.iter().map(certificate).collect()
+    config.hosts.iter().map(|host| certificate(config, host)).collect()
 }
 
-fn certificate(host: &HostConfig) -> Result<HostCertificate, Unusable> {
+fn certificate(config: &Config, host: &HostConfig) -> Result<HostCertificate, Unusable> {
     let mut client_authorities = RootCertStore::empty();
     if let Some(path) = &host.client_authorities {
         for authority in chain(path)? {
@@ -224,8 +224,22 @@ fn certificate(host: &HostConfig) -> Result<HostCertificate, Unusable> {
         let crls = stentor_files::revocation_lists(&text(path)?).map_err(|error| unusable(path, error))?;
         client_crls.extend(crls);
     }
-    let (chain, key) = identity(&host.certificate, &host.key)?;
+    let (chain, key) = if config.tls.reads_files(host) {
+        identity(&host.certificate, &host.key)?
+    } else {
+        self_signed(host)?
+    };
     Ok(HostCertificate { domain: host.domain.clone(), chain, key, client_authorities, client_crls })
+}
+
+/// What a host without files shows until it has a stored certificate.
+fn self_signed(
+    host: &HostConfig,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), Unusable> {
+    let name = idna::domain_to_ascii(&host.domain).unwrap_or_default();
+    let made =
+        rcgen::generate_simple_self_signed([name]).map_err(|error| unusable(&host.certificate, error))?;
+    Ok((vec![made.cert.der().clone()], PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into())))
 }
 
 /// The oldest version of TLS that is accepted.

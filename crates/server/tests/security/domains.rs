@@ -25,19 +25,19 @@ fn start() -> Server {
 }
 
 /// Stops the server. The usual check of its resources counts only the entities of two hosts.
-fn stop(mut server: Server) {
+pub(crate) fn stop(mut server: Server) {
     server.signal(Signal::TERM);
     assert_eq!(server.ended(), Some(0));
 }
 
-fn change_file(server: &Server, change: impl FnOnce(String) -> String) {
+pub(crate) fn change_file(server: &Server, change: impl FnOnce(String) -> String) {
     let path = server.folder().join("stentor.toml");
     fs::write(&path, change(fs::read_to_string(&path).unwrap())).unwrap();
 }
 
 /// Runs a command that must succeed. Returns its warnings.
 #[track_caller]
-fn runs(server: &Server, command: &str) -> String {
+pub(crate) fn runs(server: &Server, command: &str) -> String {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
     let told = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{command:.80}: {told}");
@@ -45,7 +45,7 @@ fn runs(server: &Server, command: &str) -> String {
 }
 
 #[track_caller]
-fn fails(server: &Server, command: &str, expected: &str) {
+pub(crate) fn fails(server: &Server, command: &str, expected: &str) {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
     let told = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && told.contains(expected), "{command}: {told}");
@@ -118,7 +118,7 @@ fn is_unknown(server: &Server, domain: &str) {
 }
 
 /// True if the client got this certificate in the handshake.
-fn is_shown(server: &Server, mut client: Client, file: &str) -> bool {
+pub(crate) fn is_shown(server: &Server, mut client: Client, file: &str) -> bool {
     client.tls().conn.peer_certificates() == Some(&[certificate(server.folder(), file)])
 }
 
@@ -394,7 +394,7 @@ fn reload_adds_and_drops_hosts() {
 
 /// What the server does for an account at a stored domain: entities that it loads and write sets that it stores, for
 /// a login, and then for a reload. Also the length of an error that names an unknown domain.
-fn costs(server: &Server, account: &str) -> [f64; 5] {
+pub(crate) fn costs(server: &Server, account: &str) -> [f64; 5] {
     let count = || {
         let figures = figures(server.http.unwrap());
         [figures["stentor_entities"], figures["stentor_store_write_sets_total{outcome=\"committed\"}"]]

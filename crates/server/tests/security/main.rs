@@ -19,6 +19,7 @@ mod domains;
 mod external;
 mod healthy;
 mod inactive;
+mod keystore;
 mod lookalikes;
 mod nodes;
 mod operators;

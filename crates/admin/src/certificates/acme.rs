@@ -1,0 +1,174 @@
+//! The steps of an order at an authority (RFC 8555 7.4), with the challenge `http-01`. Nothing is stored here.
+//!
+//! Not implemented: the challenges by DNS and TLS, external accounts, revocation, and renewal information (RFC 9773).
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+
+use instant_acme::{
+    Account, AuthorizationState, AuthorizationStatus, ChallengeType, Error, Identifier, NewOrder, Order,
+    Problem, RetryPolicy,
+};
+use tokio::time::sleep;
+use zeroize::Zeroizing;
+
+use super::limits::{ACME_POLL_PAUSES, ACME_REASON_CHARS_MAX, ORDER_TIME};
+use crate::ControlError;
+
+/// Why an order has failed.
+#[derive(Debug)]
+pub(super) struct Failure {
+    /// The reason, as one line of limited length.
+    pub(super) text: String,
+    /// True if the authority does not know the account any more.
+    pub(super) is_account_gone: bool,
+}
+
+/// Names that the authority has refused, each with its reason.
+pub(super) type Refused = BTreeMap<String, String>;
+
+impl From<String> for Failure {
+    fn from(text: String) -> Self {
+        Self { text: line(&text), is_account_gone: false }
+    }
+}
+
+impl From<ControlError> for Failure {
+    fn from(error: ControlError) -> Self {
+        error.message.into()
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let Error::Api(problem) = &error else {
+            let causes = std::iter::successors(error.source(), |cause| (*cause).source());
+            let text = causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"));
+            return format!("no usable answer from the authority: {text}").into();
+        };
+        // RFC 8555 7.3.6: a deactivated account gets the status 401.
+        let is_account_gone = kind(problem) == "accountDoesNotExist" || problem.status == Some(401);
+        Self { text: reason(problem), is_account_gone }
+    }
+}
+
+fn kind(problem: &Problem) -> &str {
+    problem.r#type.as_deref().and_then(|urn| urn.rsplit(':').next()).unwrap_or("error")
+}
+
+fn reason(problem: &Problem) -> String {
+    line(&format!("{}: {}", kind(problem), problem.detail.as_deref().unwrap_or_default()))
+}
+
+/// A reason can quote the page of a stranger's web server. It is stored, logged and shown on terminals.
+fn line(text: &str) -> String {
+    let mut chars = text.chars().map(|it| if it.is_ascii_graphic() { it } else { ' ' });
+    let line: String = chars.by_ref().take(ACME_REASON_CHARS_MAX).collect();
+    if chars.next().is_some() { line + "..." } else { line }
+}
+
+/// Places an order, and has the authority validate its names. `publish` makes all members serve the key authorizations.
+/// Returns the order if all names are valid.
+pub(super) async fn authorize<F: Future<Output = Result<(), ControlError>>>(
+    account: &Account,
+    names: &[String],
+    publish: impl FnOnce(Vec<String>) -> F,
+) -> Result<Result<Order, Refused>, Failure> {
+    let identifiers: Vec<_> = names.iter().cloned().map(Identifier::Dns).collect();
+    let mut order = match account.new_order(&NewOrder::new(&identifiers)).await {
+        Err(Error::Api(problem)) if !rejected(&problem, names).is_empty() => {
+            return Ok(Err(rejected(&problem, names)));
+        }
+        order => order?,
+    };
+    publish(challenges(&mut order).await?).await?;
+    let mut authorizations = order.authorizations();
+    while let Some(mut authorization) = authorizations.next().await.transpose()? {
+        if authorization.status == AuthorizationStatus::Pending
+            && let Some(mut challenge) = authorization.challenge(ChallengeType::Http01)
+        {
+            challenge.set_ready().await?;
+        }
+    }
+    // The order is invalid with the first name that fails. So only the authorizations tell which others are good.
+    let (mut refused, mut authorizations) = (Refused::new(), order.authorizations());
+    while let Some(mut authorization) = authorizations.next().await.transpose()? {
+        let (mut pause, longest) = ACME_POLL_PAUSES;
+        while authorization.status == AuthorizationStatus::Pending {
+            sleep(pause).await;
+            pause = longest.min(pause * 2);
+            authorization.refresh().await?;
+        }
+        refused.extend(refusal(&authorization));
+    }
+    Ok(if refused.is_empty() { Ok(order) } else { Err(refused) })
+}
+
+/// The names that the authority issues no certificates for. The error about a single one has no subproblems.
+fn rejected(problem: &Problem, names: &[String]) -> Refused {
+    let details = problem.subproblems.iter().filter_map(|it| it.detail.as_ref()).chain(&problem.detail);
+    let is_named = |name: &&String| {
+        let identifier = Identifier::Dns((*name).clone());
+        let mut words = details.clone().flat_map(|detail| detail.split([' ', '"']));
+        problem.subproblems.iter().any(|it| it.identifier.as_ref() == Some(&identifier))
+            || words.any(|it| it == *name)
+    };
+    let named = names.iter().filter(|_| kind(problem) == "rejectedIdentifier").filter(is_named);
+    named.map(|name| (name.clone(), reason(problem))).collect()
+}
+
+/// The key authorizations for the names that the authority has not validated lately.
+async fn challenges(order: &mut Order) -> Result<Vec<String>, Failure> {
+    let (mut challenges, mut authorizations) = (Vec::new(), order.authorizations());
+    while let Some(mut authorization) = authorizations.next().await.transpose()? {
+        if authorization.status == AuthorizationStatus::Pending {
+            let challenge = authorization.challenge(ChallengeType::Http01);
+            let challenge =
+                challenge.ok_or_else(|| "the authority offers no challenge by HTTP".to_owned())?;
+            challenges.push(line(challenge.key_authorization().as_str()));
+        }
+    }
+    Ok(challenges)
+}
+
+fn refusal(state: &AuthorizationState) -> Option<(String, String)> {
+    let problem = state.challenges.iter().find_map(|challenge| challenge.error.as_ref());
+    let why = problem.map_or_else(|| format!("its authorization is {:?}", state.status), reason);
+    (state.status != AuthorizationStatus::Valid).then(|| (line(&state.identifier().to_string()), why))
+}
+
+/// Has the certificate of an authorized order issued, for a new ECDSA P-256 key. Returns the chain and the key in PEM.
+pub(super) async fn issue(mut order: Order) -> Result<(String, Zeroizing<String>), Failure> {
+    let policy = RetryPolicy::new().initial_delay(ACME_POLL_PAUSES.0).timeout(ORDER_TIME);
+    order.poll_ready(&policy).await?;
+    let key = Zeroizing::new(order.finalize().await?);
+    Ok((order.poll_certificate(&policy).await?, key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejected_names_are_found() {
+        let names = ["a.example".to_owned(), "rooms.a.example".to_owned()];
+        let check = |problem: serde_json::Value, expected: &[&str]| {
+            let found = rejected(&serde_json::from_value(problem).unwrap(), &names);
+            assert_eq!(found.keys().collect::<Vec<_>>(), expected);
+        };
+        let kind = "urn:ietf:params:acme:error:rejectedIdentifier";
+        check(
+            serde_json::json!({ "type": kind, "detail": "not for \"rooms.a.example\": no" }),
+            &["rooms.a.example"],
+        );
+        let one = serde_json::json!({ "identifier": { "type": "dns", "value": "a.example" } });
+        check(serde_json::json!({ "type": kind, "subproblems": [one] }), &["a.example"]);
+        check(serde_json::json!({ "type": "rateLimited", "detail": "too many for rooms.a.example" }), &[]);
+    }
+
+    #[test]
+    fn reason_is_one_short_line() {
+        assert_eq!(line("a\n\u{1b}[0m\u{ffff}"), "a  [0m ");
+        assert_eq!(line(&"a".repeat(9_999)).len(), ACME_REASON_CHARS_MAX + 3);
+    }
+}

@@ -1,0 +1,26 @@
+//! Certificates in the store, and their orders by ACME. `docs/decisions/0032-certificates.md` gives the reasons.
+//!
+//! - `record.rs` has the stored formats, and `secrets.rs` encrypts the keys in them.
+//! - `table.rs` is a member's copy of the records. `keystore.rs` keeps it in step with the store, and writes changes.
+//! - `changes.rs` adds and removes certificates, and encrypts keys with a new secret. `report.rs` describes them.
+//! - `schedule.rs` decides when a domain needs an order. `worker.rs` runs what is due, on one member.
+//! - `orders.rs` stores the steps of an order. `acme.rs` speaks with the authority, through `https.rs`.
+
+mod acme;
+mod changes;
+mod https;
+mod keystore;
+mod limits;
+mod orders;
+mod record;
+mod report;
+mod schedule;
+mod secrets;
+mod table;
+mod worker;
+
+pub(crate) use changes::erase;
+pub use keystore::{Keystore, Settings};
+pub(crate) use limits::CHANGED_NAMES_MAX;
+pub use report::{CertificateEntry, Counts};
+pub use table::Table;

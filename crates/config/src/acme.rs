@@ -1,0 +1,157 @@
+//! `[acme]`: the certificate authority from which the server orders certificates (RFC 8555).
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use super::Config;
+use super::host::HostConfig;
+use super::listen::{ADDRESSES, any_address};
+use super::rule::{ContactUri, File, Flag, Integer, Optional, Several};
+use super::setting::{At, Component, Reader, Rule, Setting, restart};
+use super::tree::{Node, Table};
+
+/// See the module. Without a `directory`, the server opens no port for it, and calls nobody.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AcmeConfig {
+    /// The URL of the authority's directory.
+    pub directory: Option<String>,
+    /// True if the operator agrees to the authority's terms of service.
+    pub terms_agreed: bool,
+    /// Where the authority can reach the operator.
+    pub contact: Vec<String>,
+    /// The addresses that answer the authority's challenges, by plain HTTP.
+    pub listen: Vec<SocketAddr>,
+    /// PEM file of the authorities for the directory's own certificate. `None`: those of the system.
+    pub authority: Option<PathBuf>,
+    /// The orders of an hour, for the whole cluster.
+    pub orders_per_hour_max: u64,
+}
+
+impl Default for AcmeConfig {
+    fn default() -> Self {
+        Self {
+            directory: None,
+            terms_agreed: false,
+            contact: Vec::new(),
+            listen: any_address(80),
+            authority: None,
+            orders_per_hour_max: 90,
+        }
+    }
+}
+
+impl Component for AcmeConfig {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        restart("directory", &At(|acme: &mut Self| &mut acme.directory, Optional(DirectoryUrl))),
+        restart("terms_agreed", &At(|acme: &mut Self| &mut acme.terms_agreed, Flag)),
+        restart(
+            "contact",
+            &At(|acme: &mut Self| &mut acme.contact, Several { item: ContactUri, min: 0, max: 8 }),
+        ),
+        restart("listen", &At(|acme: &mut Self| &mut acme.listen, ADDRESSES)),
+        restart("authority", &At(|acme: &mut Self| &mut acme.authority, Optional(File))),
+        restart(
+            "orders_per_hour_max",
+            &At(
+                |acme: &mut Self| &mut acme.orders_per_hour_max,
+                Integer { min: 1, max: 3_600_000, unit: "orders" },
+            ),
+        ),
+    ];
+}
+
+impl AcmeConfig {
+    /// The addresses that the server listens on.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        if self.directory.is_some() { &self.listen } else { &[] }
+    }
+}
+
+/// RFC 8555 6.1: ACME needs HTTPS.
+struct DirectoryUrl;
+
+impl Rule<String> for DirectoryUrl {
+    fn allowed(&self) -> String {
+        "a URL that begins with https://, of at most 500 bytes".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        let is_url = text.strip_prefix("https://").is_some_and(|rest| !rest.is_empty())
+            && text.len() <= 500
+            && text.bytes().all(|byte| byte.is_ascii_graphic());
+        if !is_url {
+            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+        }
+        is_url.then(|| text.to_owned())
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
+}
+
+/// Reports settings that ordering needs, and that are missing.
+pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+    if root.node(&["acme", "directory"]).is_none() {
+        let profiles = config.profiles.iter().map(|profile| &profile.settings);
+        if config.hosts.iter().chain(profiles).any(|host: &HostConfig| host.acme) {
+            let what = "is not set, but a host or a profile has acme = true";
+            reader.at(root, &["acme", "directory"], what, "the URL of a certificate authority's directory");
+        }
+        return;
+    }
+    if !config.acme.terms_agreed {
+        let allowed = "true, once you have read the authority's terms of service";
+        reader.at(root, &["acme", "terms_agreed"], "is not true", allowed);
+    }
+    if config.acme.listen.is_empty() && config.cluster.is_none() {
+        reader.at(root, &["acme", "listen"], "is empty", "an address that the authority reaches as port 80");
+    }
+    if root.node(&["tls", "secret_file"]).is_none() {
+        let what = "is not set, so the keys of ordered certificates cannot be stored";
+        reader.at(
+            root,
+            &["tls", "secret_file"],
+            what,
+            "a file with a key that `stentor cluster key` created",
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    const ON: &str =
+        "tls.secret_file = 's'\nacme.terms_agreed = true\nacme.directory = 'https://ca.example/dir'\n";
+
+    fn parse(text: &str, of_host: &str) -> Result<Config, String> {
+        let text = format!("{text}\n[[host]]\ndomain = 'example.org'\n{of_host}");
+        Config::parse(Path::new("/s.toml"), &text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn port_opens_only_with_a_directory() {
+        let is_open =
+            |text| parse(text, "").unwrap().listeners().iter().any(|it| it.setting == "acme.listen");
+        assert!(is_open(ON) && !is_open("") && !is_open("acme.listen = ['127.0.0.1:80']"));
+    }
+
+    #[test]
+    fn incomplete_settings_are_named() {
+        for (text, expected) in [
+            (String::new(), "acme.directory: is not set, but a host"),
+            (ON.replace("true", "false"), "acme.terms_agreed: is not true"),
+            (ON.replace("tls.", "#"), "tls.secret_file: is not set"),
+            (ON.replace("https", "http"), "acme.directory: is \"http://"),
+            (ON.replace("ca.", "c a."), "acme.directory: is \"https://c a"),
+            (ON.to_owned() + "acme.listen = []", "acme.listen: is empty"),
+        ] {
+            let told = parse(&text, "acme = true").expect_err(&text);
+            assert!(told.contains(expected) && told.lines().count() == 1, "{told}");
+        }
+    }
+}

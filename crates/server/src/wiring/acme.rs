@@ -1,0 +1,52 @@
+//! The port on which a certificate authority checks that this server has a domain.
+
+use std::net::TcpListener;
+use std::sync::Arc;
+
+use stentor_admin::certificates::Keystore;
+use stentor_config::Config;
+use stentor_http::limits::BACKLOG;
+use stentor_http::{Challenges, HttpServer, Told};
+
+use super::error::ServeError;
+use super::ports::is_without_ipv6;
+
+const SETTING: &str = "acme.listen";
+
+/// Binds the port on each of its addresses, if certificates are ordered.
+pub(crate) fn bind_challenge_ports(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
+    let (addresses, mut listeners) = (config.acme.addresses(), Vec::new());
+    for &address in addresses {
+        match stentor_net::listen(address, BACKLOG) {
+            Ok(listener) => listeners.push(listener),
+            Err(error) if is_without_ipv6(address, addresses, &error) => {}
+            Err(source) => return Err(ServeError::Listen { setting: SETTING, address, source }),
+        }
+    }
+    Ok(listeners)
+}
+
+/// Answers challenges until the result is dropped.
+pub(crate) fn answer_challenges(
+    listeners: Vec<TcpListener>,
+    keystore: &Arc<Keystore>,
+) -> Result<Option<HttpServer>, ServeError> {
+    if listeners.is_empty() {
+        return Ok(None);
+    }
+    for address in listeners.iter().filter_map(|listener| listener.local_addr().ok()) {
+        tracing::info!(%address, setting = SETTING, "listening");
+    }
+    HttpServer::for_challenges(listeners, Arc::new(Open(Arc::clone(keystore))))
+        .map(Some)
+        .map_err(ServeError::Http)
+}
+
+/// The challenges of the keystore's orders.
+struct Open(Arc<Keystore>);
+
+impl Challenges for Open {
+    fn answer<'a>(&'a self, token: &'a str) -> Told<'a, Option<String>> {
+        Box::pin(self.0.authorization(token))
+    }
+}
