@@ -126,6 +126,7 @@ def wrong_values_are_refused(release):
         ("database.url=postgresql://db/stentor?password=secret", "/database/url"),
         ("database.authority.name=no-key", "/database/authority"),
         ("ports.link=0", "/ports/link"),
+        ("settings.acme.directory=https://ca.example/", "needs certificates.secret"),
         ("hosts[0].settings.upload.file_bytes_max=9", "a place that all members share"),
     ]:
         assert named in release.helm("template", "--set", value, refused=True), value
@@ -172,6 +173,20 @@ def options_are_accepted(release):
     assert pod["terminationGracePeriodSeconds"] == 175 and pod["nodeSelector"] == {"a": "b"}, pod
     link = {"name": "STENTOR__CLUSTER__LINK", "value": f"[$(POD_IP)]:{release.values['ports']['link']}"}
     assert link in pod["containers"][0]["env"], pod
+
+
+def stored_certificates_need_no_files(release):
+    objects = release.accepted(release.helm(
+        "template", "--set=certificates.secret.name=keys,certificates.secret.key=secret,hosts[0].settings.acme=true",
+        "--set=settings.acme.directory=https://ca.example/,settings.acme.terms_agreed=true",
+    ))
+    settings = tomllib.loads(objects["ConfigMap", NAME]["data"]["stentor.toml"])
+    assert settings["acme"]["listen"] == ["0.0.0.0:8080"] and "certificate" not in settings["host"][0], settings
+    assert [name for kind, name in objects if kind == "Secret"] == [f"{NAME}-cluster"], list(objects)
+    assert {port["name"]: port["port"] for port in objects["Service", NAME]["spec"]["ports"]}["acme"] == 80
+    sources = objects["StatefulSet", NAME]["spec"]["template"]["spec"]["volumes"][0]["projected"]["sources"]
+    items = [{"key": "secret", "path": settings["tls"]["secret_file"]}]
+    assert {"secret": {"name": "keys", "items": items}} in sources, sources
 
 
 def three_members_form_a_cluster_and_pass_a_message(release):
@@ -282,6 +297,7 @@ with Trial() as trial:
         wrong_values_are_refused,
         values_of_the_manual_are_accepted,
         options_are_accepted,
+        stored_certificates_need_no_files,
         three_members_form_a_cluster_and_pass_a_message,
         secrets_stay_out_of_config_maps_and_members,
         load_balancer_names_the_client,

@@ -17,11 +17,18 @@ replicas: 3
 
 # Required: the domains.
 #   - domain: example.org
-#     # A Secret of the type kubernetes.io/tls. Without it, the chart makes a self-signed certificate, for tests.
+#     # A Secret of the type kubernetes.io/tls. Without it, the certificate is in the database if certificates.secret
+#     # is set. Otherwise the chart makes a self-signed one, for tests.
 #     tlsSecret: example-org
 #     # Further settings of [[host]].
 #     settings: { archive_days: 365 }
 hosts: []
+
+# Certificates in the database, which `stentor certificate add` stores, or which the members order by `settings.acme`.
+certificates:
+  # The secret that encrypts their keys, as `stentor cluster key` prints it: { name: SECRET, key: KEY }. The chart does not
+  # make one, because it must outlive the release, as the database does.
+  secret: {}
 
 # The database that the members share. The chart does not install one.
 database:
@@ -61,6 +68,8 @@ ports:
   servers: 5269
   servers-tls: 5270
   web: 5443
+  # Only open with `settings.acme.directory`. At the Service, it is port 80.
+  acme: 8080
   # Only reachable inside Kubernetes, at the Service NAME-components.
   components: 0
   link: 5280

@@ -27,6 +27,16 @@ helm.sh/chart: {{ print .Chart.Name "-" .Chart.Version | replace "+" "_" }}
 {{- $host.tlsSecret | default (print (include "stentor.name" (first .)) "-tls-" ($host.domain | sha256sum | trunc 8)) -}}
 {{- end -}}
 
+{{/* Not empty if a host has certificate files. The argument is the same. */}}
+{{- define "stentor.hasFiles" -}}
+{{- if or (last .).tlsSecret (not (first .).Values.certificates.secret) }}true{{ end -}}
+{{- end -}}
+
+{{/* Not empty if the members answer the challenges of a certificate authority. */}}
+{{- define "stentor.hasAcme" -}}
+{{- if and .Values.ports.acme (dig "acme" "directory" "" (.Values.settings | default dict)) }}true{{ end -}}
+{{- end -}}
+
 {{- define "stentor.image" -}}
 {{- print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote -}}
 {{- end -}}

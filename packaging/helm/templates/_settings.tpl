@@ -31,6 +31,11 @@
 
 {{- $sections := dict "listen" $listen "federation" $federation "web" $web "store" $store "cluster" $cluster
   "components" (dict "listen" $at.components) "http" (dict "listen" $at.metrics) -}}
+{{- if .Values.certificates.secret }}{{ $_ := set $sections "tls" (dict "secret_file" "certificates.secret") }}{{ end -}}
+{{- if dig "acme" "directory" "" (.Values.settings | default dict) -}}
+  {{- if not (and .Values.certificates.secret .Values.ports.acme) }}{{ fail "settings.acme needs certificates.secret and ports.acme" }}{{ end -}}
+  {{- $_ := set $sections "acme" (dict "listen" $at.acme) -}}
+{{- end -}}
 {{- $_ := mergeOverwrite $sections (deepCopy (.Values.settings | default dict)) -}}
 
 {{- /* No domain may store a file in a member's own folder, which ends with its pod. 0 would mean no limit. */ -}}
@@ -40,7 +45,10 @@
 data = "/var/lib/stentor/data"
 {{- range .Values.hosts }}
   {{- $files := print "certificates/" .domain }}
-  {{- $host := dict "domain" .domain "certificate" (print $files ".crt") "key" (print $files ".key") }}
+  {{- $host := dict "domain" .domain }}
+  {{- if include "stentor.hasFiles" (list $ .) }}
+    {{- $_ := merge $host (dict "certificate" (print $files ".crt") "key" (print $files ".key")) }}
+  {{- end }}
   {{- $_ := mergeOverwrite $host (deepCopy (.settings | default dict)) }}
   {{- if not $sharesUploads }}
     {{- if dig "upload" "file_bytes_max" 0 $host }}

@@ -21,7 +21,7 @@ data:
 {{- end }}
 
 {{- range $host := .Values.hosts }}
-{{- if not .tlsSecret }}
+{{- if not (or .tlsSecret $.Values.certificates.secret) }}
 {{- $name := include "stentor.tlsSecret" (list $ .) }}
 ---
 apiVersion: v1

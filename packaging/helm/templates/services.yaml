@@ -23,6 +23,9 @@ spec:
     - { name: {{ $port }}, port: {{ dig $port $number ($.Values.service.ports | default dict) }}, targetPort: {{ $port }} }
     {{- end }}
     {{- end }}
+    {{- if include "stentor.hasAcme" . }}
+    - { name: acme, port: 80, targetPort: acme }
+    {{- end }}
 ---
 # A name for each member, also while it is not ready. Members do not use it: they find each other in the database.
 apiVersion: v1

@@ -86,7 +86,7 @@ spec:
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             {{- range $port, $number := .Values.ports }}
-            {{- if $number }}
+            {{- if and $number (or (ne $port "acme") (include "stentor.hasAcme" $)) }}
             - { name: {{ $port }}, containerPort: {{ $number }}, protocol: {{ ternary "UDP" "TCP" (eq $port "gossip") }} }
             {{- end }}
             {{- end }}
@@ -131,13 +131,16 @@ spec:
                     - { key: authority.crt, path: cluster/authority.crt }
                     - { key: gossip.keys, path: cluster/gossip.keys }
               {{- range .Values.hosts }}
+              {{- if include "stentor.hasFiles" (list $ .) }}
               - secret:
                   name: {{ include "stentor.tlsSecret" (list $ .) | quote }}
                   items:
                     - { key: tls.crt, path: {{ print "certificates/" .domain ".crt" | quote }} }
                     - { key: tls.key, path: {{ print "certificates/" .domain ".key" | quote }} }
               {{- end }}
+              {{- end }}
               {{- $files := dict "database.password" .Values.database.password "database.crt" .Values.database.authority }}
+              {{- $_ := set $files "certificates.secret" .Values.certificates.secret }}
               {{- range $file, $source := .Values.secretFiles }}{{ $_ := set $files (print "secrets/" $file) $source }}{{ end }}
               {{- range $path, $source := $files }}
               {{- with $source }}
