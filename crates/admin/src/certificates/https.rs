@@ -27,7 +27,7 @@ use super::record::now;
 #[derive(Clone)]
 pub(super) struct Https {
     client: Client<HttpsConnector<HttpConnector>, BodyWrapper<Bytes>>,
-    /// See [`Self::limited_until`]. Zero if there was no such answer.
+    /// The time that a refusal has named. Zero if there was none.
     limited_until: Arc<AtomicU64>,
 }
 
