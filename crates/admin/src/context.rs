@@ -12,6 +12,7 @@ use stentor_runtime::Administration;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
+use crate::certificates::Keystore;
 use crate::domains::Keeper;
 use crate::operations::server::ReloadReport;
 use crate::{Answer, ControlError};
@@ -51,6 +52,8 @@ pub struct Context {
     pub keeper: Arc<Keeper>,
     /// The uploaded files. `None` without a web port.
     pub files: Option<stentor_http::Files>,
+    /// The stored certificates.
+    pub keystore: Arc<Keystore>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
     /// Records the last minutes, for the overview.

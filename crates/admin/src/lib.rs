@@ -9,6 +9,7 @@ mod administrators;
 mod api;
 mod audit;
 mod caller;
+pub mod certificates;
 pub mod cli;
 mod context;
 mod dispatch;

@@ -11,6 +11,7 @@ use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::Administration;
 use stentor_xmpp::BareJid;
 
+use crate::certificates::Keystore;
 use crate::domains::Keeper;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
 use crate::monitor::Monitor;
@@ -30,6 +31,8 @@ enum Question {
     Report,
     /// See [`Administration::follow_level`]; the answer is the level.
     Level,
+    /// See [`Keystore::answer_member`].
+    Certificates,
 }
 
 type Answered = Pin<Box<dyn Future<Output = Bytes> + Send>>;
@@ -49,13 +52,19 @@ pub(crate) fn level_question() -> Bytes {
     serde_json::to_vec(&Question::Level).unwrap_or_default().into()
 }
 
+/// The question that makes a member apply the changes of the keystore.
+pub(crate) fn certificates_question() -> Bytes {
+    serde_json::to_vec(&Question::Certificates).unwrap_or_default().into()
+}
+
 /// The function that answers other members.
 pub fn answer_members(
     keeper: Arc<Keeper>,
     monitor: Arc<Monitor>,
+    keystore: Arc<Keystore>,
 ) -> impl Fn(Administration, Bytes) -> Answered {
     move |administration, question| {
-        answer(administration, Arc::clone(&keeper), Arc::clone(&monitor), question)
+        answer(administration, Arc::clone(&keeper), Arc::clone(&monitor), Arc::clone(&keystore), question)
     }
 }
 
@@ -63,6 +72,7 @@ fn answer(
     administration: Administration,
     keeper: Arc<Keeper>,
     monitor: Arc<Monitor>,
+    keystore: Arc<Keystore>,
     question: Bytes,
 ) -> Answered {
     Box::pin(async move {
@@ -80,6 +90,7 @@ fn answer(
             Ok(Question::Report) => serde_json::to_vec(&monitor.report(&administration).await),
             Ok(Question::Domains) => return keeper.answer_member().await,
             Ok(Question::Level) => serde_json::to_vec(&administration.follow_level().await.ok()),
+            Ok(Question::Certificates) => return keystore.answer_member().await,
             Err(_) => return Bytes::new(),
         };
         answer.unwrap_or_default().into()

@@ -40,6 +40,7 @@ impl Config {
             ("federation.listen_tls", "other servers", federated(&self.federation.listen_tls)),
             ("components.listen", "components", &self.components.listen),
             ("components.listen_tls", "components", &self.components.listen_tls),
+            ("acme.listen", "the certificate authority", self.acme.addresses()),
             ("http.listen", "health and metrics", &self.http.listen),
             ("admin.listen", "administrators", &self.admin.listen),
             ("cluster.link", "members", link.as_slice()),

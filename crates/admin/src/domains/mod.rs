@@ -15,6 +15,7 @@ mod worker;
 
 pub(crate) use catalog::last_removal;
 pub use catalog::{Changes, read_all, removed_until, salt};
+pub(crate) use catalog::{page, read};
 pub(crate) use changes::Addition;
 pub use keeper::{Keeper, check_configuration};
 pub use members::Member;

@@ -9,6 +9,7 @@ pub mod backup;
 pub mod ban;
 pub mod ban_list;
 pub mod bulk;
+pub mod certificates;
 pub mod cluster;
 pub mod console;
 pub mod devices;
@@ -47,6 +48,11 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<domains::Close>(),
     Entry::of::<domains::Open>(),
     Entry::of::<domains::Remove>(),
+    Entry::of::<certificates::Add>(),
+    Entry::of::<certificates::List>(),
+    Entry::of::<certificates::Show>(),
+    Entry::of::<certificates::Renew>(),
+    Entry::of::<certificates::Remove>(),
     Entry::of::<users::Add>(),
     Entry::of::<bulk::Bulk>(),
     Entry::of::<users::Passwd>(),
@@ -122,6 +128,7 @@ pub static OPERATIONS: &[Entry] = &[
 pub static GROUPS: &[(&str, &str)] = &[
     ("cluster.upgrade", "Show and finish an upgrade, also of a single server"),
     ("domain", "Add, list, close and remove domains"),
+    ("certificate", "Store, list and renew the certificates of domains"),
     ("user", "Create, change and list accounts"),
     ("session", "List and end the sessions of connected clients"),
     ("archive", "Export or delete the messages in an account's archive"),
