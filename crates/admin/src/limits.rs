@@ -77,6 +77,13 @@ pub const CATALOG_PAGE: u32 = 1_000;
 /// The same for its changes.
 pub const CATALOG_CHANGES_PAGE: u32 = 20;
 
+/// The time limit for all members to learn of a new format level. It is longer than the others need to remove a dead
+/// member.
+pub const LEVEL_CHANGE_TIME: Duration = Duration::from_secs(12);
+
+/// The least time between two questions for the format level, to the store or to a member.
+pub const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
+
 /// The time limit for storing a change of domains, and again for all members to learn of it. It is longer than the
 /// others need to remove a dead member.
 pub const DOMAIN_CHANGE_TIME: Duration = Duration::from_secs(12);
@@ -86,13 +93,6 @@ pub const DOMAIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The pause before a member continues a change of domains that had to wait.
 pub const DOMAIN_WORK_PAUSE: Duration = Duration::from_secs(5);
-
-/// The time limit for all members to learn of a new format level. It is longer than the others need to remove a dead
-/// member.
-pub const LEVEL_CHANGE_TIME: Duration = Duration::from_secs(12);
-
-/// The least time between two questions for the format level, to the store or to a member.
-pub const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Accounts, rooms, nodes or records of a removed domain that are listed at once.
 pub const ERASED_PAGE: u32 = 128;
