@@ -1,8 +1,10 @@
 //! The open invitations, and the reports of users.
 
-use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
-use stentor_admin::Answer;
+use stentor_admin::operations::invitation_list::InvitationEntry;
+use stentor_admin::operations::reports::ReportEntry;
+use stentor_admin::{Answer, Listing};
 
 use super::{INVITATIONS, REPORTS, accounts};
 use crate::limits::PAGE_ROWS;
@@ -10,43 +12,18 @@ use crate::view::{Cell, Link, Page, Table, Tone};
 use crate::visit::Visit;
 use crate::words::{capital, time};
 
-/// A page of a list that names the start of the next one.
-#[derive(Deserialize)]
-struct List<T> {
-    entries: Vec<T>,
-    next: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Invitation {
-    id: String,
-    host: String,
-    name: Option<String>,
-    contact: Option<String>,
-    ends: String,
-}
-
-#[derive(Deserialize)]
-struct Report {
-    id: String,
-    time: String,
-    reporter: String,
-    reported: String,
-    reason: String,
-    comment: Option<String>,
-}
-
 /// The list of an operation, for the domain in the page's address.
-async fn list<T: serde::de::DeserializeOwned>(visit: &Visit, name: &str) -> Answer<List<T>> {
+async fn list<T: DeserializeOwned>(visit: &Visit, name: &str) -> Answer<Listing<T>> {
     let input =
         json!({ "host": visit.parameter("domain"), "after": visit.parameter("after"), "limit": PAGE_ROWS });
     visit.ask(name, input).await
 }
 
 pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
-    let List { entries, next } = list(visit, "invitation.list").await?;
+    let Listing { entries, next, .. } = list(visit, "invitation.list").await?;
     let mut table = Table::new("", &["For", "Invited by", "Expires"], "No invitation is open.");
-    for Invitation { id, host, name, contact, ends } in entries {
+    for InvitationEntry { id, host, name, contact, ends, .. } in entries {
+        let host = host.unwrap_or_default();
         let guest = name.map_or(format!("any name at {host}"), |name| format!("{name}@{host}"));
         let contact = contact.as_deref().map_or(Cell::text("an administrator"), accounts::link);
         let revoke = visit.action("Revoke", "invitation.revoke", &[("id", &id)]);
@@ -63,17 +40,21 @@ pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
 }
 
 pub(super) async fn reports(visit: &Visit) -> Answer<Page> {
-    let List { entries, next } = list(visit, "report.list").await?;
+    let Listing { entries, next, .. } = list(visit, "report.list").await?;
     let mut table = Table::new("", &["Reported", "Reason", "By"], "No report is open.");
-    for Report { id, time: when, reporter, reported, reason, comment } in entries {
+    for ReportEntry { id, time: when, reporter, reported, resource, reason, comment, .. } in entries {
         let actions = [
             visit.action("Trace", "trace", &[("jid", &reporter), ("other", &reported)]),
             visit.action("Dismiss", "report.dismiss", &[("id", &id)]),
             visit.action("Ban", "user.ban", &[("jid", &reported)]),
         ];
-        let reason = Cell::badge(capital(&reason), Tone::Warn).with_note(comment.unwrap_or_default());
+        let reason = Cell::badge(capital(&reason), Tone::Warn).with_note(comment);
         table.add(
-            vec![Cell::text(reported), reason, accounts::link(&reporter).with_note(time(&when))],
+            vec![
+                Cell::text(reported).with_note(resource.unwrap_or_default()),
+                reason,
+                accounts::link(&reporter).with_note(time(&when)),
+            ],
             actions,
         );
     }

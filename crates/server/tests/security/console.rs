@@ -8,7 +8,7 @@ use serde_json::Value;
 use stentor_admin::{Caller, Effect, Identity, OPERATIONS, Role};
 
 use crate::client::Client;
-use crate::server::{DEADLINE, PASSWORD, Server, address};
+use crate::server::{DEADLINE, PASSWORD, Server, address, wait_for};
 
 const JULIET: &str = "juliet@example.org";
 const OWN_SITE: &str = "Sec-Fetch-Site: same-origin\r\n";
@@ -152,6 +152,8 @@ fn each_page_needs_a_login_and_its_role() {
         ("accounts?show=juliet@example.org", [200, 403]),
         ("export/user.list?host=example.org", [200, 403]),
         ("rooms?domain=example.org", [200, 403]),
+        ("invitations?domain=example.org", [200, 403]),
+        ("reports?domain=example.org", [403, 403]),
         ("domains", [200, 200]),
         ("servers", [200, 403]),
         ("tokens", [403, 200]),
@@ -285,6 +287,10 @@ fn markup_and_formulas_stay_text() {
     let resource = "&quot;&gt;&lt;img src=x&gt;";
     let mut client = Client::authenticated(&console.server, address("console"), JULIET);
     client.bind(resource);
+    client.send(&format!(
+        "<iq type='set' id='1'><block xmlns='urn:xmpp:blocking'><item jid='spam@example.net'><report \
+         xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'><text>{resource}</text></report></item></block></iq>"
+    ));
     let markup = encoded(MARKUP);
     for (operation, form) in [
         ("user.disable", format!("jid={}&reason={markup}", encoded(FORMULA))),
@@ -295,9 +301,9 @@ fn markup_and_formulas_stay_text() {
         let answer = console.post(&login, &format!("do/{operation}"), &form);
         assert!(answer.status < 400, "{answer:?}");
     }
-    crate::server::wait_for("the room's name in the list", || {
-        console.get(&login, "rooms").body.contains("src=x")
-    });
+    for list in ["rooms", "reports"] {
+        wait_for(list, || console.get(&login, list).body.contains("src=x"));
+    }
     for page in [
         format!("accounts?show={JULIET}"),
         format!("accounts?show={}", encoded(FORMULA)),
@@ -307,6 +313,7 @@ fn markup_and_formulas_stay_text() {
         format!("do/user.disable?reason={markup}"),
         format!("do/{markup}"),
         "rooms".to_owned(),
+        "reports".to_owned(),
         "tokens".to_owned(),
         "audit".to_owned(),
     ] {

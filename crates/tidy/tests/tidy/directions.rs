@@ -29,8 +29,8 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     (
         "admin",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "net", "runtime", "store", "upload", "xml",
-            "xmpp",
+            "auth", "config", "engine", "entities", "files", "http", "net", "runtime", "store", "upload",
+            "xml", "xmpp",
         ],
     ),
     // It reaches the server only through operations.
