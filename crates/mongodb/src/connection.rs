@@ -4,18 +4,18 @@
 //! given up.
 
 use crate::config::MongoConfig;
-use crate::limits::{
-    ANSWER_TIME_MAX, CONNECT_TIME_MAX, CONNECTIONS_MAX, HEARTBEAT_INTERVAL, KILL_TIME_MAX, WARNING_INTERVAL,
-};
+use crate::limits::{ANSWER_TIME_MAX, CONNECT_TIME_MAX, CONNECTIONS_MAX, HEARTBEAT_INTERVAL, KILL_TIME_MAX};
+use crate::routers::Routers;
 use crate::trouble::{Pause, Trouble};
 use futures_util::StreamExt;
 use mongodb::bson::{Document, RawDocumentBuf, Timestamp, doc};
-use mongodb::options::{ClientOptions, Tls, TlsOptions};
+use mongodb::options::{ClientOptions, ServerAddress, Tls, TlsOptions};
 use mongodb::{Client, ClientSession, Database};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
+use stentor_store::Outage;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
@@ -23,10 +23,12 @@ use tokio::sync::oneshot;
 pub(crate) struct Connection {
     database: Database,
     driver: Driver,
+    pub(crate) routers: Arc<Routers>,
+    watching: Once,
     /// The database's time of the last commit or routing table that this server has seen.
     newest: Mutex<Timestamp>,
     is_open: AtomicBool,
-    warned: Mutex<Option<Instant>>,
+    pub(crate) outage: Outage,
     /// Counts the commands of lanes and readers.
     pub(crate) statements: Arc<AtomicU64>,
 }
@@ -91,18 +93,26 @@ impl Connection {
 
     fn open_with(config: &MongoConfig, password: Option<String>) -> Result<Self, Trouble> {
         let driver = Driver::start().map_err(|error| Trouble::Final(error.to_string()))?;
-        let database = driver.spawn(ANSWER_TIME_MAX, database(config.clone(), password)).wait()?;
+        let (database, hosts) = driver.spawn(ANSWER_TIME_MAX, database(config.clone(), password)).wait()?;
         let connection = Self {
             database,
             driver,
+            routers: Arc::new(Routers::new(hosts)),
+            watching: Once::new(),
             newest: Mutex::new(Timestamp { time: 0, increment: 1 }),
             is_open: AtomicBool::new(false),
-            warned: Mutex::new(None),
+            outage: Outage::default(),
             statements: Arc::default(),
         };
         Pause::new(&connection, config.patience)
             .repeat(|| connection.admin(doc! { "ping": 1 }, ANSWER_TIME_MAX).wait())?;
         Ok(connection)
+    }
+
+    /// From now on, routers that do not reach the shards are avoided. The hosts must be routers.
+    pub(crate) fn watch_routers(&self) {
+        let watch = || Arc::clone(&self.routers).watch(self.database.clone());
+        self.watching.call_once(|| drop(self.driver.runtime.spawn(watch())));
     }
 
     /// From now on, a refused login is tried again.
@@ -116,15 +126,6 @@ impl Connection {
 
     pub(crate) fn database(&self) -> &Database {
         &self.database
-    }
-
-    /// Logs that a call is repeated. All lanes and readers together do so only now and then.
-    pub(crate) fn warn(&self, trouble: &Trouble) {
-        let mut warned = locked(&self.warned);
-        if warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
-            *warned = Some(Instant::now());
-            tracing::warn!(reason = %trouble, "the database failed to answer; trying again");
-        }
     }
 
     /// Later reads of this server see everything up to this time.
@@ -159,7 +160,10 @@ impl Connection {
 
     fn command(&self, database: Database, mut command: Document, time: Duration) -> Call<Document> {
         command.insert("maxTimeMS", milliseconds(time));
-        self.spawn(time, async move { Trouble::check(database.run_command(command).await?) })
+        let choice = self.routers.choice();
+        self.spawn(time, async move {
+            Trouble::check(database.run_command(command).selection_criteria(choice).await?)
+        })
     }
 
     /// Sends a `find` to the store's database, and reads all its documents.
@@ -186,8 +190,9 @@ impl Connection {
 
     fn find_in(&self, database: Database, mut command: Document, time: Duration) -> Call<Found> {
         command.insert("maxTimeMS", milliseconds(time));
+        let choice = self.routers.choice();
         self.spawn(time, async move {
-            let mut batches = database.run_cursor_command(command).batch().await?;
+            let mut batches = database.run_cursor_command(command).selection_criteria(choice).batch().await?;
             let mut found = Found { documents: Vec::new(), time: Timestamp { time: 0, increment: 0 } };
             while let Some(batch) = batches.next().await.transpose()? {
                 found.time = found.time.max(batch.as_raw_document().get_timestamp("operationTime")?);
@@ -212,15 +217,18 @@ impl Connection {
     /// Ends the transactions of these sessions. They would keep their documents locked for a minute, even after their
     /// client has died.
     pub(crate) fn kill(&self, sessions: Vec<Document>) -> Call<Document> {
-        let admin = self.database.client().database("admin");
-        self.spawn(
-            KILL_TIME_MAX,
-            async move { Ok(admin.run_command(doc! { "killSessions": sessions }).await?) },
-        )
+        let (admin, choice) = (self.database.client().database("admin"), self.routers.choice());
+        self.spawn(KILL_TIME_MAX, async move {
+            Ok(admin.run_command(doc! { "killSessions": sessions }).selection_criteria(choice).await?)
+        })
     }
 }
 
-async fn database(config: MongoConfig, password: Option<String>) -> Result<Database, Trouble> {
+/// Returns the hosts of the URL too.
+async fn database(
+    config: MongoConfig,
+    password: Option<String>,
+) -> Result<(Database, Vec<ServerAddress>), Trouble> {
     let mut options = ClientOptions::parse(&*config.url).await?;
     if let (Some(credential), Some(password)) = (&mut options.credential, password) {
         credential.password = Some(password);
@@ -237,9 +245,9 @@ async fn database(config: MongoConfig, password: Option<String>) -> Result<Datab
     options.heartbeat_freq = Some(HEARTBEAT_INTERVAL);
     options.max_pool_size = Some(CONNECTIONS_MAX);
     options.max_idle_time = Some(Duration::from_secs(300));
-    Client::with_options(options)?
-        .default_database()
-        .ok_or_else(|| Trouble::Final("the URL names no database".to_owned()))
+    let hosts = options.hosts.clone();
+    let database = Client::with_options(options)?.default_database();
+    Ok((database.ok_or_else(|| Trouble::Final("the URL names no database".to_owned()))?, hosts))
 }
 
 impl Driver {

@@ -85,6 +85,9 @@ impl MongoLane {
                     .map(|trouble| Failure::Broken(target.config.failed(trouble).to_string())),
             };
         }
+        if self.failure.is_none() {
+            pause.succeeded();
+        }
         let error = self.failure.as_ref().map(|failure| match failure {
             Failure::Fenced(_) => CommitError::Fenced,
             Failure::Broken(reason) | Failure::WentBack(reason) => CommitError::Store(reason.clone()),

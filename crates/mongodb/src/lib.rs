@@ -10,6 +10,7 @@
 //!   of slots.
 //! - `reader.rs`, `export.rs`, `sweeper.rs`: the reading side, and erasure. `lookups.rs`: reads for many owners at once.
 //! - `connection.rs`: the driver, behind calls that block. `trouble.rs`: the errors after which a retry makes sense.
+//!   `routers.rs`: avoids routers that do not reach the shards.
 //!
 //! The contract tests of all engines are in the crate `store`.
 
@@ -29,6 +30,7 @@ mod placement;
 mod plan;
 mod reader;
 mod register;
+mod routers;
 mod setup;
 mod store;
 mod sweeper;

@@ -33,6 +33,8 @@ pub(crate) const LEASE_TIME_MAX: Duration = Duration::from_secs(2);
 pub(crate) const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 /// How often the driver asks each server whether it is there.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause between two probes of all routers, while calls fail or a router is avoided.
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a change of the routing table waits for a lane's transaction, before it ends that transaction.
 pub(crate) const FENCE_PATIENCE: Duration = Duration::from_millis(250);
 /// The longest wait for the end of a session. The router asks every node, also those that do not answer.
@@ -41,5 +43,6 @@ pub(crate) const KILL_TIME_MAX: Duration = Duration::from_secs(1);
 pub(crate) const PLACEMENT_TIMES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(2));
 /// The first and the longest pause between attempts.
 pub(crate) const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
-/// The time between two warnings about a database that does not answer.
-pub(crate) const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// The time after which a call that keeps failing is logged as an outage. A request to the register gives up before, and
+/// the cluster's thread logs that.
+pub(crate) const OUTAGE_TIME_MIN: Duration = REGISTER_TIME_MAX;

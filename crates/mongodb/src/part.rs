@@ -11,7 +11,7 @@ use crate::limits::{ANSWER_TIME_MAX, COMMAND_BYTES_MAX, COMMAND_STATEMENTS_MAX, 
 use crate::trouble::Trouble;
 use mongodb::bson::raw::{CStr, cstr};
 use mongodb::bson::{Document, RawArrayBuf, RawDocumentBuf, doc, rawdoc};
-use mongodb::options::{Acknowledgment, ReadConcern, WriteConcern};
+use mongodb::options::{Acknowledgment, ReadConcern, SelectionCriteria, WriteConcern};
 use mongodb::{ClientSession, Database};
 
 /// Changes of rows. Deletions come first, and no row is written twice.
@@ -165,8 +165,10 @@ impl Part {
         };
         let commands = statements.commands();
         connection.count(commands.len() + 2);
-        Ok(connection
-            .spawn(ANSWER_TIME_MAX, transact(connection.database().clone(), session, guard, commands)))
+        Ok(connection.spawn(
+            ANSWER_TIME_MAX,
+            transact((connection.database().clone(), connection.routers.choice()), session, guard, commands),
+        ))
     }
 
     /// Waits for a transaction. After an error, only [`Part::claim`] tells whether it was committed.
@@ -191,7 +193,7 @@ impl Part {
 
 /// The transaction reads nothing, so it needs no snapshot that all shards share. That would cost each a further write.
 async fn transact(
-    database: Database,
+    (database, routers): (Database, SelectionCriteria),
     mut session: ClientSession,
     guard: Document,
     commands: Vec<RawDocumentBuf>,
@@ -199,8 +201,9 @@ async fn transact(
     let durable = WriteConcern::builder().w(Acknowledgment::Majority).journal(true).build();
     let start = session.start_transaction().read_concern(ReadConcern::local()).write_concern(durable);
     start.max_commit_time(ANSWER_TIME_MAX).await?;
-    // The driver aborts the transaction of a session that is dropped.
-    if Trouble::check(database.run_command(guard).session(&mut session).await?)?.get_i32("n")? != 1 {
+    // The first command chooses the router for all. The driver aborts the transaction of a session that is dropped.
+    let guarded = database.run_command(guard).selection_criteria(routers).session(&mut session).await?;
+    if Trouble::check(guarded)?.get_i32("n")? != 1 {
         return Err(Trouble::Passing("the routing table has changed".to_owned()));
     }
     for command in commands {

@@ -44,6 +44,9 @@ impl Topology {
 /// Returns true if the database has shards.
 pub(crate) fn run(connection: &Connection) -> Result<bool, Trouble> {
     let is_sharded = matches!(Topology::of(connection)?, Topology::Sharded);
+    if is_sharded {
+        connection.watch_routers();
+    }
     match cluster::fields(connection, doc! { "format": 1 }, Level::Confirmed, ANSWER_TIME_MAX)? {
         None => create(connection, is_sharded)?,
         Some(found) if found.get_i64("format")? == FORMAT => {}

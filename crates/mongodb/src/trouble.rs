@@ -1,7 +1,7 @@
 //! Why a call to the database failed, and the pauses before it is repeated.
 
 use crate::connection::Connection;
-use crate::limits::PAUSE;
+use crate::limits::{OUTAGE_TIME_MIN, PAUSE};
 use mongodb::bson::Document;
 use mongodb::error::{Error, ErrorKind};
 use std::time::{Duration, Instant};
@@ -92,12 +92,13 @@ impl From<Trouble> for Fault {
 pub(crate) struct Pause<'a> {
     connection: &'a Connection,
     next: Duration,
-    end: Instant,
+    began: Instant,
+    time: Duration,
 }
 
 impl<'a> Pause<'a> {
     pub(crate) fn new(connection: &'a Connection, time: Duration) -> Self {
-        Self { connection, next: PAUSE.0, end: Instant::now() + time }
+        Self { connection, next: PAUSE.0, began: Instant::now(), time }
     }
 
     /// Waits for the next attempt. Returns the trouble at once if it is final, or if the time is over.
@@ -108,23 +109,33 @@ impl<'a> Pause<'a> {
             Trouble::Denied(_) => !self.connection.is_open(),
             Trouble::Final(_) => true,
         };
-        if is_final || Instant::now() + self.next > self.end {
+        self.connection.routers.suspect();
+        if is_final || self.began.elapsed() + self.next > self.time {
             return Err(trouble);
         }
-        // A few failures are normal while the routing table changes.
-        if self.next > PAUSE.0 * 2 {
-            self.connection.warn(&trouble);
+        if self.began.elapsed() >= OUTAGE_TIME_MIN {
+            self.connection.outage.failed(&trouble, self.began);
         }
         std::thread::sleep(self.next);
         self.next = (self.next * 2).min(PAUSE.1);
         Ok(())
     }
 
+    /// Notes that an attempt has succeeded. If that took long, an outage has ended.
+    pub(crate) fn succeeded(self) {
+        if self.began.elapsed() >= OUTAGE_TIME_MIN {
+            self.connection.outage.ended();
+        }
+    }
+
     /// Runs `call` until it succeeds, or [`Pause::wait`] gives up. `call` must be safe to repeat.
     pub(crate) fn repeat<T>(mut self, mut call: impl FnMut() -> Result<T, Trouble>) -> Result<T, Trouble> {
         loop {
             match call() {
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => {
+                    self.succeeded();
+                    return Ok(answer);
+                }
                 Err(trouble) => self.wait(trouble)?,
             }
         }

@@ -51,6 +51,7 @@ mod marks;
 mod memory;
 #[cfg(any(feature = "fjall", feature = "sled"))]
 mod ordered;
+mod outage;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 #[cfg(any(feature = "fjall", feature = "sled", feature = "postgres"))]
@@ -73,6 +74,7 @@ pub use export::{ExportError, Summary, export};
 pub use export_format::Secret;
 pub use marks::{Having, List, Mark};
 pub use memory::{Memory, MemoryBackend};
+pub use outage::Outage;
 pub use readers::Reading;
 pub use register::{LaneId, Register, Shared};
 pub use restore::{ImportError, Imported, import, restore};

@@ -1,9 +1,9 @@
 //! The settings for the connection to the database.
 
 use super::dial::Place;
-use super::outage::Outage;
 use super::primary::Primary;
 use crate::limits::LANES_MAX;
+use crate::outage::Outage;
 use crate::readers::Reading;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;

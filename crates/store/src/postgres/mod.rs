@@ -11,8 +11,8 @@
 //! - `siblings.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
 //!   `config.rs`: the address and TLS settings. `trouble.rs`: the errors after which a retry makes sense.
-//! - `primary.rs`: keeps the connections on the newest primary. `outage.rs`: logs a failure of the database once.
-//!   `durability.rs`: finds settings of the database that would lose commits.
+//! - `primary.rs`: keeps the connections on the newest primary. `durability.rs`: finds settings of the database that
+//!   would lose commits.
 //!
 //! Every lane, reader and handle has its own connection, which is opened when it is first needed.
 
@@ -25,7 +25,6 @@ mod lane;
 mod marks;
 mod migrate;
 mod names;
-mod outage;
 mod primary;
 mod questions;
 mod reader;

@@ -44,8 +44,8 @@ pub(super) struct Session {
     target: Arc<Target>,
     purpose: Purpose,
     live: Option<Live>,
-    /// The calls that have failed since the last answer.
-    failures: u32,
+    /// The calls that have failed since the last answer, and the start of the first one.
+    failures: Option<(u32, Instant)>,
     /// `None` once this is dropped.
     runtime: Option<Runtime>,
 }
@@ -124,7 +124,7 @@ impl Session {
     /// Creates the session without connecting.
     pub(super) fn new(target: Arc<Target>, purpose: Purpose) -> std::io::Result<Self> {
         let runtime = Some(Builder::new_current_thread().enable_all().build()?);
-        Ok(Self { target, purpose, live: None, failures: 0, runtime })
+        Ok(Self { target, purpose, live: None, failures: None, runtime })
     }
 
     /// Runs `call` on a connection, for `time` at most.
@@ -133,18 +133,20 @@ impl Session {
         time: Duration,
         call: impl AsyncFnOnce(&mut Live) -> Result<R, Error>,
     ) -> Result<R, Trouble> {
+        let began = Instant::now();
         let answer = self.attempt(time, call);
         match &answer {
             Ok(_) => {
-                if std::mem::take(&mut self.failures) >= OUTAGE_FAILURES {
+                if self.failures.take().is_some_and(|(count, _)| count >= OUTAGE_FAILURES) {
                     self.target.outage.ended();
                 }
             }
             Err(trouble) if trouble.is_final() => {}
             Err(trouble) => {
-                self.failures = self.failures.saturating_add(1);
-                if self.failures >= OUTAGE_FAILURES {
-                    self.target.outage.failed(trouble);
+                let (count, since) = self.failures.get_or_insert((0, began));
+                *count = count.saturating_add(1);
+                if *count >= OUTAGE_FAILURES {
+                    self.target.outage.failed(trouble, *since);
                 }
             }
         }

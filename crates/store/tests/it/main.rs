@@ -29,6 +29,7 @@ mod power;
 mod proxy;
 mod readers;
 mod registers;
+mod routers;
 mod shards;
 mod standby;
 mod sync;

@@ -1,6 +1,6 @@
-//! Logs an outage of the database once for all connections: its start, a reminder each minute, and its end.
+//! Logs an outage of a database once for all connections: its start, a reminder each minute, and its end.
 
-use super::trouble::Trouble;
+use std::fmt::Display;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -11,19 +11,19 @@ const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// The outage that the connections of one store share.
 #[derive(Default)]
-pub(super) struct Outage(Mutex<State>);
+pub struct Outage(Mutex<State>);
 
 impl Outage {
-    /// A connection has failed several times in a row.
-    pub(super) fn failed(&self, trouble: &Trouble) {
-        let lasted = self.0.lock().unwrap_or_else(PoisonError::into_inner).fail(Instant::now());
+    /// A connection has failed several times in a row. The first of these calls began at `since`.
+    pub fn failed(&self, trouble: &dyn Display, since: Instant) {
+        let lasted = self.0.lock().unwrap_or_else(PoisonError::into_inner).fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::warn!(reason = %trouble, seconds, "the database failed to answer; trying again");
         }
     }
 
     /// Such a connection has got an answer.
-    pub(super) fn ended(&self) {
+    pub fn ended(&self) {
         let lasted = self.0.lock().unwrap_or_else(PoisonError::into_inner).end(Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::info!(seconds, "the database answers again");
@@ -43,8 +43,8 @@ struct State {
 
 impl State {
     /// Returns the duration of the outage so far, if a warning is due.
-    fn fail(&mut self, now: Instant) -> Option<Duration> {
-        let began = *self.began.get_or_insert(now);
+    fn fail(&mut self, since: Instant, now: Instant) -> Option<Duration> {
+        let began = *self.began.get_or_insert(since);
         let interval = if self.is_logged { REMINDER } else { WARNING_INTERVAL_MIN };
         if self.warned.is_some_and(|warned| now.duration_since(warned) < interval) {
             return None;
@@ -70,7 +70,7 @@ mod tests {
         let lines = (0..150).filter_map(|second| {
             let now = start + Duration::from_secs(second);
             let (line, lasted) =
-                if fails(second) { ("fails", state.fail(now)?) } else { ("answers", state.end(now)?) };
+                if fails(second) { ("fails", state.fail(now, now)?) } else { ("answers", state.end(now)?) };
             Some((second, line, lasted.as_secs()))
         });
         assert_eq!(lines.collect::<Vec<_>>(), expected);
@@ -82,6 +82,13 @@ mod tests {
             |at| at < 130,
             &[(0, "fails", 0), (60, "fails", 60), (120, "fails", 120), (130, "answers", 130)],
         );
+    }
+
+    #[test]
+    fn outage_begins_with_the_first_unanswered_call() {
+        let (start, mut state) = (Instant::now(), State::default());
+        let [five, nine] = [5, 9].map(Duration::from_secs);
+        assert_eq!((state.fail(start, start + five), state.end(start + nine)), (Some(five), Some(nine)));
     }
 
     #[test]

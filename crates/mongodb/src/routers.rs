@@ -1,0 +1,89 @@
+//! Avoids routers that do not reach the shards. A router on a machine that is cut off from the others still answers the
+//! driver's heartbeats, so the driver would keep sending it a share of all calls.
+
+use crate::cluster::{KEY, REGISTER};
+use crate::connection::{locked, milliseconds};
+use crate::limits::{LEASE_TIME_MAX, PROBE_INTERVAL};
+use futures_util::future::join_all;
+use mongodb::Database;
+use mongodb::bson::doc;
+use mongodb::options::{ReadPreference, SelectionCriteria, ServerAddress};
+use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+/// The hosts of the URL, and which of them get no calls.
+pub(crate) struct Routers {
+    all: Vec<ServerAddress>,
+    /// Never all of them.
+    avoided: Mutex<Vec<ServerAddress>>,
+    suspicion: Notify,
+}
+
+impl Routers {
+    pub(crate) fn new(all: Vec<ServerAddress>) -> Self {
+        Self { all, avoided: Mutex::default(), suspicion: Notify::new() }
+    }
+
+    /// The servers to which a call may go now.
+    pub(crate) fn choice(&self) -> SelectionCriteria {
+        let avoided = locked(&self.avoided).clone();
+        if avoided.is_empty() {
+            return ReadPreference::Primary.into();
+        }
+        SelectionCriteria::Predicate(Arc::new(move |server| !avoided.contains(server.address())))
+    }
+
+    /// Notes that a call has failed. The driver does not tell through which router.
+    pub(crate) fn suspect(&self) {
+        self.suspicion.notify_one();
+    }
+
+    /// After a failed call, probes all routers until each answers again. Must not run for the servers of a replica set,
+    /// because a choice by address could lead to a secondary.
+    pub(crate) async fn watch(self: Arc<Self>, database: Database) {
+        while self.all.len() > 1 {
+            self.suspicion.notified().await;
+            loop {
+                let answers =
+                    join_all(self.all.iter().map(|router| probe(database.clone(), router.clone()))).await;
+                let failed = self.all.iter().zip(answers).filter(|(_, has_answered)| !has_answered);
+                let failed: Vec<_> = failed.map(|(router, _)| router.clone()).collect();
+                let is_well = failed.is_empty();
+                // If all fail, the fault is the shard's, and tells nothing new about the routers.
+                if failed.len() < self.all.len() {
+                    self.avoid(failed);
+                }
+                sleep(PROBE_INTERVAL).await;
+                if is_well {
+                    break;
+                }
+            }
+        }
+    }
+
+    fn avoid(&self, routers: Vec<ServerAddress>) {
+        let mut avoided = locked(&self.avoided);
+        if *avoided != routers {
+            let names: Vec<_> = routers.iter().map(ToString::to_string).collect();
+            tracing::debug!(avoided = names.join(","), "changed the routers in use");
+            *avoided = routers;
+        }
+    }
+}
+
+/// True if the router reaches the true primary of the register's shard. A replaced one cannot confirm the read.
+async fn probe(database: Database, router: ServerAddress) -> bool {
+    let find = doc! {
+        "find": REGISTER,
+        "filter": { "_id": KEY },
+        "projection": { "_id": 1 },
+        "singleBatch": true,
+        "readConcern": { "level": "linearizable" },
+        "maxTimeMS": milliseconds(LEASE_TIME_MAX),
+    };
+    let only = SelectionCriteria::Predicate(Arc::new(move |server| *server.address() == router));
+    // The driver's future must not be dropped, so it runs on in a task.
+    let call = tokio::spawn(async move { database.run_command(find).selection_criteria(only).await });
+    matches!(timeout(LEASE_TIME_MAX, call).await, Ok(Ok(Ok(_))))
+}

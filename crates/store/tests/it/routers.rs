@@ -1,0 +1,81 @@
+//! One of MongoDB's routers is cut off from the shards, but still answers the server.
+
+use crate::members::{Lane, entry, romeo};
+use crate::mongo::Server;
+use crate::postgres::until;
+use mongodb::bson::rawdoc;
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use stentor_mongodb::{Mongo, MongoConfig};
+
+/// A proxy before the real router. While it is cut off, it answers all but heartbeats and logins with an error.
+#[derive(Default)]
+struct Router {
+    is_cut_off: AtomicBool,
+    /// The transactions that were begun through it.
+    transactions: AtomicUsize,
+}
+
+impl Router {
+    /// Returns its address too.
+    fn before(real: &str) -> (Arc<Self>, String) {
+        let (router, listener) = (Arc::<Self>::default(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let (address, real, shared) = (listener.local_addr().unwrap(), real.to_owned(), Arc::clone(&router));
+        std::thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let (router, server) = (Arc::clone(&shared), TcpStream::connect(&real).unwrap());
+                [&client, &server].iter().for_each(|stream| stream.set_nodelay(true).unwrap());
+                let (mut from, mut to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
+                std::thread::spawn(move || io::copy(&mut from, &mut to));
+                std::thread::spawn(move || router.serve(client, server));
+            }
+        });
+        (router, address.to_string())
+    }
+
+    fn serve(&self, mut client: TcpStream, mut server: TcpStream) -> io::Result<()> {
+        loop {
+            let mut length = [0; 4];
+            client.read_exact(&mut length)?;
+            let mut request = length.to_vec();
+            request.resize(u32::from_le_bytes(length) as usize, 0);
+            client.read_exact(&mut request[4..])?;
+            let has = |word: &str| request.windows(word.len()).any(|bytes| bytes == word.as_bytes());
+            self.transactions.fetch_add(has("startTransaction").into(), SeqCst);
+            if !self.is_cut_off.load(SeqCst) || ["hello", "isMaster", "sasl"].into_iter().any(has) {
+                server.write_all(&request)?;
+                continue;
+            }
+            let error = rawdoc! { "ok": 0, "code": 133, "errmsg": "no primary can be found" };
+            let length = 21 + u32::try_from(error.as_bytes().len()).unwrap();
+            // An OP_MSG that answers this request, without flags, and with one document.
+            let head: [&[u8]; 5] =
+                [&length.to_le_bytes(), &[0; 4], &request[4..8], &2013_u32.to_le_bytes(), &[0; 5]];
+            client.write_all(&[&head.concat()[..], error.as_bytes()].concat())?;
+        }
+    }
+}
+
+#[test]
+fn cut_off_router_is_avoided_until_it_returns() {
+    let Some(server) = Server::shared() else { return };
+    let database = server.database();
+    let [(router, first), (_, second)] = [(); 2].map(|()| Router::before(database.address()));
+    let url = database.config().url.replace(database.address(), &format!("{first},{second}"));
+    let mongo = Mongo::open(&MongoConfig { url, ..database.config() }).unwrap();
+    let mut lane = Lane { backend: mongo.alone().unwrap(), number: 0 };
+    let mut is_used_within = |batches| {
+        let before = router.transactions.load(SeqCst);
+        (0..batches).any(|_| {
+            let id = lane.number + 1;
+            assert_eq!(lane.commit(vec![entry(&romeo(), 1, id)]), []);
+            router.transactions.load(SeqCst) > before
+        })
+    };
+    router.is_cut_off.store(true, SeqCst);
+    until("no batch goes to this router", || !is_used_within(20));
+    router.is_cut_off.store(false, SeqCst);
+    until("it is used again", || is_used_within(1));
+}
