@@ -14,6 +14,8 @@ from pymongo.errors import OperationFailure, PyMongoError
 
 FOLDER = Path(sys.argv[1])
 NODES = (FOLDER / "nodes").read_text().split()
+# The names by which the nodes know each other.
+NAMES = (FOLDER / "names").read_text().split()
 # Only against hanging: a busy machine needs a minute to start nine servers.
 SECONDS_MAX = 300
 ALREADY_INITIALIZED = 23
@@ -76,7 +78,7 @@ def administrator() -> Any:
 
 def initiate(shard: str) -> str:
     """Makes a replica set of the shard's servers, and returns its address."""
-    hosts = [f"{node}:{port(shard)}" for node in NODES]
+    hosts = [f"{name}:{port(shard)}" for name in NAMES]
     members = [{"_id": number, "host": host} for number, host in enumerate(hosts)]
     first = server(NODES[0], shard)
 
@@ -106,6 +108,7 @@ def set_up() -> None:
     client.admin.command("createRole", "stentorSharding", privileges=PRIVILEGES, roles=[])
     roles = [{"role": role, "db": "admin"} for role in ("readWriteAnyDatabase", "stentorSharding")]
     client.stentor.command("createUser", "stentor", pwd=(FOLDER / "password").read_text().strip(), roles=roles)
+    ready()
 
 
 def hello(node: str, name: str) -> Any:

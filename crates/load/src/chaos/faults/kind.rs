@@ -127,6 +127,8 @@ impl Kind {
                 Self::DatabaseKill,
                 Self::DatabaseFreeze,
                 Self::DatabaseFailover,
+                Self::DatabaseCut,
+                Self::DatabaseSplit,
                 Self::RouterCut,
                 Self::AddShard,
             ],
