@@ -31,11 +31,12 @@ dir=$(realpath -m "${2-.}")
 cd "$(dirname "$0")/../.."
 # shellcheck source=scripts/lib/need.sh
 source scripts/lib/need.sh
+# shellcheck source=scripts/lib/daemon.sh
+source scripts/lib/daemon.sh
 
 readonly NODES=(node1 node2 node3) DEADLINE=150
 # The distance of each port from the first one. The other nodes use those that end in _LINK.
 readonly SQL=0 SQL_LINK=1 API=2 API_LINK=3 ETCD=4 ETCD_LINK=5
-readonly POLICY=/usr/sbin/policy-rc.d
 as_user=()
 [ "$(id -u)" != 0 ] || as_user=(setpriv --reuid postgres --regid postgres --clear-groups)
 
@@ -43,16 +44,8 @@ install_it() {
     scripts/lib/postgres.sh install
     need_program curl curl >&2
     need_program socat socat >&2
-    ! { command -v patroni && command -v etcd; } >/dev/null || return 0
-    [ "$(id -u)" = 0 ] ||
-        give_up "Patroni or etcd is missing; install them, for example with apt-get install patroni python3-etcd etcd-server"
-    if [ ! -e "$POLICY" ]; then
-        trap 'rm -f "$POLICY"' EXIT
-        printf '#!/bin/sh\nexit 101\n' >"$POLICY"
-        chmod 755 "$POLICY"
-    fi
-    need_program etcd etcd-server >&2
-    need_program patroni patroni python3-etcd >&2
+    need_daemon etcd etcd-server >&2
+    need_daemon patroni patroni python3-etcd >&2
 }
 
 # The folder of PostgreSQL's programs, which Debian keeps out of the path.
@@ -232,7 +225,7 @@ ready() {
 
 start() {
     local node
-    (install_it)
+    install_it
     mkdir -p "$dir"
     [ -z "$(ls -A "$dir")" ] || give_up "$dir is not empty"
     chmod 700 "$dir"
