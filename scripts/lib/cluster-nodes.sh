@@ -59,6 +59,14 @@ signal_node() {
     kill "-$1" "${pids[@]}" 2>/dev/null || true
 }
 
+# change_only STORE VERB: a planned change that only this database has. It begins when all nodes work.
+change_only() {
+    [ "$(<"$FOLDER/store")" = "$1" ] || give_up "database $2 needs --store $1"
+    ! show_nodes | grep -E 'dead|paused' >&2 || give_up "start or resume this node first"
+    nodes ready
+    nodes "$2"
+}
+
 # change_node VERB [NODE]
 change_node() {
     local node=${2-}
@@ -80,7 +88,8 @@ change_node() {
             [ -z "$(nodes pids "$node" 2>/dev/null)" ] || give_up "$node of the database is already running"
             nodes restart "$node"
             ;;
-        1:switch | 1:add-shard) nodes "$1" ;;
+        1:switch) change_only patroni "$1" ;;
+        1:add-shard) change_only mongodb "$1" ;;
         *) give_up "unknown command: database $*. See --help" ;;
     esac
 }

@@ -303,6 +303,58 @@ fn hint_shows_a_takeover(script: &Script, printed: &str) -> Result {
     Ok(())
 }
 
+/// They only start with `STENTOR_FULL`, because each takes a minute.
+#[test]
+fn script_runs_databases_of_three_nodes() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    let script = Script::new()?;
+    script.is_refused(&["up", "--store", "other"], "--store must be postgres, patroni or mongodb");
+    script.is_refused(&["database", "kill", "primary"], "there is no database of several nodes");
+    if std::env::var_os("STENTOR_FULL").is_none() {
+        return Ok(());
+    }
+    survives_its_primary("patroni", "switch")?;
+    survives_its_primary("mongodb", "add-shard")
+}
+
+/// `change` is the planned change that this database has.
+fn survives_its_primary(store: &str, change: &str) -> Result {
+    let script = Script::new()?;
+    let mut install = Command::new(format!("{SCRIPTS}/lib/{store}.sh"));
+    script.lead(install.arg("install"));
+    process::run(&mut install)?;
+    let mut command = process::bound_to_us(format!("{SCRIPTS}/run"));
+    script.lead(command.args(["--cluster", "3", "--store", store]));
+    let run = Printing::spawn(command.env("STENTOR_CLUSTER_PORT", script.port.to_string()))?;
+    // The nodes take longer to start than one deadline allows.
+    (0..5).find(|_| run.wait_for("", |printed| printed.contains("Ctrl-C")).is_ok());
+    run.wait_for("how to see a failover", |printed| printed.contains("database kill primary"))?;
+    let checked =
+        script.command(&["stentor", "1", "check", "database"]).output().map_err(|e| e.to_string())?;
+    assert!(checked.status.success() && checked.stderr.is_empty(), "it is safe: {checked:?}");
+
+    let killed = script.run(&["database", "kill", "primary"])?;
+    let node = killed.trim_end().rsplit(' ').next().unwrap_or_default();
+    assert!(script.run(&["status"])?.contains(&format!("database  {node}  dead\n")));
+    // An attempt that timed out may have added the account.
+    let has_account = |name: &str| {
+        let add = || script.run(&["stentor", "2", "user", "add", name, "--password", "pencil-8f3a1c"]);
+        let show = || script.run(&["stentor", "3", "user", "show", name]);
+        until(2 * DEADLINE, || add().or_else(|_| show()).ok()).ok_or(format!("{name}: {:?}", show()))
+    };
+    has_account("carol@localhost")?;
+    script.run(&["database", "start", node])?;
+    script.is_refused(&["database", "start", node], "is already running");
+    script.run(&["database", change])?;
+    has_account("dave@localhost")?;
+    assert_eq!(script.run(&["stentor", "1", "user", "list"])?.matches("@localhost").count(), 4);
+
+    let (home, database) = (script.home(), script.database()?);
+    // The script is killed as by `kill -9`.
+    drop(run);
+    are_gone(&[&home, &database])
+}
+
 #[test]
 fn down_keeps_a_database_that_does_not_stop() -> Result {
     let _turn = crate::turn::wait(module_path!());
