@@ -9,7 +9,7 @@ has_nodes() {
 
 # features STORE: prints the flag with which cargo compiles the store's engine, if it needs one.
 features() {
-    [ "$1" != mongodb ] || echo --features=stentor-server/mongodb
+    [ "$1" != mongodb ] || echo --features=mongodb
 }
 
 # nodes COMMAND [NODE]: a command of the database's script.
