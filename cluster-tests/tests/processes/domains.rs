@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use std::fs;
 use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::server::{self, Cluster, Tls};
+use stentor_cluster_tests::server::{self, Cluster, Engine, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -19,7 +19,13 @@ const ACCOUNTS: usize = 4;
 #[test]
 fn domains_change_while_members_run() -> Result {
     let _turn = crate::turn::wait(module_path!());
-    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    domains_change_on(Engine::Postgres)?;
+    // The gate has a shorter test in `mongodb.rs`.
+    if std::env::var_os("STENTOR_FULL").is_some() { domains_change_on(Engine::MongoDb) } else { Ok(()) }
+}
+
+fn domains_change_on(engine: Engine) -> Result {
+    let Some(mut cluster) = server::cluster_on(engine, &MEMBERS)? else { return Ok(()) };
     cluster.run(&["init", "s.example", "t.example", "h.example", "--folder", "made"])?;
     MEMBERS.iter().try_for_each(|name| cluster.launch(name, PROFILE))?;
     cluster.settled(&MEMBERS)?;

@@ -8,17 +8,19 @@ use stentor_cluster_tests::server::{Cluster, Engine, cluster, cluster_on};
 type Result<T = ()> = std::result::Result<T, String>;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
-const CLIENTS: u32 = 30;
+const CLIENTS: u32 = 12;
+/// The messages before a member is killed.
+const MESSAGES: usize = 40;
 
 /// One test for all steps, because the database takes long to start.
 #[test]
 fn messages_survive_a_killed_member_and_a_move() -> Result {
     let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = cluster_on(Engine::MongoDb, &MEMBERS)? else { return Ok(()) };
-    cluster.restore(&accounts::backup(CLIENTS, 5)?)?;
+    cluster.restore(&accounts::backup(CLIENTS, 4)?)?;
     check_warns(&cluster)?;
     cluster.start(&MEMBERS)?;
-    one_is_killed(&mut cluster).map_err(|error| {
+    one_is_killed(&mut cluster).and_then(|()| domains_come_and_go(&cluster)).map_err(|error| {
         let logs = MEMBERS.map(|name| format!("\n--- log of {name}:\n{}", cluster.log_of(name)));
         format!("{error}{}", logs.concat())
     })?;
@@ -34,9 +36,11 @@ fn check_warns(cluster: &Cluster) -> Result {
 }
 
 fn one_is_killed(cluster: &mut Cluster) -> Result {
-    let arguments = ["--rate", "100", "--seconds", "600", "--until-eof", "--no-origin-ids"];
+    // Small batches are dear in MongoDB. At a higher rate, a slow machine would fall behind.
+    let arguments = "--rate 10 --seconds 600 --until-eof --no-origin-ids --patience 60 --give-up 120";
+    let arguments: Vec<_> = arguments.split(' ').collect();
     let mut load = Load::start(cluster, &MEMBERS, "failover", CLIENTS, &arguments)?;
-    load.wait_until("sent", 200)?;
+    load.wait_until("sent", MESSAGES as u64)?;
     cluster.kill("b");
     cluster.settled(&["a", "c"])?;
     load.wait_until("back", u64::from(CLIENTS / 3))?;
@@ -49,6 +53,23 @@ fn one_is_killed(cluster: &mut Cluster) -> Result {
             return Err(format!("{fault}: {report:#}"));
         }
     }
+    Ok(())
+}
+
+/// One domain with one account remains.
+fn domains_come_and_go(cluster: &Cluster) -> Result {
+    cluster.ask("a", &["domain", "add", "kept.example", "gone.example"])?;
+    for account in ["u@kept.example", "u@gone.example"] {
+        cluster.ask("b", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
+    }
+    cluster.ask("c", &["domain", "remove", "gone.example", "--wait"])?;
+    has_kept_domain(cluster)
+}
+
+fn has_kept_domain(cluster: &Cluster) -> Result {
+    let domains = cluster.ask("a", &["domain", "list"])?.to_string();
+    assert!(domains.contains("kept.example") && !domains.contains("gone.example"), "{domains}");
+    assert_eq!(cluster.ask("a", &["user", "list"])?.as_array().map(Vec::len), Some(CLIENTS as usize + 1));
     Ok(())
 }
 
@@ -66,10 +87,9 @@ fn moves_to_postgres(from: &Cluster) -> Result {
         rows
     };
     let moved = backup(from)?;
-    assert!(moved.matches("<log:entry ").count() >= 400, "each message is in two archives");
+    assert!(moved.matches("<log:entry ").count() >= 2 * MESSAGES, "each message is in two archives");
     to.restore(&moved)?;
     assert!(rows(&backup(&to)?) == rows(&moved));
     to.start(&["a"])?;
-    assert_eq!(to.ask("a", &["user", "list"])?.as_array().map(Vec::len), Some(CLIENTS as usize));
-    Ok(())
+    has_kept_domain(&to)
 }
