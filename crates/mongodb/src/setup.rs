@@ -45,6 +45,9 @@ impl Topology {
 /// Returns true if the database has shards.
 pub(crate) fn run(connection: &Connection) -> Result<bool, Trouble> {
     let is_sharded = matches!(Topology::of(connection)?, Topology::Sharded);
+    if is_sharded {
+        connection.watch_routers();
+    }
     match level::read(connection)? {
         None => create(connection, is_sharded)?,
         Some(found) if FormatLevel::READ.contains(found) => {}

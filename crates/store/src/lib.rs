@@ -52,6 +52,7 @@ mod marks;
 mod memory;
 #[cfg(any(feature = "fjall", feature = "sled"))]
 mod ordered;
+mod outage;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 #[cfg(any(feature = "fjall", feature = "sled", feature = "postgres"))]
@@ -75,6 +76,7 @@ pub use export_format::Secret;
 pub use format::{Format, LevelError, check_members};
 pub use marks::{Having, List, Mark};
 pub use memory::{Memory, MemoryBackend};
+pub use outage::Outage;
 pub use readers::Reading;
 pub use register::{LaneId, Register, Shared};
 pub use restore::{ImportError, Imported, import, restore};
