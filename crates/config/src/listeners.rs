@@ -32,7 +32,7 @@ impl Config {
     pub fn listeners(&self) -> Vec<Listener> {
         let link = self.cluster.as_ref().map(|cluster| cluster.link);
         let federated = |addresses| if self.federation.enabled { addresses } else { &[][..] };
-        let all: [(_, _, &[SocketAddr]); 10] = [
+        let all: [(_, _, &[SocketAddr]); 11] = [
             ("listen.c2s", "clients", &self.listen.c2s),
             ("listen.c2s_tls", "clients", &self.listen.c2s_tls),
             ("web.listen", "browsers and uploads", &self.web.listen),

@@ -6,7 +6,7 @@ use crate::chores::{content, element};
 use crate::user::User;
 use crate::user::iq::{Answer, Next, Reply};
 use crate::user::received::{Received, Step};
-use stentor_engine::{Effects, Event, Key, Now};
+use stentor_engine::{Effects, Event, FormatLevel, Key, Now};
 use stentor_xmpp::{MessageType, Stanza};
 
 /// Reports of one account in an hour that reach the list. Further ones are only in the server's log.
@@ -17,6 +17,9 @@ const EXPIRED_AT_ONCE: u32 = 8;
 impl User {
     /// Sends a report to the host. It comes from the host's address, so that no client gets an error for it.
     pub(crate) fn file_report(&mut self, now: Now, report: &Report, effects: &mut Effects) {
+        if self.hosts.level < FormatLevel::V2 {
+            return;
+        }
         let (host, hour) = (self.jid.to_domain(), now.unix / 3_600_000);
         let target = Key::User(host.clone());
         let filed = if self.chores.filed.0 == hour { self.chores.filed.1 } else { 0 };
