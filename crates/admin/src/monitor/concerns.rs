@@ -59,9 +59,14 @@ pub(super) async fn find(
     last: &Counters,
 ) -> (Vec<Concern>, Vec<UnreachableServer>) {
     let mut found = Vec::new();
-    for (domain, leaf) in context.services.certificates.shown() {
+    let files = context.services.certificates.given().into_iter();
+    for (domain, leaf) in files.filter(|(domain, _)| !context.keystore.has_certificate(domain)) {
         let left = stentor_config::expiry("".as_ref(), &leaf, SystemTime::now());
         found.extend(left.and_then(|(seconds, _)| certificate(&domain, seconds)));
+    }
+    for warning in context.keystore.warnings() {
+        let text = format!("Renewal is overdue: {warning}. `stentor certificate list` says more.");
+        found.push(concern(Subject::Certificate, true, text));
     }
     let data = context.config().data.clone();
     if let Ok(Ok(disk)) = spawn_blocking(move || rustix::fs::statvfs(&data)).await {
