@@ -2,6 +2,7 @@
 
 mod browser;
 mod chaos;
+mod chores;
 mod cluster_script;
 mod commands;
 mod domains;

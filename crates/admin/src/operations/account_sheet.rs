@@ -176,7 +176,7 @@ fn doubt(password: &str) -> Option<&'static str> {
         || (password.starts_with("=\"") && password.ends_with('"'));
     match () {
         () if password.trim().is_empty() => Some("the password is missing"),
-        () if password != password.trim() => Some("the password begins or ends with a space"),
+        () if password.trim().len() < password.len() => Some("the password begins or ends with a space"),
         () if is_rounded => {
             Some("the spreadsheet has made a number of the password: format its column as text")
         }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::Key;
 use stentor_entities::chores::space::Measure;
-use tokio::sync::Mutex;
+use tokio::sync::Semaphore;
 
 use super::files;
 use crate::cli::table;
@@ -18,7 +18,7 @@ use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Rol
 const LARGEST: u16 = 20;
 
 /// Counts read all the data, so those of one process take turns.
-static TURN: Mutex<()> = Mutex::const_new(());
+static TURN: Semaphore = Semaphore::const_new(1);
 
 fn largest() -> u16 {
     LARGEST
@@ -54,7 +54,7 @@ macro_rules! ranking {
                 let scope = context.scope(self.host.as_ref(), caller)?;
                 tokio::select! {
                     space = async {
-                        let _turn = TURN.lock().await;
+                        let _turn = TURN.acquire().await;
                         $count(context, caller, scope, limit).await
                     } => space,
                     () = gone(caller) => Err(ControlError::unavailable("nobody waits for the count any more")),

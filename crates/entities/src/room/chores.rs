@@ -27,7 +27,7 @@ pub(super) struct Orders {
 
 #[derive(Debug)]
 struct Waiting {
-    token: u64,
+    number: u64,
     ask: Ask,
     request: Stanza,
     person: BareJid,
@@ -67,9 +67,9 @@ impl Room {
         };
         // An answer to an earlier entity of this room has another token.
         self.orders.last = (self.orders.last + 1).max(now.monotonic << 4) % READ;
-        let token = READ | self.orders.last;
-        effects.query(token, queries);
-        self.orders.waiting.push(Waiting { token, ask, request, person, work });
+        let number = READ | self.orders.last;
+        effects.query(number, queries);
+        self.orders.waiting.push(Waiting { number, ask, request, person, work });
     }
 
     /// Messages that are not archived cannot be found by their author. They only matter at the end of the log, which
@@ -96,8 +96,10 @@ impl Room {
     }
 
     /// Continues an order with the store's answer.
-    pub(super) fn order_goes_on(&mut self, now: Now, token: u64, rows: &[Rows], effects: &mut Effects) {
-        let Some(at) = self.orders.waiting.iter().position(|waiting| waiting.token == token) else { return };
+    pub(super) fn order_goes_on(&mut self, now: Now, number: u64, rows: &[Rows], effects: &mut Effects) {
+        let Some(at) = self.orders.waiting.iter().position(|waiting| waiting.number == number) else {
+            return;
+        };
         let Waiting { ask, request, person, work, .. } = self.orders.waiting.swap_remove(at);
         let payload = match (work, rows) {
             _ if !self.stage.exists() => return effects.reply(ask, Reply::NotFound),

@@ -12,6 +12,7 @@ mod auth;
 mod backlog;
 mod baseline;
 mod certificates;
+mod chores;
 mod client;
 mod counts;
 mod crowds;

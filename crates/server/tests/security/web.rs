@@ -9,7 +9,7 @@ use crate::server::{DEADLINE, PASSWORD, Server, address, wait_for};
 use crate::told::figures;
 
 /// A server behind a proxy on this machine. Its public port does not use TLS.
-fn start() -> Server {
+pub(crate) fn start() -> Server {
     Server::start(&[
         ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
         ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),
@@ -284,13 +284,13 @@ fn connections_are_counted_by_purpose() {
 }
 
 /// Uploads a small file, and returns the path for its download.
-fn upload(server: &Server, client: &mut Client) -> String {
+pub(crate) fn upload(server: &Server, client: &mut Client) -> String {
     let (upload, download) = slot(client, "a.jpg", 5);
     assert_eq!(status(&exchange(server, &put(&upload, "hello"))), "201");
     download
 }
 
-fn is_served(server: &Server, download: &str) -> bool {
+pub(crate) fn is_served(server: &Server, download: &str) -> bool {
     status(&exchange(server, &request("GET", download, "", ""))) == "200"
 }
 

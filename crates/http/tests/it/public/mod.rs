@@ -3,6 +3,7 @@
 mod cleaning;
 mod connections;
 mod faulty_bucket;
+mod files;
 mod pages;
 mod s3;
 mod uploads;

@@ -62,7 +62,7 @@ impl Web {
 }
 
 /// Runs a test with both kinds of storage.
-fn with_each_place(test: fn(&UploadPlace)) {
+pub(super) fn with_each_place(test: fn(&UploadPlace)) {
     let folder = tempfile::tempdir().expect("a folder");
     test(&UploadPlace::Folder(folder.path().to_owned()));
     if let Some(server) = S3::start() {

@@ -1,0 +1,59 @@
+//! The daily chores reach the accounts and rooms of all members, whichever member is asked.
+
+use serde_json::{Value, json};
+use std::fs;
+use stentor_cluster_tests::client::Client;
+use stentor_cluster_tests::server::{self, Cluster, DOMAIN, Server as _, Tls};
+
+type Result<T = ()> = std::result::Result<T, String>;
+
+const PASSWORD: &str = "pencil-8f3a1c";
+/// So many accounts and rooms are at both members.
+const COUNT: u64 = 12;
+
+fn ask(cluster: &Cluster, member: &str, command: &str, key: &str) -> Result<Value> {
+    let command = command.replace("DOMAIN", DOMAIN);
+    let answer = cluster.ask(member, &command.split(' ').collect::<Vec<_>>())?;
+    answer.pointer(key).cloned().ok_or_else(|| format!("{command}: no {key} in {answer}"))
+}
+
+#[test]
+fn chores_reach_all_members() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(mut cluster) = server::cluster(&["a", "b"])? else { return Ok(()) };
+    cluster.start(&["a", "b"])?;
+    cluster.settled(&["a", "b"])?;
+    let rows: String = (0..=COUNT).map(|number| format!("u{number},{PASSWORD}\n")).collect();
+    let file = cluster.folder().join("accounts.csv");
+    fs::write(&file, format!("username,password\n{rows}")).map_err(|error| error.to_string())?;
+    assert_eq!(ask(&cluster, "a", &format!("user bulk {}", file.display()), "/created")?, COUNT + 1);
+
+    ask(&cluster, "a", "room set-defaults membersonly=1", "")?;
+    let mut spammer =
+        Client::log_in(cluster.address_of("b", Tls::Direct), cluster.authority(), "u0", PASSWORD, "x")?;
+    for number in 1..=COUNT {
+        ask(&cluster, "b", &format!("room create r{number}@rooms.DOMAIN --owner u0@DOMAIN"), "")?;
+        assert_eq!(
+            ask(&cluster, "a", &format!("room show r{number}@rooms.DOMAIN"), "/settings/membersonly")?,
+            "1"
+        );
+        spammer.send(&format!("<message to='u{number}@{DOMAIN}' type='chat'><body>spam</body></message>"))?;
+    }
+    for number in 1..=COUNT {
+        cluster.until("the message waits for its recipient", |cluster| {
+            let steps = ask(cluster, "a", &format!("trace u0@DOMAIN u{number}@DOMAIN"), "/messages")?;
+            Ok(steps.pointer("/0/steps/2/reason") == Some(&json!("no client is connected")))
+        })?;
+    }
+    assert_eq!(ask(&cluster, "a", "announce soon --online", "/sent")?, 1);
+    cluster
+        .until("the rooms are listed", |cluster| Ok(ask(cluster, "b", "space rooms", "/owners")? == COUNT))?;
+    assert_eq!(ask(&cluster, "b", "user ban u0@DOMAIN --dry-run", "/owned")?, COUNT);
+
+    // The survivor may not have noticed yet. The ban waits for the takeover.
+    cluster.kill("b");
+    assert_eq!(ask(&cluster, "a", "user ban u0@DOMAIN", "/waiting")?, COUNT);
+    assert_eq!(ask(&cluster, "a", "announce soon", "/sent")?, COUNT);
+    assert_eq!(ask(&cluster, "a", "user show u1@DOMAIN", "/offline_messages")?, 1);
+    Ok(())
+}
