@@ -4,6 +4,7 @@ mod acme;
 mod api;
 mod browser;
 mod chaos;
+mod chores;
 mod cluster_script;
 mod commands;
 mod domains;

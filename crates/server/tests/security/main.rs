@@ -13,6 +13,7 @@ mod auth;
 mod backlog;
 mod baseline;
 mod certificates;
+mod chores;
 mod client;
 mod console;
 mod counts;
