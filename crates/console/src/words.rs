@@ -62,6 +62,7 @@ pub(crate) fn label(key: &str) -> String {
     let key = key.strip_prefix("is_").unwrap_or(key);
     match key.strip_suffix("_seconds").or(key.strip_suffix("_bytes")).unwrap_or(key) {
         "jid" => "Address".to_owned(),
+        "file" if key.ends_with("_bytes") => "Size of files".to_owned(),
         "host" => "Domain".to_owned(),
         key @ ("csv" | "id" | "uri" | "url") => key.to_uppercase(),
         key => capital(&key.replace(['_', '-', '.'], " ")),

@@ -23,7 +23,14 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     for RoomEntry { jid, name, .. } in &entries {
         table.add(vec![Cell::link(jid, address(ROOMS, &[("show", jid)])), Cell::text(name)], []);
     }
-    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.jid.as_str()));
+    let mut next = entries.last().filter(|_| has_more).map(|last| last.jid.as_str());
+    if next.is_some() {
+        // The directory only knows that more rooms may follow.
+        let input = json!({ "prefix": prefix, "host": host, "after": next, "limit": 1 });
+        let rest: List<RoomEntry> = visit.ask("room.list", input).await?;
+        next = next.filter(|_| !rest.entries.is_empty());
+    }
+    table.pages = visit.pages(next);
     let mut page =
         Page::new(ROOMS, if host.is_empty() { "Rooms".to_owned() } else { format!("Rooms of {host}") });
     if host.is_empty() && visit.caller.domain.is_none() {
