@@ -60,3 +60,14 @@ fn chart_has_the_version_of_the_server() {
     let line = format!("appVersion: \"{}\"\n", server.expect("it is a member").version);
     assert!(content("packaging/helm/Chart.yaml").contains(&line), "Chart.yaml lacks {line}");
 }
+
+/// The server is its own dev-dependency. With the package's name before a feature, cargo turns on that dependency's
+/// feature, and silently builds the program without it.
+#[test]
+fn builds_name_server_features_without_the_package() {
+    const PREFIX: &str = "stentor-server/";
+    let is_wrong = |line: &str| line.contains("--features") && line.contains(PREFIX);
+    let wrong: Vec<_> =
+        texts().iter().filter(|text| text.content.lines().any(is_wrong)).map(|text| &text.path).collect();
+    assert!(wrong.is_empty(), "{wrong:?}");
+}
