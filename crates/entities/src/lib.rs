@@ -26,6 +26,7 @@ pub mod specifications;
 mod stanza;
 mod stay;
 mod stored;
+pub mod transfer;
 pub mod user;
 mod xep_0115_caps;
 

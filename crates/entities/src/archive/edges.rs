@@ -1,6 +1,6 @@
 //! The first and the last message of an archive (XEP-0313 5).
 
-use super::{Archived, Question, Step};
+use super::{Archived, Question, Step, aliases};
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{LogId, LogRow, Query};
@@ -16,7 +16,7 @@ pub(crate) struct Edges {
 }
 
 /// The id of a message, and its time.
-type Edge = (LogId, u64);
+type Edge = (String, u64);
 
 impl Edges {
     /// Starts with the first message.
@@ -27,17 +27,17 @@ impl Edges {
     /// Continues with the entries that the store has read.
     pub(super) fn goes_on(self, archive: &impl Archived, rows: &[LogRow]) -> Step {
         let found = rows.iter().find(|row| archive.message(row, None).is_some());
-        let found = found.map(|row| (row.id, Entry::time(&row.value)));
+        let found = found.map(|row| (aliases::name_of(row, archive.ids()), Entry::time(&row.value)));
         let last = rows.last().filter(|_| rows.len() == ENTRIES as usize).map(|row| row.id);
-        match (found, last, self.first) {
-            (Some(last), _, Some(first)) => metadata(archive, Some((first, last))),
+        match (found, last, self.first.clone()) {
+            (Some(last), _, Some(first)) => metadata(Some((first, last))),
             (Some(first), ..) => {
                 Step::Ask(Question::Edges(Self { first: Some(first) }), vec![between(LogId::END, true)])
             }
             (None, Some(last), first) => {
                 Step::Ask(Question::Edges(self), vec![between(last, first.is_some())])
             }
-            (None, None, _) => metadata(archive, None),
+            (None, None, _) => metadata(None),
         }
     }
 }
@@ -48,10 +48,10 @@ fn between(from: LogId, is_backward: bool) -> Query {
 }
 
 /// The answer. It is empty if the archive is empty.
-fn metadata(archive: &impl Archived, edges: Option<(Edge, Edge)>) -> Step {
+fn metadata(edges: Option<(Edge, Edge)>) -> Step {
     let mut metadata = ElementBuilder::new("metadata", ns::ARCHIVE);
     for (name, (id, at)) in edges.into_iter().flat_map(|(first, last)| [("start", first), ("end", last)]) {
-        let edge = metadata.open(name, ns::ARCHIVE).attr("id", archive.ids().text(id));
+        let edge = metadata.open(name, ns::ARCHIVE).attr("id", id);
         metadata = edge.attr("timestamp", timestamp(at)).close();
     }
     Step::Answer(Vec::new(), metadata.build())

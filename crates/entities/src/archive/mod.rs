@@ -1,6 +1,7 @@
 //! The archive of a log as clients read it (XEP-0313). Accounts and rooms answer the same queries in the same way.
 //! Each of them decides what is archived, and who may ask.
 
+pub(crate) mod aliases;
 mod edges;
 mod ids;
 mod retention;
@@ -13,7 +14,7 @@ use crate::mail::entry::contact;
 use crate::stanza::xep_0297_forwarding::Forwarded;
 use bytes::Bytes;
 use edges::Edges;
-use stentor_engine::{LogId, LogRow, Query, Rows};
+use stentor_engine::{LogId, LogRow, Query, Record, Rows};
 use stentor_xml::Element;
 use stentor_xmpp::{Condition, FullJid, IqType, Jid, MessageType, Stanza, StanzaError, ns};
 use xep_0313_search::{Search, supported};
@@ -25,6 +26,9 @@ pub(crate) const FEATURES: &[&str] = &[ns::ARCHIVE, ns::ARCHIVE_EXTENDED, ns::AR
 pub(crate) trait Archived {
     /// The key of the names that clients use for its entries.
     fn ids(&self) -> &Ids;
+
+    /// True if the log was imported, so that entries may have aliases.
+    fn has_aliases(&self) -> bool;
 
     /// The most milliseconds by which the id of an entry is ahead of its time.
     fn lead(&self) -> u64;
@@ -49,6 +53,8 @@ pub(crate) trait Archived {
 
 /// A query that waits for the store.
 pub(crate) enum Question {
+    /// A query that names the old ids of imported messages. These are looked up first.
+    Aliases(Box<Element>),
     /// A search for messages.
     Search(Box<Search>),
     /// A search for the first and the last message.
@@ -87,8 +93,13 @@ impl Question {
     pub(crate) fn ask(kind: IqType, payload: &Element, archive: &impl Archived) -> Result<Step, StanzaError> {
         match (payload.name(), kind) {
             ("query", IqType::Set) => {
-                let (search, queries) = Search::parse(payload, archive)?;
-                Ok(Step::Ask(Self::Search(Box::new(search)), queries))
+                let named = archive.has_aliases().then(|| aliases::named_in(payload, archive.ids()));
+                match named.filter(|named| !named.is_empty()) {
+                    Some(named) => {
+                        Ok(Step::Ask(Self::Aliases(Box::new(payload.clone())), vec![aliases::query(named)]))
+                    }
+                    None => Self::search(payload, archive, &[]),
+                }
             }
             ("query", _) => Ok(Step::Answer(Vec::new(), supported())),
             ("metadata", IqType::Get) => {
@@ -100,15 +111,24 @@ impl Question {
         }
     }
 
+    fn search(payload: &Element, archive: &impl Archived, aliases: &[Record]) -> Result<Step, StanzaError> {
+        let (search, queries) = Search::parse(payload, archive, aliases)?;
+        Ok(Step::Ask(Self::Search(Box::new(search)), queries))
+    }
+
     /// Continues with the answer of the store.
     ///
     /// # Errors
     /// The store failed, or an id in the query is not in the archive.
     pub(crate) fn goes_on(self, archive: &impl Archived, rows: Vec<Rows>) -> Result<Step, StanzaError> {
+        if let (Self::Aliases(payload), [Rows::Records(aliases)]) = (&self, &rows[..]) {
+            return Self::search(payload, archive, aliases);
+        }
         let log = |rows| if let Rows::Log(rows) = rows { Some(rows) } else { None };
         let pages: Option<Vec<Vec<LogRow>>> = rows.into_iter().map(log).collect();
         let pages = pages.ok_or(Condition::InternalServerError)?;
         match self {
+            Self::Aliases(_) => Err(Condition::InternalServerError.into()),
             Self::Search(search) => search.goes_on(archive, pages),
             Self::Edges(edges) => Ok(edges.goes_on(archive, &pages.concat())),
         }

@@ -102,6 +102,8 @@ impl Expiry {
                     effects.write(Write::Trim { first, last });
                     removed.extend(range);
                 }
+                let gone = rows.iter().filter(|row| removed.binary_search(&row.id).is_ok());
+                gone.for_each(|row| super::aliases::forget(row, effects));
                 run.after = rows.last().map_or(run.after, |row| row.id);
                 (rows.len() < ENTRIES as usize).then_some(Reply::Done)
             }

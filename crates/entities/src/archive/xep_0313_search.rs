@@ -2,14 +2,14 @@
 //!
 //! Log entries that are not in the archive are skipped, so a page may need several questions to the store.
 
-use super::{Archived, Found, Question, Step};
+use super::{Archived, Found, Question, Step, aliases};
 use crate::mail::entry::Entry;
 use crate::mail::first_of;
 use crate::stanza::xep_0059_paging::{Page, set};
 use crate::stanza::xep_0203_delay::parse_timestamp;
 use crate::stanza::xep_0297_forwarding::Forwarded;
 use core::ops::RangeInclusive;
-use stentor_engine::{LogId, LogRow, Query};
+use stentor_engine::{LogId, LogRow, Query, Record};
 use stentor_xml::{Element, ElementBuilder, Node, escape_attribute};
 use stentor_xmpp::{Condition, Jid, StanzaError, ns};
 
@@ -43,7 +43,8 @@ pub(crate) struct Search {
     /// Entries that are read at once.
     limit: u32,
     is_flipped: bool,
-    found: Vec<(LogId, Forwarded)>,
+    /// The entries, each with the id that the client gets.
+    found: Vec<(LogId, String, Forwarded)>,
     bytes: usize,
     /// If the client asked only for the count: the messages counted so far, and the entries read for that.
     count: usize,
@@ -55,8 +56,10 @@ impl Search {
     pub(super) fn parse(
         payload: &Element,
         archive: &impl Archived,
+        aliases: &[Record],
     ) -> Result<(Self, Vec<Query>), StanzaError> {
-        let known = |id: &str| archive.ids().parse(id).ok_or(Condition::ItemNotFound);
+        let alias = |id: &str| aliases.iter().find(|record| &*record.key == id).and_then(aliases::entry_in);
+        let known = |id: &str| archive.ids().parse(id).or_else(|| alias(id)).ok_or(Condition::ItemNotFound);
         let page = Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, known)?;
         let mut search = Self {
             query_id: payload.attribute("queryid").map(Into::into),
@@ -208,13 +211,13 @@ impl Search {
         for row in wanted {
             let Some((stanza, at)) = message(row) else { continue };
             if self.found.len() >= self.page.max || self.bytes >= PAGE_BYTES_MAX {
-                return self.answer(archive, false);
+                return self.answer(false);
             }
             let forwarded = Forwarded::of(&stanza, Some(at));
             self.bytes += forwarded.size();
-            self.found.push((row.id, forwarded));
+            self.found.push((row.id, aliases::name_of(row, archive.ids()), forwarded));
         }
-        let Some(last) = rows.last().filter(|_| !is_end) else { return self.answer(archive, true) };
+        let Some(last) = rows.last().filter(|_| !is_end) else { return self.answer(true) };
         match self.page.is_backward {
             true => self.before = last.id,
             false => self.after = last.id,
@@ -225,12 +228,12 @@ impl Search {
     }
 
     /// 4.2, 4.3: the messages for the client, and then the result of the query.
-    fn answer(self: Box<Self>, archive: &impl Archived, is_complete: bool) -> Step {
+    fn answer(self: Box<Self>, is_complete: bool) -> Step {
         let Self { mut found, page, is_flipped, query_id, .. } = *self;
         if page.is_backward {
             found.reverse();
         }
-        let edge = |found: Option<&(LogId, Forwarded)>| found.map(|(id, _)| archive.ids().text(*id));
+        let edge = |found: Option<&(LogId, String, Forwarded)>| found.map(|(_, name, _)| name.clone());
         let edges = edge(found.first()).zip(edge(found.last()));
         if is_flipped {
             found.reverse();
@@ -241,9 +244,10 @@ impl Search {
             escape_attribute(&query_id, &mut attributes);
             attributes.push('\'');
         }
-        let result = |(id, forwarded)| {
-            let name = archive.ids().text(id);
-            let start = format!("<result xmlns='{}'{attributes} id='{name}'>", ns::ARCHIVE);
+        let result = |(id, name, forwarded): (LogId, String, Forwarded)| {
+            let mut start = format!("<result xmlns='{}'{attributes} id='", ns::ARCHIVE);
+            escape_attribute(&name, &mut start);
+            start.push_str("'>");
             Found { id, start, forwarded }
         };
         Step::Answer(found.into_iter().map(result).collect(), fin(is_complete, set(edges, None)))

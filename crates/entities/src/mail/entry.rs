@@ -9,11 +9,13 @@
 //! - `answers='…'`: the entry is the error for the message with this mark.
 //! - `archive='1'`: the entry stays after it is settled, and clients may ask for it.
 //! - `same='…'`: the entry with this number has the same message, for another client.
+//! - `alias='…'`: the id that an imported message had at its old server, percent-encoded.
 
 use super::Mark;
 use bytes::Bytes;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
 use stentor_engine::{Append, LogId, Now, StreamId};
+use stentor_upload::escaped;
 use stentor_xml::{written_attribute, written_attributes};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
@@ -58,6 +60,8 @@ pub(crate) struct Entry {
     pub is_archived: bool,
     /// The entry that has the same message for another client. Clients get the id of that entry.
     pub same: Option<LogId>,
+    /// The id that clients get for an imported message.
+    pub alias: Option<Box<str>>,
     /// The stanza, with the `from` that the server has set.
     pub stanza: Stanza,
 }
@@ -74,6 +78,10 @@ pub(crate) fn contact(address: &Jid) -> Box<str> {
     bare.as_str().get(..end).unwrap_or_default().into()
 }
 
+fn unescaped(alias: &str) -> Option<Box<str>> {
+    percent_encoding::percent_decode_str(alias).decode_utf8().ok().map(Into::into)
+}
+
 /// The attributes in the start tag of a stored entry.
 #[derive(Default)]
 struct Head<'a> {
@@ -87,6 +95,7 @@ struct Head<'a> {
     count: Option<&'a str>,
     answers: Option<&'a str>,
     same: Option<&'a str>,
+    alias: Option<&'a str>,
 }
 
 impl<'a> Head<'a> {
@@ -104,6 +113,7 @@ impl<'a> Head<'a> {
                 b"count" => &mut head.count,
                 b"answers" => &mut head.answers,
                 b"same" => &mut head.same,
+                b"alias" => &mut head.alias,
                 _ => continue,
             };
             *field = str::from_utf8(value).ok();
@@ -115,7 +125,7 @@ impl<'a> Head<'a> {
 impl Entry {
     /// An entry with the current time.
     pub(crate) fn new(now: Now, way: Way, stanza: Stanza) -> Self {
-        Self { at: now.unix, way, answers: None, is_archived: false, same: None, stanza }
+        Self { at: now.unix, way, answers: None, is_archived: false, same: None, alias: None, stanza }
     }
 
     /// The error for the message with this mark. It goes to the client that sent the message.
@@ -161,8 +171,10 @@ impl Entry {
         let counted = counted.map(|(stream, count)| format!(" stream='{stream}' count='{count}'"));
         let answers = self.answers.map(|mark| format!(" answers='{mark}'")).unwrap_or_default();
         let same = self.same.map(|id| format!(" same='{}'", id.0)).unwrap_or_default();
+        let alias = self.alias.as_deref().map(|it| format!(" alias='{}'", escaped(it))).unwrap_or_default();
         let archive = if self.is_archived { " archive='1'" } else { "" };
-        let meta = format!("way='{way}'{archive}{whom}{by}{}{answers}{same}", counted.unwrap_or_default());
+        let meta =
+            format!("way='{way}'{archive}{whom}{by}{}{answers}{same}{alias}", counted.unwrap_or_default());
         out.extend_from_slice(
             format!("<log:entry xmlns:log='{NS}' xmlns='{}' v='1' at='{}' {meta}>", ns::CLIENT, self.at)
                 .as_bytes(),
@@ -180,6 +192,11 @@ impl Entry {
     /// When a stored entry was accepted, in milliseconds since 1970 UTC. Zero if it cannot be read.
     pub(crate) fn time(bytes: &[u8]) -> u64 {
         written_attribute(bytes, "at").and_then(|at| at.parse().ok()).unwrap_or_default()
+    }
+
+    /// The alias of a stored entry, if it has one.
+    pub(crate) fn alias(bytes: &[u8]) -> Option<Box<str>> {
+        unescaped(written_attribute(bytes, "alias")?)
     }
 
     /// Reads what `to_bytes` wrote.
@@ -218,6 +235,7 @@ impl Entry {
             answers,
             is_archived,
             same,
+            alias: head.alias.and_then(unescaped),
             stanza: Stanza::parse(inner).map_err(|_| Unreadable)?,
         })
     }

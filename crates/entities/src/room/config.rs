@@ -373,6 +373,25 @@ impl Config {
         Ok(config)
     }
 
+    /// The configuration with the fields of an import. A field that does not fit keeps its default, and is noted.
+    pub(super) fn imported(fields: &stentor_transfer::Fields, notes: &mut Vec<String>) -> Self {
+        let mut config = Self::default();
+        for (name, values) in fields {
+            match FIELDS.iter().find(|(known, ..)| known == name) {
+                Some((.., value)) if value.set(&mut config, values).is_some() => {}
+                Some((.., value)) => {
+                    notes.push(format!("{name} keeps its default, since it accepts {}", value.rule()))
+                }
+                None => notes.push(format!("there is no option {name} here")),
+            }
+        }
+        if config.is_password_protected && config.password.is_empty() {
+            (config.is_password_protected, config.is_members_only) = (false, true);
+            notes.push("its password cannot be used, so only members may enter".to_owned());
+        }
+        config
+    }
+
     /// Occupants that the room admits. Owners and admins may exceed this (7.2.9).
     pub(super) fn occupants_max(&self) -> usize {
         self.occupants_max.unwrap_or(OCCUPANTS_MAX).min(OCCUPANTS_MAX)

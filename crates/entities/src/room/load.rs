@@ -21,6 +21,7 @@ use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
 use crate::stored::{self, ROWS_MAX};
+use crate::transfer::{self, IMPORTED, Importer};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Effects, LOG, LogId, LogRow, Now, Query, Record, Reply, Rows, Write};
@@ -216,6 +217,7 @@ impl Room {
         let avatar = records.iter().find(|record| &*record.key == AVATAR);
         self.avatar = avatar.map(|record| Avatar::recover(&record.value)).unwrap_or_default();
         self.ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
+        self.imported = read(records, IMPORTED);
         self.subject = read(records, "subject");
         self.revealed_after = LogId(read::<Revealed>(records, "revealed").map_or(0, |it| it.after));
         self.hats = read(records, HATS).unwrap_or_default();
@@ -236,6 +238,7 @@ impl Room {
 
     /// Creates the room with this person as its owner. Nobody else may enter before it is configured (10.1).
     pub(super) fn found(&mut self, now: Now, owner: &BareJid, effects: &mut Effects) {
+        self.discard_import(now, effects);
         self.config = Config::default();
         self.subject = None;
         self.recent = Recent::default();
@@ -310,8 +313,9 @@ impl Room {
         self.list(now, effects);
     }
 
-    fn erase(&mut self, now: Now, effects: &mut Effects) {
+    pub(super) fn erase(&mut self, now: Now, effects: &mut Effects) {
         effects.write(Write::Erase);
+        self.imported = None;
         self.affiliations = Affiliations::default();
         self.recent = Recent::default();
         self.config = Config::default();
@@ -339,6 +343,7 @@ impl Room {
             Command::Request(it) if crate::erasure::is_request(&it) => {
                 self.erase_with_host(now, &it, effects)
             }
+            Command::Request(it) if transfer::is_request(&it) => transfer::answer(self, now, &it, effects),
             Command::Request(stanza) => {
                 let found = stanza.child("found", ns::STENTOR_ROOMS);
                 let owner = found.and_then(|found| BareJid::parse(found.attribute("owner")?).ok());

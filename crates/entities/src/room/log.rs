@@ -6,10 +6,12 @@ use super::{Room, messages};
 use crate::Archive;
 use crate::mail::entry::{Entry, Way};
 use crate::stay::{Signal, plain};
+use crate::transfer::append_entry;
 use crate::user;
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, Event, Key, LogId, LogRow, Now, Query, Rows};
-use stentor_xml::ElementBuilder;
+use stentor_transfer::Message;
+use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
 
 /// The token of the store's answers with older entries.
@@ -39,7 +41,22 @@ impl Log {
     }
 }
 
+fn follows(after: LogId) -> Element {
+    ElementBuilder::new(FOLLOWS, ns::STENTOR_ROOMS).attr("id", after.0.to_string()).build()
+}
+
 impl Room {
+    /// Stores the entry of an imported message as settled. Nobody gets it.
+    pub(super) fn append_imported(&mut self, mut entry: Entry, message: &Message, effects: &mut Effects) {
+        let id = self.mail.next_id(entry.at);
+        let after = std::mem::replace(&mut self.last_said, id);
+        entry.stanza.push(&follows(after));
+        append_entry(id, &mut entry, message, effects);
+        self.mail.close(id, |_| false);
+        let name = entry.alias.map_or_else(|| self.ids.text(id), Into::into);
+        self.keep(Said { id, after, at: entry.at, stanza: self.named(&name, &entry.stanza) }, effects);
+    }
+
     /// Stores a message of this person, and sends it to all occupants. Returns it as clients get it.
     pub(super) fn publish(
         &mut self,
@@ -50,13 +67,11 @@ impl Room {
         effects: &mut Effects,
     ) -> Stanza {
         let after = std::mem::replace(&mut self.last_said, id);
-        let said = Said { id, after, at: now.unix, stanza: self.named(id, &stanza) };
+        let said = Said { id, after, at: now.unix, stanza: self.named(&self.ids.text(id), &stanza) };
         let mut entry = Entry::new(now, Way::Said(by.clone()), stanza);
         entry.is_archived =
             self.archive() != Archive::Off && !entry.stanza.has_child("no-permanent-store", ns::HINTS);
-        entry
-            .stanza
-            .push(&ElementBuilder::new(FOLLOWS, ns::STENTOR_ROOMS).attr("id", after.0.to_string()).build());
+        entry.stanza.push(&follows(after));
         effects.append(entry.append(id));
         self.untold.push(id);
         self.reads.note(&said);
@@ -111,19 +126,22 @@ impl Room {
     }
 
     /// A message from the log as clients get it, with the id that it has in the archive.
-    fn named(&self, id: LogId, stanza: &Stanza) -> Stanza {
+    fn named(&self, id: &str, stanza: &Stanza) -> Stanza {
         let mut stanza = plain(stanza);
         user::strip_own(&mut stanza, &self.jid);
-        user::add_stanza_id(&mut stanza, &self.jid, &self.ids.text(id));
+        user::add_stanza_id(&mut stanza, &self.jid, id);
         stanza
     }
 
     /// The message in an entry of the log. `None` for other entries.
     pub(super) fn said_in(&self, row: &LogRow) -> Option<Said> {
-        let Ok(Entry { at, way: Way::Said(_), stanza, .. }) = Entry::parse(&row.value) else { return None };
+        let Ok(Entry { at, way: Way::Said(_), stanza, alias, .. }) = Entry::parse(&row.value) else {
+            return None;
+        };
         let follows = stanza.child(FOLLOWS, ns::STENTOR_ROOMS);
         let after = LogId(follows.and_then(|it| it.attribute("id")?.parse().ok()).unwrap_or_default());
-        Some(Said { id: row.id, after, at, stanza: self.named(row.id, &stanza) })
+        let name = alias.map_or_else(|| self.ids.text(row.id), Into::into);
+        Some(Said { id: row.id, after, at, stanza: self.named(&name, &stanza) })
     }
 
     /// Restores the end of the log from its entries, newest first. Asks for older ones as long as they are needed.

@@ -45,6 +45,7 @@ mod renewals;
 mod requests;
 mod resting;
 mod restored;
+mod transfer;
 mod unconfirmed;
 mod voice;
 mod xep_0313_archive;
@@ -84,6 +85,7 @@ use stentor_engine::{
     Retirement, Rows,
 };
 use stentor_xmpp::{BareJid, Kind, Stanza};
+pub(crate) use transfer::EXPORTED;
 use unconfirmed::Unconfirmed;
 use voice::Voices;
 use xep_0313_archive::{ASKED, EXPIRED, Questions};
@@ -152,6 +154,8 @@ pub struct Room {
     jid: BareJid,
     hosts: Arc<Hosts>,
     stage: Stage,
+    /// Set if the room was imported, or is being imported.
+    imported: Option<Box<crate::transfer::Imported>>,
     expiry: Expiry,
     /// When it was created, in milliseconds since 1970 UTC.
     founded: u64,
@@ -203,6 +207,7 @@ impl Entity for Room {
             jid: key.jid().clone(),
             hosts: Arc::clone(hosts),
             stage: Stage::Vacant,
+            imported: None,
             expiry: Expiry::default(),
             founded: 0,
             config: Config::default(),

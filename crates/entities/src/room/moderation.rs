@@ -7,6 +7,7 @@ use super::Room;
 use super::messages::is_subject;
 use super::privileges::Role;
 use super::requests::Answer;
+use crate::archive::aliases;
 use crate::limit;
 use crate::mail::entry::{Entry, Way};
 use crate::stanza::xep_0203_delay::timestamp;
@@ -78,27 +79,43 @@ impl Room {
         if !is_retraction {
             return Err(Condition::FeatureNotImplemented.into());
         }
-        let id = payload.attribute("id").and_then(|id| self.ids.parse(id)).ok_or(Condition::ItemNotFound)?;
+        let id = payload.attribute("id").ok_or(Condition::ItemNotFound)?;
         self.retractions.check_room()?;
-        self.retract(id, By::Moderator(stanza.clone()), effects)?;
+        self.retract_named(id, By::Moderator(stanza.clone()), effects)?;
         Ok(Answer::Itself)
     }
 
     /// Handles a message that may retract an earlier one of the same person.
     pub(super) fn retracts_own(&mut self, person: &BareJid, stanza: &Stanza, effects: &mut Effects) {
         let Some(retract) = stanza.child("retract", ns::RETRACT) else { return };
-        let Some(id) = retract.attribute("id").and_then(|id| self.ids.parse(id)) else { return };
+        let Some(id) = retract.attribute("id") else { return };
         // It fails only for an id that no message has.
-        let _ = self.retract(id, By::Author(person.clone(), stanza.id().map(ToOwned::to_owned)), effects);
+        let _ =
+            self.retract_named(id, By::Author(person.clone(), stanza.id().map(ToOwned::to_owned)), effects);
+    }
+
+    /// Finds the message that clients know by this id. That of an imported message is looked up first.
+    fn retract_named(&mut self, name: &str, by: By, effects: &mut Effects) -> Result<(), Condition> {
+        if let Some(id) = self.ids.parse(name) {
+            return self.retract(id, by, effects);
+        } else if self.imported.is_none() || !aliases::is_valid(name) {
+            return Err(Condition::ItemNotFound);
+        }
+        self.wait_for(aliases::query(vec![name.into()]), LogId(0), by, effects);
+        Ok(())
+    }
+
+    fn wait_for(&mut self, query: Query, id: LogId, by: By, effects: &mut Effects) {
+        self.retractions.last += 1;
+        let number = self.retractions.last;
+        effects.query(number, vec![query]);
+        self.retractions.waiting.push(Waiting { number, id, by, is_late: false });
     }
 
     /// Asks the store for the message. The caller has checked that there is room to wait.
     fn retract(&mut self, id: LogId, by: By, effects: &mut Effects) -> Result<(), Condition> {
         let after = LogId(id.0.checked_sub(1).ok_or(Condition::ItemNotFound)?);
-        self.retractions.last += 1;
-        let number = self.retractions.last;
-        effects.query(number, vec![Query::LogAfter { after, limit: 1 }]);
-        self.retractions.waiting.push(Waiting { number, id, by, is_late: false });
+        self.wait_for(Query::LogAfter { after, limit: 1 }, id, by, effects);
         Ok(())
     }
 
@@ -107,6 +124,12 @@ impl Room {
         let waiting = &mut self.retractions.waiting;
         let Some(place) = waiting.iter().position(|waiting| waiting.number == number) else { return };
         let Waiting { id, by, is_late, .. } = waiting.swap_remove(place);
+        if let [Rows::Records(aliases)] = rows
+            && let Some(id) = aliases.first().and_then(aliases::entry_in)
+        {
+            let after = LogId(id.0.saturating_sub(1));
+            return self.wait_for(Query::LogAfter { after, limit: 1 }, id, by, effects);
+        }
         let row = match rows {
             [Rows::Log(rows)] => rows.first().filter(|row| row.id == id),
             _ => None,

@@ -59,6 +59,10 @@ impl Archived for Seen<'_> {
         &self.room.ids
     }
 
+    fn has_aliases(&self) -> bool {
+        self.room.imported.is_some()
+    }
+
     fn lead(&self) -> u64 {
         self.room.mail.lead()
     }
@@ -77,7 +81,8 @@ impl Archived for Seen<'_> {
             return None;
         }
         strip_own(&mut stanza, room);
-        if with_address && stanza.from().is_some_and(|from| !from.is_bare()) {
+        // An imported message of an unknown author has the room in its place.
+        if with_address && person != room && stanza.from().is_some_and(|from| !from.is_bare()) {
             let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
             let item = item.attr("affiliation", self.room.affiliations.of(person).name());
             stanza.push(&item.attr("jid", person.as_str()).close().build());

@@ -1,5 +1,6 @@
 //! XEP-0421 Occupant identifiers, version 1.0.1: a person's id is a keyed hash of the bare JID. The key is created
-//! with the room, and stored with it.
+//! with the room, and stored with it. A room that was imported from Prosody keeps Prosody's key and formula, because
+//! clients compare the ids to decide who may correct or retract a message.
 
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
@@ -12,12 +13,17 @@ const BYTES: usize = 20;
 
 /// The id of a person in one room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct OccupantId([u8; BYTES]);
+pub(super) enum OccupantId {
+    Own([u8; BYTES]),
+    Prosody([u8; 32]),
+}
 
 impl fmt::Display for OccupantId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(bytes) = self;
-        f.write_str(&in_hex(bytes))
+        f.write_str(&match self {
+            Self::Own(bytes) => in_hex(bytes),
+            Self::Prosody(bytes) => data_encoding::BASE64.encode(bytes),
+        })
     }
 }
 
@@ -49,8 +55,11 @@ impl Secret {
 
     /// The id of a person in this room.
     pub(super) fn id_of(&self, person: &BareJid) -> OccupantId {
+        if let Some(salt) = self.0.strip_prefix("prosody:") {
+            return OccupantId::Prosody(hash(person.as_str().as_bytes(), salt));
+        }
         let hash = hash(self.0.as_bytes(), person.as_str());
-        OccupantId(std::array::from_fn(|at| hash.get(at).copied().unwrap_or_default()))
+        OccupantId::Own(std::array::from_fn(|at| hash.get(at).copied().unwrap_or_default()))
     }
 }
 

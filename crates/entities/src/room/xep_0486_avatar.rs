@@ -72,7 +72,7 @@ impl Room {
     }
 
     /// 3.2: the vCard replaces the earlier one completely. An empty one removes it.
-    fn set_vcard(&mut self, card: &Element, effects: &mut Effects) -> Result<Answer, StanzaError> {
+    pub(super) fn set_vcard(&mut self, card: &Element, effects: &mut Effects) -> Result<Answer, StanzaError> {
         let mut xml = String::new();
         card.write_to("", &mut xml);
         if xml.len() > BYTES_MAX {

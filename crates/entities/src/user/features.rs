@@ -21,6 +21,7 @@ pub(crate) const FEATURES: &[&Feature] = &[
     &services::PING,
     &services::TIME,
     &services::EXTERNAL_SERVICES,
+    &super::xep_0227_transfer::FEATURE,
     &messages::CARBONS,
     &pep::VCARD4,
     &messages::ARCHIVE,

@@ -25,6 +25,7 @@ mod sent;
 mod services;
 mod sessions;
 mod timer;
+mod xep_0227_transfer;
 
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
@@ -61,6 +62,8 @@ pub(crate) use pep::KnownHashes;
 pub(crate) use services::server_info;
 pub use services::{CallServer, CallServers, Uploads};
 pub use sessions::RESTING;
+pub(crate) use xep_0227_transfer::EXPORTED;
+pub use xep_0227_transfer::credentials_in;
 
 /// Collections of a user's records, besides those of its mail.
 pub mod collection {
@@ -95,6 +98,8 @@ pub struct User {
     account: Option<Account>,
     /// An operator has disabled the account.
     disabled: Option<Box<Disabled>>,
+    /// Set if the account was imported, or is being imported.
+    imported: Option<Box<crate::transfer::Imported>>,
     roster: Roster,
     resources: Vec<Resource>,
     /// Set while sessions of the previous user are expected to attach.
@@ -160,6 +165,7 @@ impl Entity for User {
             host,
             account: None,
             disabled: None,
+            imported: None,
             roster: Roster::default(),
             resources: Vec::new(),
             gathering: None,

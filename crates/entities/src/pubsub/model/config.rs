@@ -259,7 +259,7 @@ impl Config {
         self.notifies() && self.value("send_last_published_item") == "on_sub_and_presence"
     }
 
-    fn set(&mut self, home: Home, name: &str, values: &[String]) -> Result<(), Unfit> {
+    pub(super) fn set(&mut self, home: Home, name: &str, values: &[String]) -> Result<(), Unfit> {
         let name = name.strip_prefix("pubsub#").unwrap_or(name);
         let Some(row) = row(name) else {
             return if asks_for_nothing(name, values) { Ok(()) } else { Err(Unfit::Unknown) };

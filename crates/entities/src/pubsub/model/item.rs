@@ -107,6 +107,11 @@ pub(crate) fn id_of<'a>(node: &str, key: &'a str) -> Option<&'a str> {
     key.strip_prefix(node)?.strip_prefix(SEPARATOR)
 }
 
+/// The name of the node and the id of the item in the key of a record.
+pub(super) fn split_key(key: &str) -> Option<(&str, &str)> {
+    key.split_once(SEPARATOR)
+}
+
 /// Asks for an item.
 pub(crate) fn query(node: &str, id: &str) -> Query {
     Query::Record { collection: ITEMS, key: key(node, id) }

@@ -13,6 +13,7 @@ pub(crate) mod item;
 pub(crate) mod options;
 pub(crate) mod page;
 mod refusal;
+pub(crate) mod transfer;
 
 pub(crate) use config::{Access, Config, Publishers};
 pub(crate) use form::{named_groups, own_groups};

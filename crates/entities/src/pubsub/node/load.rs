@@ -11,6 +11,7 @@ use crate::pubsub::model::options::ITEMS_MAX;
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
 use crate::stanza::xep_0004_forms::Submitted;
 use crate::stored;
+use crate::transfer::{IMPORTED, Imported, Importer};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, LogId, Now, Query, Record, Rows};
 use stentor_xmpp::{BareJid, Jid};
@@ -53,7 +54,7 @@ pub(super) struct Founded {
 pub(super) fn queries() -> Vec<Query> {
     let all = |collection, limit| Query::Records { collection, after: None, limit };
     vec![
-        all(NODE, 3),
+        all(NODE, 4),
         all(ITEMS, ITEMS_MAX),
         all(SUBSCRIBERS, SUBSCRIBERS_MAX as u32),
         all(SEEN, SEEN_READ),
@@ -82,6 +83,7 @@ impl ServiceNode {
         let record = |name| node.iter().find(|record| &*record.key == name);
         self.founded = record("founded").and_then(|record| stored::read(&record.value));
         self.has_parts = self.founded.as_ref().is_none_or(|founded| founded.has_parts);
+        self.imported = record(IMPORTED).and_then(|record| Imported::recover(&record.value));
         if let Some(due) = record(DUE) {
             self.expiry.recover(&due.value);
         }
@@ -123,17 +125,23 @@ impl ServiceNode {
         }
         let config = defaults();
         let config = form.map_or(Ok(config.clone()), |form| config.submit(Home::Service, form))?;
+        self.discard_import(now, effects);
         self.node = Node::new(config);
         self.node.affiliate(who.as_str(), Some(Affiliation::Owner))?;
+        self.establish(now, who.as_str(), effects);
+        self.index(now, [who.clone()], effects);
+        Ok(())
+    }
+
+    /// Makes the node exist as it is in memory, and has it listed. `by` is its creator.
+    pub(super) fn establish(&mut self, now: Now, by: &str, effects: &mut Effects) {
         self.mail.begin_at(now.unix);
-        let founded = Founded { v: 1, at: now.unix, by: who.as_str().into(), has_parts: true };
+        let founded = Founded { v: 1, at: now.unix, by: by.into(), has_parts: true };
         self.has_parts = true;
         effects.put(NODE, "founded", serde_json::json!(founded).to_string());
         self.founded = Some(founded);
         self.put_node(effects);
         self.list(now, effects);
-        self.index(now, [who.clone()], effects);
-        Ok(())
     }
 
     /// Stores the configuration and the affiliations.
@@ -156,6 +164,9 @@ impl ServiceNode {
         effects.delete(NODE, "founded");
         effects.delete(NODE, "node");
         self.founded = None;
+        if self.imported.take().is_some() {
+            effects.delete(NODE, IMPORTED);
+        }
         if self.depends_on_roster() {
             self.needs_no_reports(now, self.roster_owner(), effects);
         }

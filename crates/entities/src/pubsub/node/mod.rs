@@ -26,6 +26,7 @@ mod repeats;
 mod requests;
 mod subscribe;
 mod subscribers;
+mod transfer;
 
 use super::model::{Affiliation, Node, address};
 use super::service::{parts, reports};
@@ -50,8 +51,9 @@ pub(crate) use load::defaults;
 pub(crate) use people::People;
 pub(crate) use repeats::Stamp;
 pub(crate) use subscribers::default_options;
+pub(crate) use transfer::EXPORTED;
 
-/// Single records: the creation of the node, the node itself, and the time at which it is woken.
+/// Single records: the creation of the node, the node itself, the time at which it is woken, and its import.
 const NODE: Collection = Collection("node");
 /// One record for each subscription, by the subscribed address.
 const SUBSCRIBERS: Collection = Collection("subscribers");
@@ -74,6 +76,8 @@ pub struct ServiceNode {
     hosts: Arc<Hosts>,
     /// `None` if nobody has created the node.
     founded: Option<Founded>,
+    /// Set if the node was imported, or is being imported.
+    imported: Option<Box<crate::transfer::Imported>>,
     node: Node,
     items: Items,
     subscribers: Subscribers,
@@ -101,6 +105,7 @@ impl Entity for ServiceNode {
             name: address::name_of(key.jid()).unwrap_or_default(),
             hosts: Arc::clone(hosts),
             founded: None,
+            imported: None,
             node: Node::new(defaults()),
             items: Items::default(),
             subscribers: Subscribers::default(),
@@ -148,6 +153,10 @@ impl Entity for ServiceNode {
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
             Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
                 let reply = self.erase(now, &request, effects);
+                effects.reply(ask, reply);
+            }
+            Event::Command(ask, Command::Request(request)) if crate::transfer::is_request(&request) => {
+                let reply = crate::transfer::answer(self, now, &request, effects);
                 effects.reply(ask, reply);
             }
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),

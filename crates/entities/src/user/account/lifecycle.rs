@@ -1,6 +1,7 @@
 //! The account itself, and commands of operators.
 
 use crate::erasure;
+use crate::transfer::{self, Importer};
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::{Item, Roster, State};
 use crate::user::messages::Inbox;
@@ -24,6 +25,7 @@ impl User {
     pub(crate) fn command(&mut self, now: Now, ask: Ask, command: Command, effects: &mut Effects) {
         let reply = match command {
             Command::Request(request) if erasure::is_request(&request) => self.erase(now, request, effects),
+            Command::Request(it) if transfer::is_request(&it) => transfer::answer(self, now, &it, effects),
             // The entity of a host has no account, but handles requests about its invitations.
             Command::Request(_) if self.is_vacant() => Reply::NotFound,
             Command::Request(stanza) => return self.serve_operator(now, ask, stanza, effects),
@@ -65,6 +67,7 @@ impl User {
         if self.account.is_some() || self.is_closed || self.jid.local().is_none() {
             return if self.account.is_some() { Reply::Exists } else { Reply::NotFound };
         }
+        self.discard_import(now, effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1}}", now.unix));
         self.account = Some(Account { knows_services: true });

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key};
+use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
     BareJid, Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, Unacknowledged, ns,
@@ -59,6 +60,15 @@ impl Blocked {
     fn recover(value: &[u8]) -> Self {
         let stored = stored::read::<Stored>(value);
         Self(stored.map(|stored| stored.jids).unwrap_or_default())
+    }
+
+    /// The list in a record, if it is this feature's.
+    pub(crate) fn exported(record: &stentor_engine::Record) -> Option<Piece> {
+        let jids = Some(record)
+            .filter(|record| &*record.key == BLOCKED)
+            .map(|record| Self::recover(&record.value).0);
+        jids.filter(|jids| !jids.is_empty())
+            .map(|jids| Piece::Blocked(jids.into_iter().map(Into::into).collect()))
     }
 
     /// 5: whether the resource, the account, the domain's resource, or the domain is blocked.
@@ -158,6 +168,20 @@ impl User {
         self.withdraw_unacknowledged(effects);
         self.blocking_changed(&list("block", &items), effects);
         Ok(Reply::Done)
+    }
+
+    /// Stores an imported list, even if it is above the limit.
+    pub(crate) fn import_blocked(&mut self, jids: &[String], notes: &mut Vec<String>, effects: &mut Effects) {
+        for jid in jids {
+            match Jid::parse(jid) {
+                Ok(jid) => drop(self.blocked.0.insert(jid.as_str().into())),
+                Err(_) => notes.push(format!("the address {jid} is invalid, so nothing can come from it")),
+            }
+        }
+        if self.blocked.0.len() > BLOCKED_MAX {
+            notes.push(format!("it has more than {BLOCKED_MAX} addresses, so none can be added"));
+        }
+        self.blocking_changed(&list("block", &BTreeSet::new()), effects);
     }
 
     /// 3.4, 3.5: unblocks these addresses, or all if none is named.

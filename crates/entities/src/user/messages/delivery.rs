@@ -117,6 +117,11 @@ impl User {
 
     /// The same for a log entry.
     pub(super) fn stamped_entry(&self, id: LogId, entry: &Entry) -> Stanza {
+        if let Some(alias) = entry.alias.as_deref().filter(|_| entry.is_archived) {
+            let mut stanza = entry.stanza.clone();
+            xep_0359_stanza_ids::add_stanza_id(&mut stanza, &self.jid, alias);
+            return stanza;
+        }
         self.stamped(entry.same.unwrap_or(id), &entry.stanza, entry.is_archived || entry.same.is_some())
     }
 

@@ -7,6 +7,7 @@ mod overflow;
 mod rfc_6121_delivery;
 mod settle;
 mod stranded;
+mod transfer;
 mod xep_0280_carbons;
 mod xep_0313_archive;
 mod xep_0359_stanza_ids;

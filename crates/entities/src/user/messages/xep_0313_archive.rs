@@ -82,6 +82,10 @@ impl Archived for User {
         &self.ids
     }
 
+    fn has_aliases(&self) -> bool {
+        self.imported.is_some()
+    }
+
     fn lead(&self) -> u64 {
         self.mail.lead()
     }

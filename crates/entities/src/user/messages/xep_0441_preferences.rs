@@ -2,12 +2,14 @@
 //! They do not change delivery. A message that is not archived still waits for its recipient.
 
 use crate::stored;
+use crate::transfer::Taken;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::Feature;
 use crate::user::iq::{Answer, Reply, Request};
 use serde::{Deserialize, Serialize};
-use stentor_engine::Effects;
+use stentor_engine::{Effects, Record};
+use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
 
@@ -55,6 +57,15 @@ impl Preferences {
         stored::read::<Self>(value).map(Box::new)
     }
 
+    /// The preferences in a record, if it is this feature's.
+    pub(crate) fn exported(record: &Record) -> Option<Piece> {
+        let Self { default, always, never, .. } =
+            *Self::recover(&record.value).filter(|_| &*record.key == PREFERENCES)?;
+        let (name, _) = Default::ALL.into_iter().find(|(_, known)| *known == default)?;
+        let [always, never] = [always, never].map(|list| list.into_iter().map(Into::into).collect());
+        Some(Piece::Preferences { default: name.to_owned(), always, never })
+    }
+
     fn parse(payload: &Element) -> Option<Self> {
         let default = payload.attribute("default")?;
         let (_, default) = Default::ALL.into_iter().find(|(name, _)| *name == default)?;
@@ -94,6 +105,28 @@ pub(crate) fn preferences(user: &mut User, request: &Request<'_>, effects: &mut 
 }
 
 impl User {
+    /// Stores imported preferences. `lists` are the addresses that are always and never archived.
+    pub(crate) fn import_preferences(
+        &mut self,
+        default: &str,
+        lists: [&Vec<String>; 2],
+        notes: &mut Vec<String>,
+        effects: &mut Effects,
+    ) -> Taken {
+        let (_, default) =
+            Default::ALL.into_iter().find(|(name, _)| *name == default).ok_or("its rule is unknown")?;
+        let mut prepared = |jid: &String| {
+            let prepared =
+                Jid::parse(jid).inspect_err(|_| notes.push(format!("the address {jid} is invalid")));
+            prepared.ok().map(|jid| Box::from(jid.as_str()))
+        };
+        let [always, never] = lists.map(|list| list.iter().filter_map(&mut prepared).collect());
+        let preferences = Preferences { v: 1, default, always, never };
+        effects.put(STATE, PREFERENCES, serde_json::to_vec(&preferences).unwrap_or_default());
+        self.preferences = Some(Box::new(preferences));
+        Ok(())
+    }
+
     /// 2.3: whether messages from and to this address are archived.
     pub(crate) fn wants_archived(&self, other: &Jid) -> bool {
         let Some(preferences) = &self.preferences else { return true };

@@ -3,12 +3,15 @@
 
 use super::xep_0402_bookmarks;
 use crate::pubsub::model::Refusal;
+use crate::pubsub::model::item::text_of;
 use crate::stored;
+use crate::transfer::{Stage, Taken};
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Effects, Query, Rows};
+use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{Condition, IqType, StanzaError, ns};
 
@@ -64,6 +67,22 @@ pub(crate) fn read(rows: Option<&Rows>) -> Option<Element> {
 /// Stores an element. It replaces the one with the same name and namespace.
 pub(crate) fn put(element: &Element, effects: &mut Effects) {
     effects.put(PRIVATE, key(element.root()), json(element.root()));
+}
+
+/// All elements, for an export.
+pub(crate) const EXPORTED: Stage = Stage::Records(PRIVATE, |record| {
+    let element = Element::parse(&stored::read::<Stored>(&record.value)?.xml, ns::PRIVATE).ok()?;
+    Some(vec![(0, Piece::Private(text_of(element.root()).into()))])
+});
+
+/// Stores an imported element.
+pub(super) fn import(xml: &str, effects: &mut Effects) -> Taken {
+    let element = Element::parse(xml, "").map_err(|_| "its XML is invalid")?;
+    if !has_namespace(element.root()) || key(element.root()).len() > KEY_BYTES_MAX {
+        return Err(format!("it needs a namespace, which may have {KEY_BYTES_MAX} bytes with the name"));
+    }
+    put(&element, effects);
+    Ok(())
 }
 
 /// 2.3, example 2: the requested element. It is empty if it was never stored.

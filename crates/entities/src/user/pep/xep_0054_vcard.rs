@@ -6,6 +6,7 @@ use super::xep_0292_vcard4::{self, NODE};
 use super::xep_0398_avatars::{DATA, METADATA};
 use crate::pubsub::model::item;
 use crate::stored;
+use crate::transfer::{Stage, Taken};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::{User, pep};
@@ -14,6 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use stentor_engine::{Collection, Effects, Query, Rows};
+use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{Condition, IqType, StanzaError, ns::VCARD};
 
@@ -71,6 +73,25 @@ pub(crate) fn replace(is_there: bool, effects: &mut Effects) {
         effects.delete(CARDS, CARD);
         effects.delete(CARDS, REPLACED);
     }
+}
+
+/// The card, for an export.
+pub(crate) const EXPORTED: Stage = Stage::Records(CARDS, |record| {
+    if &*record.key == REPLACED {
+        return Some(vec![(0, Piece::CardIsReplaced)]);
+    }
+    let card = Element::parse(&stored::read::<Stored>(&record.value)?.xml, VCARD).ok()?;
+    Some(vec![(0, Piece::Card(item::text_of(card.root()).into()))])
+});
+
+/// Stores an imported card. Its picture comes as items of the avatar's nodes.
+pub(super) fn import(xml: &str, effects: &mut Effects) -> Taken {
+    let card = Element::parse(xml, VCARD).map_err(|_| "its XML is invalid")?;
+    let mut xml = String::new();
+    card.write_to(VCARD, &mut xml);
+    effects.put(CARDS, CARD, serde_json::to_vec(&Stored { v: 1, xml }).unwrap_or_default());
+    effects.delete(CARDS, REPLACED);
+    Ok(())
 }
 
 /// 3.1 and 3.3.

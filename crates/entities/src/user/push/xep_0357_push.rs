@@ -11,13 +11,15 @@ use super::schedule::Awaited;
 use crate::pubsub::model::item::text_of;
 use crate::seldom::Seldom;
 use crate::stored;
+use crate::transfer::{Taken, invalid_address};
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::timer::Timer;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Effects;
+use stentor_engine::{Effects, Now, Record};
+use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
 
@@ -86,6 +88,46 @@ pub(super) struct Registration {
     pub awaited: Option<Awaited>,
 }
 
+impl Registration {
+    fn new(
+        now: Now,
+        service: Box<str>,
+        node: Box<str>,
+        resource: Box<str>,
+        options: Option<Box<str>>,
+    ) -> Self {
+        Self {
+            number: 0,
+            service,
+            node,
+            resource,
+            options,
+            since: now.unix,
+            woken: None,
+            refusals: 0,
+            is_off: false,
+            answer: None,
+            refused_since: None,
+            owed: None,
+            is_in_rooms: false,
+            reminded: None,
+            awaited: None,
+        }
+    }
+}
+
+/// The registrations in a record, if it is this feature's.
+pub(crate) fn exported(record: &Record) -> Vec<Piece> {
+    let clients = if &*record.key == PUSHES { Push::recover(&record.value).clients } else { Vec::new() };
+    let piece = |Registration { service, node, resource, options, .. }| Piece::Push {
+        service: service.into(),
+        node: node.into(),
+        resource: Some(resource.into()),
+        options: options.map(Into::into),
+    };
+    clients.into_iter().map(piece).collect()
+}
+
 #[derive(Serialize, Deserialize)]
 struct Stored {
     v: u8,
@@ -114,23 +156,8 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
                 return Err(Condition::NotAcceptable.into());
             }
             let (service, node) = (service.as_str().into(), node.into());
-            let displaced = user.push.register(Registration {
-                number: 0,
-                service,
-                node,
-                resource,
-                options,
-                since: request.now.unix,
-                woken: None,
-                refusals: 0,
-                is_off: false,
-                answer: None,
-                refused_since: None,
-                owed: None,
-                is_in_rooms: false,
-                reminded: None,
-                awaited: None,
-            });
+            let displaced =
+                user.push.register(Registration::new(request.now, service, node, resource, options));
             if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
                 let text = format!(
                     "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
@@ -205,6 +232,39 @@ impl Push {
 }
 
 impl User {
+    /// Stores an imported registration. Without a resource it counts as that of a client which is away, until the
+    /// client registers the same node again.
+    pub(crate) fn import_push(&mut self, now: Now, piece: &Piece, effects: &mut Effects) -> Taken {
+        let Piece::Push { service, node, resource, options } = piece else { return Ok(()) };
+        let service = Jid::parse(service).map_err(invalid_address)?;
+        let options = options
+            .as_deref()
+            .map(|xml| Element::parse(xml, ""))
+            .transpose()
+            .map_err(|_| "its XML is invalid")?;
+        let options = options.map(|options| text_of(options.root()));
+        if self.push.clients.len() >= CLIENTS_MAX {
+            return Err(format!("an account can have {CLIENTS_MAX} push registrations"));
+        } else if node.len() > NODE_BYTES_MAX
+            || options.as_ref().is_some_and(|it| it.len() > OPTIONS_BYTES_MAX)
+        {
+            return Err(format!(
+                "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
+            ));
+        }
+        let resource =
+            resource.clone().unwrap_or_else(|| format!("imported-{}", self.push.clients.len() + 1));
+        self.push.register(Registration::new(
+            now,
+            service.as_str().into(),
+            (**node).into(),
+            resource.into(),
+            options,
+        ));
+        self.record_pushes(effects);
+        Ok(())
+    }
+
     /// True if the client with this resource has a registration that is not off.
     pub(crate) fn can_wake(&self, name: &str) -> bool {
         self.push.clients.iter().any(|client| &*client.resource == name && !client.is_off)

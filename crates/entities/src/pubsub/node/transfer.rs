@@ -1,0 +1,102 @@
+//! The import and export of a service's node.
+
+use super::items::Head;
+use super::subscribers::Subscription;
+use super::{NODE, SUBSCRIBERS, ServiceNode, defaults};
+use crate::pubsub::model::item::{self, ITEMS};
+use crate::pubsub::model::transfer::{exported_item, in_words, read_affiliation};
+use crate::pubsub::model::{Config, Home, Node};
+use crate::stored;
+use crate::transfer::{IMPORTED, Imported, Importer, Stage, Taken, invalid_address};
+use std::collections::BTreeSet;
+use stentor_engine::{Collection, Effects, Now};
+use stentor_transfer::Piece;
+use stentor_xmpp::{BareJid, Jid};
+
+/// The data that a node exports.
+pub(crate) const EXPORTED: &[Stage] = &[
+    Stage::Records(NODE, |record| match &*record.key {
+        "node" => Some(Node::parse(&record.value)?.exported("")),
+        _ => Some(Vec::new()),
+    }),
+    Stage::Records(SUBSCRIBERS, |record| {
+        let subscription: Subscription = stored::read(&record.value)?;
+        let (is_pending, is_paused) = (!subscription.is_approved, !subscription.delivers);
+        Some(vec![(
+            0,
+            Piece::Subscription { node: String::new(), jid: record.key.to_string(), is_pending, is_paused },
+        )])
+    }),
+    Stage::Records(ITEMS, |record| exported_item(Home::Service, record)),
+];
+
+impl Importer for ServiceNode {
+    const COLLECTION: Collection = NODE;
+
+    fn imported(&mut self) -> &mut Option<Box<Imported>> {
+        &mut self.imported
+    }
+
+    fn is_taken(&self) -> bool {
+        self.founded.is_some()
+    }
+
+    fn discard_import(&mut self, _: Now, effects: &mut Effects) {
+        if self.imported.take_if(|imported| !imported.is_finished).is_some() {
+            self.empty(effects);
+            self.subscribers.clear(effects);
+            self.node = Node::new(defaults());
+            effects.delete(NODE, IMPORTED);
+        }
+    }
+
+    fn take_piece(
+        &mut self,
+        now: Now,
+        piece: &Piece,
+        notes: &mut Vec<String>,
+        effects: &mut Effects,
+    ) -> Taken {
+        match piece {
+            Piece::Settings { fields, .. } => {
+                self.node.config = Config::imported(Home::Service, fields, notes)
+            }
+            Piece::Affiliation { jid, affiliation, .. } => {
+                let (who, affiliation) = read_affiliation(jid, affiliation)?;
+                self.node.affiliate(who.as_str(), affiliation).map_err(in_words)?;
+            }
+            Piece::Subscription { jid, is_pending, is_paused, .. } => {
+                let jid = Jid::parse(jid).map_err(invalid_address)?;
+                self.subscribers.check_room(&jid).map_err(in_words)?;
+                let mut subscription = Subscription::new(!is_pending, None).map_err(in_words)?;
+                subscription.delivers = !is_paused;
+                self.subscribers.put(&self.hosts, &jid, subscription, effects);
+            }
+            Piece::Item(given) => {
+                let mut item = self.node.import_item(now, given)?;
+                let publisher = given.publisher.as_deref().and_then(|jid| Jid::parse(jid).ok());
+                item.by = publisher.map(|jid| jid.bare().into());
+                effects.put(ITEMS, item::key(&self.name, &given.id), item.to_json());
+                self.items.insert(item.position, Head::of(&given.id, &item));
+            }
+            _ => return Err("a node has no such data".to_owned()),
+        }
+        Ok(())
+    }
+
+    fn end_portion(&mut self, effects: &mut Effects) {
+        self.put_node(effects);
+    }
+
+    fn finish(&mut self, now: Now, _: Option<&Piece>, _: &mut Vec<String>, effects: &mut Effects) {
+        let founder = self.owners().next().unwrap_or(self.service.as_str()).to_owned();
+        self.establish(now, &founder, effects);
+        let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
+        let people: BTreeSet<BareJid> = named.chain(self.subscribers.people()).collect();
+        self.index(now, people, effects);
+        if self.depends_on_roster() {
+            self.ask_about_strangers(now, effects);
+        }
+        self.expire(now, effects);
+    }
+}

@@ -1,0 +1,45 @@
+//! Imported messages, for accounts and rooms alike.
+
+use crate::Archive;
+use crate::archive::aliases;
+use crate::mail::entry::Entry;
+use crate::mail::first_of;
+use crate::{internal, user};
+use stentor_engine::{Effects, LogId, Now};
+use stentor_transfer::Message;
+use stentor_xmpp::{BareJid, Kind, Stanza};
+
+/// The time and the stanza of a message for the log of `owner`, which keeps messages as `archive` says.
+pub(crate) fn read_message(
+    now: Now,
+    message: &Message,
+    (owner, archive): (&BareJid, Archive),
+    notes: &mut Vec<String>,
+) -> Result<(u64, Stanza), String> {
+    let stanza = Stanza::parse(&message.xml).ok().filter(|stanza| stanza.kind() == Kind::Message);
+    let mut stanza = stanza.ok_or("its XML, or an address in it, is invalid")?;
+    // This only fails for a request.
+    let _ = internal::strip(&mut stanza);
+    user::strip_own(&mut stanza, owner);
+    // A time in the future would put the ids of all later messages ahead.
+    let at = if message.at == 0 { now.unix } else { message.at.min(now.unix) };
+    if message.is_archived && archive.oldest_kept(now).is_some_and(|oldest| first_of(at) < oldest) {
+        notes.push("it is older than archive_days, so the server will soon delete it".to_owned());
+    }
+    if message.id.as_deref().is_some_and(|id| !aliases::is_valid(id)) {
+        notes.push("its id is too long, or has control characters, so it gets a new one".to_owned());
+    }
+    Ok((at, stanza))
+}
+
+/// Appends the entry of a message under its old id. Returns the entry's size.
+pub(crate) fn append_entry(id: LogId, entry: &mut Entry, message: &Message, effects: &mut Effects) -> usize {
+    if let Some(alias) = message.id.as_deref().filter(|alias| aliases::is_valid(alias)) {
+        entry.alias = Some(alias.into());
+        aliases::put(alias, id, effects);
+    }
+    let append = entry.append(id);
+    let bytes = append.value.len();
+    effects.append(append);
+    bytes
+}
