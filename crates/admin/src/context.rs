@@ -45,6 +45,8 @@ pub struct Context {
     pub services: Arc<Services>,
     /// `None` if the server does not connect to others.
     pub federation: Option<Arc<Federation>>,
+    /// The uploaded files. `None` if the server has no uploads.
+    pub files: Option<crate::operations::transfer::Files>,
     /// `None` for a single server.
     pub cluster: Option<ClusterHandle>,
     /// Changes the stored domains.

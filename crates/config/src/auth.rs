@@ -18,7 +18,7 @@ pub enum Mechanism {
     External,
 }
 
-const MECHANISMS: &[(&str, Mechanism)] = &[
+pub(super) const MECHANISMS: &[(&str, Mechanism)] = &[
     ("SCRAM-SHA-512", Mechanism::ScramSha512),
     ("SCRAM-SHA-256", Mechanism::ScramSha256),
     ("SCRAM-SHA-1", Mechanism::ScramSha1),

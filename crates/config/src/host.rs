@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use stentor_entities::RoomCreators;
 
+use super::auth::{AuthConfig, MECHANISMS, Mechanism};
 use super::rule::{ContactUri, DomainName, File, Flag, Integer, OneOf, Optional, OtherHost, Several};
 use super::setting::{
     At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, join, live, restart,
@@ -53,6 +54,8 @@ pub struct HostConfig {
     pub anonymous: bool,
     /// True if an account name is refused if it looks like an existing one.
     pub refuse_lookalikes: bool,
+    /// The login mechanisms, the preferred ones first. If it is empty, those of `[auth]` are offered.
+    pub mechanisms: Vec<Mechanism>,
     /// Where clients are redirected: `host`, or `host:port` (RFC 6120 4.9.3.19).
     pub see_other_host: Option<String>,
     /// True if there are rooms (XEP-0045).
@@ -86,6 +89,7 @@ impl Default for HostConfig {
             users_invite: false,
             anonymous: false,
             refuse_lookalikes: false,
+            mechanisms: Vec::new(),
             see_other_host: None,
             rooms: true,
             rooms_domain: None,
@@ -145,6 +149,13 @@ impl Component for HostConfig {
         ),
         restart("pubsub", &At(|host: &mut Self| &mut host.pubsub, Flag)),
         restart("pubsub_domain", &At(|host: &mut Self| &mut host.pubsub_domain, Optional(DomainName))),
+        live(
+            "mechanisms",
+            &At(
+                |host: &mut Self| &mut host.mechanisms,
+                Several { item: OneOf(MECHANISMS), min: 0, max: MECHANISMS.len() },
+            ),
+        ),
         live("contact", &At(|host: &mut Self| &mut host.contact, Section)),
         live("upload", &At(|host: &mut Self| &mut host.upload, Section)),
     ];
@@ -152,6 +163,11 @@ impl Component for HostConfig {
 }
 
 impl HostConfig {
+    /// The login mechanisms that it offers: its own, or those of all hosts.
+    pub fn mechanisms_or<'a>(&'a self, auth: &'a AuthConfig) -> &'a [Mechanism] {
+        if self.mechanisms.is_empty() { &auth.mechanisms } else { &self.mechanisms }
+    }
+
     /// The domain of its rooms, if it has any.
     pub fn rooms_at(&self) -> Option<String> {
         let domain = || self.rooms_domain.clone().unwrap_or_else(|| format!("rooms.{}", self.domain));

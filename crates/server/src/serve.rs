@@ -81,7 +81,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, &runtime, &services)?;
-    accepting.extend(wiring::accept_web(web_ports, &config, slots, &runtime, &services)?);
+    let (web, files) = wiring::accept_web(web_ports, &config, slots, &runtime, &services)?;
+    accepting.extend(web);
     if let Some(federation) = &federation {
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
@@ -94,6 +95,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let context = Context {
         administration: runtime.administration(),
         services: Arc::clone(&services),
+        files,
         federation: federation.clone(),
         cluster: cluster.clone(),
         keeper,

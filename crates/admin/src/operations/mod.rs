@@ -13,6 +13,7 @@ pub mod rooms;
 pub mod s2s;
 pub mod server;
 pub mod sessions;
+pub mod transfer;
 pub mod user_list;
 pub mod users;
 
@@ -58,6 +59,11 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<cluster::Locate>(),
     Entry::of::<cluster::Slots>(),
     Entry::of::<cluster::Drain>(),
+    Entry::of::<transfer::Describe>(),
+    Entry::of::<transfer::Import>(),
+    Entry::of::<transfer::File>(),
+    Entry::of::<transfer::Listed>(),
+    Entry::of::<transfer::Export>(),
     Entry::of::<backup::Backup>(),
     Entry::of::<backup::Stream>(),
     Entry::of::<server::Status>(),

@@ -34,6 +34,7 @@ use actix_service::{IntoServiceFactory as _, Service, ServiceFactory, ServiceFac
 use actix_web::dev::AppConfig;
 use actix_web::rt::System;
 use actix_web::{App, web};
+use stentor_transfer::{FileAnswer, FileRequest};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
@@ -72,6 +73,7 @@ struct Visitor {
 pub struct PublicServer {
     visitors: mpsc::Sender<Visitor>,
     removed: mpsc::Sender<String>,
+    errands: mpsc::Sender<uploads::Errand>,
 }
 
 impl PublicServer {
@@ -82,23 +84,36 @@ impl PublicServer {
     pub fn start(site: Site) -> io::Result<Self> {
         let (visitors, waiting) = mpsc::channel(PUBLIC_ARRIVING_MAX);
         let (removed, accounts) = mpsc::channel(REMOVED_ACCOUNTS_MAX);
+        let (errands, requests) = mpsc::channel(1);
         let (tell, told) = sync_channel(1);
         thread::Builder::new().name("web".to_owned()).spawn(move || {
             System::new().block_on(async {
-                let uploads = site.uploads.clone().map(|settings| Uploads::start(settings, accounts));
+                let uploads =
+                    site.uploads.clone().map(|settings| Uploads::start(settings, accounts, requests));
                 // The caller waits for this.
                 let _ = tell.send(());
                 serve(site, uploads, waiting).await;
             });
         })?;
         told.recv().map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
-        Ok(Self { visitors, removed })
+        Ok(Self { visitors, removed, errands })
     }
 
     /// Deletes the files of an account that was removed. This does not wait for it.
     pub fn account_removed(&self, account: &str) {
         // Without room in the queue, the next cleaning deletes them.
         let _ = self.removed.try_send(account.to_owned());
+    }
+
+    /// Lists, reads or stores uploaded files for an export or an import.
+    ///
+    /// # Errors
+    /// The reason, in words.
+    pub async fn transfer(&self, request: FileRequest) -> Result<FileAnswer, String> {
+        let (reply, answer) = tokio::sync::oneshot::channel();
+        // If this fails, `reply` is dropped.
+        let _ = self.errands.send((request, reply)).await;
+        answer.await.unwrap_or_else(|_| Err("this server has no uploads".to_owned()))
     }
 
     /// Accepts a connection of the client with this address. If too many wait, it is closed.

@@ -18,6 +18,8 @@ const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
     chat::routes,
     invite::routes,
     home::routes,
+    // Last, because it takes any path of its form.
+    upload::old_routes,
 ];
 
 pub(super) fn all(app: &mut web::ServiceConfig) {

@@ -6,7 +6,7 @@ use actix_web::http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName,
     HeaderValue,
 };
-use actix_web::{HttpMessage as _, HttpRequest, HttpResponse, web};
+use actix_web::{HttpMessage as _, HttpRequest, HttpResponse, guard, web};
 
 use super::routes::{OPTIONS, open, preflight};
 use super::uploads::{Refusal, Uploads};
@@ -59,6 +59,21 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
             .route(web::head().to(get))
             .route(web::method(OPTIONS).to(|| async { preflight("GET, HEAD, PUT") })),
     );
+}
+
+/// The addresses that imported files had at their old server. All end in a random part and the file's name, and no
+/// route of this server has such a part. So this comes after all other routes.
+pub(super) fn old_routes(app: &mut web::ServiceConfig) {
+    let resource = web::resource("/{path:.+}/{name:[A-Za-z0-9_-]{8,}}/{file}")
+        .guard(guard::Any(guard::Get()).or(guard::Head()));
+    app.service(resource.to(
+        |request: HttpRequest,
+         path: web::Path<(String, String, String)>,
+         uploads: Option<web::Data<Uploads>>| {
+            let (_, name, file) = path.into_inner();
+            get(request, web::Path::from((name, file)), uploads)
+        },
+    ));
 }
 
 #[derive(serde::Deserialize)]

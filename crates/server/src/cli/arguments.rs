@@ -35,8 +35,10 @@ pub(super) fn program() -> clap::Command {
 }
 
 /// The commands at the end of the help.
-const LAST: [&str; 10] = [
+const LAST: [&str; 12] = [
     "cluster",
+    "import",
+    "export",
     "backup",
     "restore",
     "status",
@@ -103,6 +105,13 @@ pub enum Command {
     /// Create a cluster's certificates and keys, and show its state
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Bring in the accounts, archives, rooms and files of Prosody, ejabberd or another server
+    ///
+    /// The server must be running, and the old one stopped. Nothing is sent to anybody, and existing accounts and rooms
+    /// are not changed. After a break, the same command continues.
+    Import(super::transfer::ImportArguments),
+    /// Write everything of an account or a domain as XEP-0227, with the uploaded files
+    Export(super::transfer::ExportArguments),
     /// Write a consistent copy of all data to a file
     Backup {
         /// The file to write, which must not exist yet, or - for the standard output

@@ -13,6 +13,7 @@ mod restore;
 mod source;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod version;
 
 use std::process::ExitCode;
@@ -81,6 +82,12 @@ fn run(options: &Options, matches: &ArgMatches, output: &Output) -> Result<(), F
         Command::Cluster(command) => run_cluster(command, output),
         Command::Backup { path } => backup::run(&source, &path, output),
         Command::Restore { path } => restore::run(&source.read()?.config, &path, output),
+        Command::Import(import) => {
+            transfer::import(&import, &mut Terminal::new(source.socket(output)?, *output))
+        }
+        Command::Export(export) => {
+            transfer::export(&export, &mut Terminal::new(source.socket(output)?, *output))
+        }
         Command::ProxyConfig { proxy } => proxy::run(&source.read()?, proxy, output),
         Command::Completions { shell } => {
             // It panics if it cannot write, so it writes into memory.

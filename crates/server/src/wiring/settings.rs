@@ -154,7 +154,11 @@ pub(crate) fn stream_settings(
 pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::Host {
     let mut stream = stentor_stream::Host::new(host.domain.as_str());
     stream.authentication = stentor_auth::Settings {
-        families: config.auth.mechanisms.iter().filter_map(|mechanism| family(*mechanism, host)).collect(),
+        families: host
+            .mechanisms_or(&config.auth)
+            .iter()
+            .filter_map(|mechanism| family(*mechanism, host))
+            .collect(),
         iterations: iterations(config),
         ..stentor_auth::Settings::default()
     };

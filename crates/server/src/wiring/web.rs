@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use stentor_admin::operations::transfer::Files;
 use stentor_config::{Config, PublicPort, WebConfig};
 use stentor_http::{BoshRequests, Connection, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web, WebLimits};
@@ -45,22 +46,27 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> 
     Ok(bound)
 }
 
-/// Accepts connections of browsers.
+/// Accepts connections of browsers. Also returns the way to the uploaded files, if the server has uploads.
 pub(crate) fn accept_web(
     ports: Vec<Bound>,
     config: &Config,
     key: SlotKey,
     runtime: &Arc<Runtime>,
     services: &Arc<Services>,
-) -> Result<Vec<JoinHandle<()>>, ServeError> {
+) -> Result<(Vec<JoinHandle<()>>, Option<Files>), ServeError> {
     if ports.is_empty() {
-        return Ok(Vec::new());
+        return Ok((Vec::new(), None));
     }
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
     let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
     let pages = PublicServer::start(site(config, key, bosh, services)?).map_err(ServeError::Http)?;
     let files = pages.clone();
     runtime.shared().on_removal(Box::new(move |account| files.account_removed(account.as_str())));
+    let server = pages.clone();
+    let transfer: Files = Arc::new(move |request| {
+        let server = server.clone();
+        Box::pin(async move { server.transfer(request).await })
+    });
     let pass_on = move |passed: Passed| {
         let direct = if passed.is_bosh() { Visit::Bosh } else { Visit::Pages };
         let visit = if passed.is_proxied() { Visit::Proxied } else { direct };
@@ -75,7 +81,7 @@ pub(crate) fn accept_web(
         }
         accepting.push(run(listener, Arc::clone(&web), Arc::clone(runtime)));
     }
-    Ok(accepting)
+    Ok((accepting, config.has_uploads().then_some(transfer)))
 }
 
 /// The limits of the port, and that of requests between members. Those that are not set grow with the number of

@@ -21,6 +21,7 @@ mod connections;
 mod dial;
 mod durability;
 mod export;
+mod foreign;
 mod lane;
 mod marks;
 mod migrate;
@@ -42,6 +43,7 @@ mod trouble;
 pub use config::{PostgresConfig, PostgresError};
 pub use connections::Connections;
 pub use durability::Durability;
+pub use foreign::{ForeignDatabase, TextRows};
 
 use crate::backend::{Backend, Fault};
 use crate::export_format::Secret;

@@ -11,10 +11,12 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("xml", &[]),
     ("xmpp", &["xml"]),
     ("upload", &[]),
+    ("transfer", &[]),
+    ("import", &["transfer", "xml"]),
     ("auth", &["xmpp"]),
     ("stream", &["auth", "xml", "xmpp"]),
     ("engine", &["xml", "xmpp"]),
-    ("entities", &["auth", "engine", "upload", "xml", "xmpp"]),
+    ("entities", &["auth", "engine", "transfer", "upload", "xml", "xmpp"]),
     ("cluster", &["engine", "xmpp"]),
     // It reads files, whatever their content.
     ("files", &[]),
@@ -23,15 +25,21 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
     ("net", &["auth", "engine", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
-    ("http", &["upload"]),
+    ("http", &["transfer", "upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
     ("config", &["cluster", "entities", "files", "http", "net", "store", "xmpp"]),
-    ("admin", &["auth", "config", "engine", "entities", "files", "net", "runtime", "store", "xml", "xmpp"]),
+    (
+        "admin",
+        &[
+            "auth", "config", "engine", "entities", "files", "net", "runtime", "store", "transfer", "xml",
+            "xmpp",
+        ],
+    ),
     (
         "server",
         &[
-            "admin", "auth", "cluster", "config", "engine", "entities", "files", "http", "mongodb", "net",
-            "runtime", "store", "stream", "upload", "xml", "xmpp",
+            "admin", "auth", "cluster", "config", "engine", "entities", "files", "http", "import", "mongodb",
+            "net", "runtime", "store", "stream", "transfer", "upload", "xml", "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.
@@ -46,7 +54,8 @@ const MAY_NEED: &[(&str, &[&str])] = &[
 const TESTS_MAY_NEED: &[(&str, &str)] = &[("entities", "store"), ("server", "server"), ("store", "mongodb")];
 
 /// Crates with no I/O, no clock and no randomness.
-const PURE: &[&str] = &["auth", "cluster", "engine", "entities", "sim", "stream", "upload", "xml", "xmpp"];
+const PURE: &[&str] =
+    &["auth", "cluster", "engine", "entities", "sim", "stream", "transfer", "upload", "xml", "xmpp"];
 
 /// Packages that a pure crate may not need, directly or through others. An entry also covers names that begin with it
 /// and a dash.
@@ -100,7 +109,8 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("bincode", &["cluster"], &[]),
     ("fjall", &["store"], &[]),
     ("mongodb", &["mongodb"], &["store"]),
-    ("quick-xml", &["xml"], &["xmpp"]),
+    ("quick-xml", &["import", "xml"], &["xmpp"]),
+    ("rusqlite", &["import"], &[]),
     ("sled", &["store"], &[]),
     (
         "tokio",

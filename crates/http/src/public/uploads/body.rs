@@ -2,14 +2,19 @@
 
 use std::sync::Arc;
 
+use actix_web::error::PayloadError;
 use actix_web::rt::time::timeout;
-use actix_web::web::{Bytes, Payload};
+use actix_web::web::Bytes;
 use futures_util::StreamExt as _;
+use futures_util::stream::LocalBoxStream;
 use stentor_upload::Space;
 use tokio::sync::Notify;
 
 use super::Refusal;
 use crate::limits::STALL_TIME;
+
+/// The parts of a file, from a request or from an import.
+pub(super) type Payload = LocalBoxStream<'static, Result<Bytes, PayloadError>>;
 
 /// The body of an upload. It never gives more bytes than its slot has, and ends without an error only after all.
 pub(super) struct Body {

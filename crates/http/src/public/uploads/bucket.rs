@@ -15,6 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use stentor_transfer::PART_BYTES;
 
 use super::ReadKey;
 use super::body::Body;
@@ -40,6 +41,22 @@ impl Storage for BucketStorage {
 
     fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse> {
         Box::pin(self.serve(name, request))
+    }
+
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>> {
+        Box::pin(async move {
+            let range = format!("bytes={offset}-{}", offset.saturating_add(PART_BYTES as u64 - 1));
+            let asked = range.parse().ok().map(|range| (RANGE, range)).into_iter().collect();
+            let answer = self.s3.get(&Method::GET, &path(name).ok_or(Refusal::Missing)?, asked).await?;
+            match answer.status() {
+                StatusCode::NOT_FOUND => Err(Refusal::Missing),
+                StatusCode::RANGE_NOT_SATISFIABLE => Ok(Vec::new()),
+                _ => {
+                    let parts = body(self.s3.accepted(answer).await?).map_ok(Vec::from);
+                    parts.try_concat().await.map_err(|_| Refusal::BrokenOff)
+                }
+            }
+        })
     }
 
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {

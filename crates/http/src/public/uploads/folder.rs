@@ -2,6 +2,7 @@
 //! link to each file by account, which is no copy. `incoming/` has incomplete files, and `notes/` the notes.
 
 use std::fs::{self, DirBuilder};
+use std::io::Read as _;
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -12,6 +13,7 @@ use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use stentor_transfer::PART_BYTES;
 use stentor_upload::Space;
 
 use super::body::Body;
@@ -72,6 +74,19 @@ impl Storage for Arc<Folder> {
                 Err(error) => Err(error.into()),
             }
         })
+    }
+
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>> {
+        let path = self.file(name);
+        Box::pin(blocking(self, move |_| {
+            let (mut part, mut file) = match fs::File::open(path?) {
+                Err(error) if error.kind() == ErrorKind::NotFound => return Err(Refusal::Missing),
+                file => (Vec::new(), file?),
+            };
+            io::Seek::seek(&mut file, io::SeekFrom::Start(offset))?;
+            io::Read::take(file, PART_BYTES as u64).read_to_end(&mut part)?;
+            Ok(part)
+        }))
     }
 
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {

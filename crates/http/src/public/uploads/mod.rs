@@ -10,6 +10,7 @@ mod s3;
 mod settings;
 mod signing;
 mod storage;
+mod transfer;
 mod usage;
 
 use std::cell::{Cell, RefCell};
@@ -28,6 +29,7 @@ pub use settings::{
 };
 pub use signing::{AccessKey, Bucket};
 pub(super) use storage::Refusal;
+pub(super) use transfer::Errand;
 
 use crate::limits::UNSERVED_TIME;
 use body::Body;
@@ -53,8 +55,13 @@ pub(super) struct Uploads {
 }
 
 impl Uploads {
-    /// Opens the storage, and starts the tasks that delete files. `removed` receives accounts that were removed.
-    pub(super) fn start(settings: UploadSettings, removed: mpsc::Receiver<String>) -> web::Data<Self> {
+    /// Opens the storage, and starts the tasks that delete files. `removed` receives accounts that were removed,
+    /// and `errands` the requests of imports and exports.
+    pub(super) fn start(
+        settings: UploadSettings,
+        removed: mpsc::Receiver<String>,
+        errands: mpsc::Receiver<Errand>,
+    ) -> web::Data<Self> {
         let UploadSettings { space, reserve_bytes, read_key, .. } = settings;
         let storage: Box<dyn Storage> = match settings.place {
             UploadPlace::Folder(path) => {
@@ -77,6 +84,7 @@ impl Uploads {
         });
         spawn(cleaning::clean_regularly(uploads.clone()));
         spawn(cleaning::clean_after_removals(uploads.clone(), removed));
+        spawn(transfer::answer_all(uploads.clone(), errands));
         spawn(cleaning::watch_space(uploads.clone()));
         uploads
     }
@@ -89,9 +97,8 @@ impl Uploads {
     /// Stores the body as the file of a slot, and deletes the account's oldest files if its share is used up.
     pub(super) async fn store(&self, slot: Slot, name: String, payload: web::Payload) -> Result<(), Refusal> {
         let file = File { account: slot.account, name, bytes: slot.bytes, time: now() };
-        self.receive(&file, payload).await?;
-        self.count(file.bytes.cast_signed());
-        self.added.set(self.added.get().saturating_add(file.bytes));
+        self.receive(&file, Box::pin(payload)).await?;
+        self.count_new(&file);
         // This is asked last, because the account can be removed during the upload.
         if (self.removed.0)(&file.account).await >= Some(Duration::from_millis(slot.given)) {
             self.remove(&file, cleaning::ACCOUNT_IS_REMOVED).await;
@@ -107,6 +114,12 @@ impl Uploads {
         Ok(())
     }
 
+    /// Counts a file that this process has stored.
+    fn count_new(&self, file: &File) {
+        self.count(file.bytes.cast_signed());
+        self.added.set(self.added.get().saturating_add(file.bytes));
+    }
+
     /// Counts the bytes of a file that this process has stored, or has removed if they are negative.
     fn count(&self, bytes: i64) {
         self.space.set_used(self.space.used().saturating_add_signed(bytes));
@@ -114,7 +127,7 @@ impl Uploads {
     }
 
     /// Receives a file. This ends an older attempt, whose client has probably lost its network.
-    async fn receive(&self, file: &File, payload: web::Payload) -> Result<(), Refusal> {
+    async fn receive(&self, file: &File, payload: body::Payload) -> Result<(), Refusal> {
         if !self.space.admit(file.bytes, 0) {
             return Err(Refusal::Full);
         }
@@ -131,9 +144,9 @@ impl Uploads {
         stored
     }
 
-    /// See [`Storage::serve`].
-    pub(super) async fn serve(&self, name: &str, request: &HttpRequest) -> Result<HttpResponse, Refusal> {
-        self.storage.serve(name, request).await
+    /// Answers a request for the file whose address has this random part, also if it was another server's.
+    pub(super) async fn serve(&self, slot: &str, request: &HttpRequest) -> Result<HttpResponse, Refusal> {
+        self.storage.serve(&transfer::name_of(slot), request).await
     }
 
     /// The limits for the files of an account. If its domain is not served any more, the account cannot upload new

@@ -35,6 +35,9 @@ pub(super) trait Storage {
     /// Answers a request for a file, or for a part of it.
     fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse>;
 
+    /// A part of a file from this byte on, for an export. It is empty behind the end.
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>>;
+
     /// The files of an account. A file is listed once for each attempt to upload it that was not cleaned up.
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>>;
 

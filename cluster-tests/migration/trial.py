@@ -1,0 +1,134 @@
+"""Moves from Prosody and ejabberd to Stentor, and compares what clients see before and after.
+
+The arguments are the parts to run, by default all: the names in PEERS, and `memory`. `memory=100000,1000000` names the
+sizes of the archives whose import is measured.
+"""
+
+import asyncio
+import filecmp
+import json
+import logging
+import os
+import subprocess
+import sys
+import tempfile
+import traceback
+from pathlib import Path
+
+import story
+from servers import DOMAIN, Ejabberd, Prosody, Stentor, make_certificate, postgresql
+
+SCHEMA = "/usr/share/ejabberd/sql/pg.sql"
+# For each part: the old server, from its folder and a function that creates a database, and whether clients use OMEMO.
+PEERS = {
+    "prosody": (lambda folder, _: Prosody(folder), True),
+    "prosody-sqlite": (lambda folder, _: Prosody(folder, "sqlite"), False),
+    "prosody-postgresql": (lambda folder, create: Prosody(folder, create("prosody")), False),
+    "ejabberd": (lambda folder, _: Ejabberd(folder), True),
+    "ejabberd-postgresql": (lambda folder, create: Ejabberd(folder, create("ejabberd", SCHEMA)), False),
+}
+
+
+def compare(before, after, is_ejabberd):
+    if is_ejabberd:
+        # It has no occupant ids, and calls a room moderated in which everybody may speak.
+        before["occupant id"] = after["occupant id"]
+        for room in [story.HALL, story.TOMB]:
+            kinds = before[f"kind of {room}"]
+            before[f"kind of {room}"] = sorted(kind.replace("muc_moderated", "muc_unmoderated") for kind in kinds)
+    differences = [f"{name}:\n  before {seen}\n  after  {after[name]}" for name, seen in before.items()
+                   if seen != after[name]]
+    assert not differences, "\n".join(differences)
+
+
+def check_export(folder, name, new):
+    """Export, import into another server, and export again give the same files."""
+    first, second = folder / f"{name}-first", folder / f"{name}-second"
+    new.run("export", DOMAIN, "--folder", first)
+    with Stentor(folder / f"{name}-third").running() as third:
+        assert json.loads(third.run("import", first, "--json"))["left_out"] == {}
+        third.run("export", DOMAIN, "--folder", second)
+    files = [path.relative_to(first) for path in first.rglob("*") if path.is_file()]
+    assert len(files) == 2 and filecmp.cmpfiles(first, second, files, shallow=False)[0] == files
+
+
+def check_move(folder, name, old, keys, url, before):
+    new = Stentor(folder / f"{name}-new", old.web_port)
+    with new.running():
+        planned = json.loads(new.run("import", *old.source, "--dry-run", "--json"))
+        assert json.loads(new.run("user", "list", "--json")) == []
+        done = json.loads(new.run("import", *old.source, "--json"))
+        assert done == planned and done["settings"] == [] and done["counts"]["accounts"] == 5, done
+        assert json.loads(new.run("import", *old.source, "--json"))["counts"] == done["counts"]
+        compare(before, asyncio.run(story.look(new, url)), isinstance(old, Ejabberd))
+        check_export(folder, name, new)
+        archive = asyncio.run(story.go_on(new, keys))
+        assert archive.count("it waits") == 1 and archive[-1] == "the last", archive
+
+
+def check_xep_0227(folder, old):
+    """ejabberd's own export has its keys in base64 twice, and no nodes, archives or rooms."""
+    with Stentor(folder / "xep-0227-new").running() as new:
+        new.run("import", old.folder / "xep-0227")
+        assert asyncio.run(story.go_on(new, {})) == ["the last"]
+
+
+def move(folder, name, create):
+    make, has_omemo = PEERS[name]
+    old = make(folder / name, create)
+    keys = {jid: story.Keys() for jid in [story.JULIET, story.ROMEO] if has_omemo}
+    with old.running():
+        url = asyncio.run(story.fill(old, keys))
+        before = asyncio.run(story.look(old, url))
+        old.finish()
+    check_move(folder, name, old, keys, url, before)
+    if name == "ejabberd":
+        check_xep_0227(folder, old)
+
+
+def measure(folder, count):
+    """The greatest memory, in KiB, of the command that imports one account with so many messages."""
+    host = folder / f"source-{count}" / "example%2eorg"
+    for store in ["accounts", "archive"]:
+        (host / store).mkdir(parents=True)
+    (host / "accounts/juliet.dat").write_text('return { ["password"] = "balcony" };')
+    with open(host / "archive/juliet.list", "w") as archive:
+        for number in range(count):
+            archive.write(f'item({{{{"message {number}";name="body"}};name="message";key="{os.urandom(12).hex()}";'
+                          f'when={1_700_000_000 + number};attr={{from="{story.ROMEO}/a";type="chat"}}}});\n')
+    with Stentor(folder / f"memory-{count}").running() as server:
+        command = subprocess.Popen([*server.program, "import", host.parent, "--json"], stdout=subprocess.PIPE)
+        report = json.load(command.stdout)
+        peak = os.wait4(command.pid, 0)[2].ru_maxrss
+    assert report["counts"]["archived messages"] == count, report
+    print(f"{count} messages: the command needs {peak // 1024} MiB")
+    return peak
+
+
+def memory(folder, sizes):
+    small, large = (measure(folder, int(count)) for count in (sizes or "20000,100000").split(","))
+    # The caches of the temporary file fill up to this.
+    assert large < small + 20 * 1024, f"{small} KiB, and then {large} KiB"
+
+
+def main():
+    logging.disable(logging.WARNING)
+    parts, failed = sys.argv[1:] or [*PEERS, "memory"], 0
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        folder.chmod(0o755)
+        make_certificate(folder)
+        with postgresql(folder) as create:
+            for part in parts:
+                try:
+                    move(folder, part, create) if part in PEERS else memory(folder, part.partition("=")[2])
+                    print(f"passed: {part}", flush=True)
+                except Exception:
+                    failed += 1
+                    print(f"failed: {part}\n{traceback.format_exc()}", flush=True)
+    print(f"{len(parts) - failed} passed, {failed} failed, 0 skipped")
+    sys.exit(failed > 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,47 @@
+//! The data of accounts that the dump and the database have in the same form.
+
+use super::terms::values;
+use crate::collector::Collector;
+use crate::erlang::Term;
+use crate::error::Result;
+use crate::xml;
+use stentor_transfer::{Contact, Message, Owner, Piece};
+
+/// The reason for a rule of a privacy list that is no block.
+pub(crate) const OTHER_RULE: &str = "rules of privacy lists that do not block an address completely";
+
+/// Takes a row of the roster. `ask` is `out` if the user has asked, `in` if the contact has, or `both`.
+pub(super) fn contact(
+    owner: &Owner,
+    mut contact: Contact,
+    ask: &str,
+    status: &str,
+    collector: &Collector<'_>,
+) -> Result {
+    contact.asks = matches!(ask, "out" | "both" | "subscribe");
+    contact.name.take_if(|name| name.is_empty());
+    if matches!(ask, "in" | "both") {
+        collector.add(owner, Piece::Request { jid: contact.jid.clone(), xml: xml::request(status) })?;
+    }
+    // A request alone is no contact yet.
+    if ask == "in" && !contact.is_to && contact.name.is_none() && contact.groups.is_empty() {
+        return Ok(());
+    }
+    collector.add(owner, Piece::Contact(contact))
+}
+
+/// The preferences for the archive. The lists have addresses as tuples.
+pub(super) fn preferences(default: &str, always: &Term, never: &Term) -> Piece {
+    Piece::Preferences { default: default.to_owned(), always: values(always), never: values(never) }
+}
+
+/// An archived message. Its id is its time in microseconds.
+pub(super) fn archived(microseconds: u64, xml: String) -> Message {
+    Message {
+        id: Some(microseconds.to_string()),
+        at: microseconds / 1_000,
+        xml,
+        is_archived: true,
+        ..Message::default()
+    }
+}

@@ -1,0 +1,45 @@
+//! Why a source cannot be read, or an export cannot be written.
+
+use std::fmt::Display;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// See the module. No message quotes the source, which has passwords and private messages.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The source is cut, damaged, or of an unknown kind.
+    #[error("{place}: {reason}")]
+    Unreadable {
+        /// The file or the database.
+        place: String,
+        /// What is wrong, and what to do.
+        reason: String,
+    },
+    /// A file cannot be read or written.
+    #[error("{}: {error}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The system's answer.
+        error: io::Error,
+    },
+    /// The temporary file has failed.
+    #[error(
+        "the temporary file in which the data is sorted: {0}. TMPDIR names its folder, which needs room for the data"
+    )]
+    Spool(#[from] rusqlite::Error),
+}
+
+impl Error {
+    /// A source that cannot be read.
+    pub fn unreadable(place: impl Display, reason: impl Display) -> Self {
+        Self::Unreadable { place: place.to_string(), reason: reason.to_string() }
+    }
+
+    /// Turns the system's answer about a file into an error.
+    pub(crate) fn of_file(path: &Path) -> impl Fn(io::Error) -> Self {
+        move |error| Self::File { path: path.to_owned(), error }
+    }
+}
+
+pub(crate) type Result<T = (), E = Error> = std::result::Result<T, E>;

@@ -1,0 +1,138 @@
+//! Bytes for the parsers of Lua and Erlang, with the limits of one value.
+
+use crate::limits::{DEPTH_MAX, VALUE_BYTES_MAX, VALUES_MAX};
+use std::io::{self, Read};
+
+/// Bytes that are read at once.
+const BUFFER_BYTES: usize = 16 << 10;
+
+/// Why a text is no value.
+#[derive(Debug, thiserror::Error)]
+pub enum SyntaxError {
+    /// It ends within a value.
+    #[error("it is cut: it ends in the middle of a value, in line {0}")]
+    Cut(u64),
+    /// It has something that the server does not write.
+    #[error("line {0} is damaged: {1}")]
+    Damaged(u64, &'static str),
+    /// A value is beyond a limit.
+    #[error(
+        "line {0} is in a value of more than {VALUE_BYTES_MAX} bytes, {VALUES_MAX} parts or {DEPTH_MAX} levels"
+    )]
+    Limit(u64),
+    /// It cannot be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+pub(crate) type Parsed<T> = Result<T, SyntaxError>;
+
+/// See the module.
+pub(crate) struct Input<R> {
+    source: R,
+    buffer: Vec<u8>,
+    at: usize,
+    line: u64,
+    /// The bytes and the parts of the current value.
+    bytes: usize,
+    values: usize,
+    /// The byte that starts a comment, and how often it stands there.
+    comment: (u8, usize),
+}
+
+impl<R: Read> Input<R> {
+    pub(crate) fn new(source: R, comment: (u8, usize)) -> Self {
+        Self { source, buffer: Vec::new(), at: 0, line: 1, bytes: 0, values: 0, comment }
+    }
+
+    /// A value on the first level begins. The limits count from here.
+    pub(crate) fn begin(&mut self) {
+        (self.bytes, self.values) = (0, 0);
+    }
+
+    /// Counts a value at this depth.
+    pub(crate) fn count(&mut self, depth: usize) -> Parsed<()> {
+        self.values += 1;
+        if self.values > VALUES_MAX || depth > DEPTH_MAX {
+            Err(SyntaxError::Limit(self.line))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The byte that is so many bytes ahead. `None` behind the end.
+    pub(crate) fn peek(&mut self, ahead: usize) -> Parsed<Option<u8>> {
+        if self.at + ahead >= self.buffer.len() {
+            self.buffer.drain(..self.at);
+            self.at = 0;
+            self.source.by_ref().take(BUFFER_BYTES as u64).read_to_end(&mut self.buffer)?;
+        }
+        Ok(self.buffer.get(self.at + ahead).copied())
+    }
+
+    /// Takes the next byte, which must be there.
+    pub(crate) fn take(&mut self) -> Parsed<u8> {
+        let Some(byte) = self.peek(0)? else { return Err(SyntaxError::Cut(self.line)) };
+        (self.at, self.bytes, self.line) =
+            (self.at + 1, self.bytes + 1, self.line + u64::from(byte == b'\n'));
+        if self.bytes > VALUE_BYTES_MAX { Err(SyntaxError::Limit(self.line)) } else { Ok(byte) }
+    }
+
+    /// Takes bytes as long as they are wanted, but at most `max`.
+    pub(crate) fn take_while(&mut self, max: usize, is_wanted: impl Fn(u8) -> bool) -> Parsed<String> {
+        let mut taken = String::new();
+        while taken.len() < max && self.peek(0)?.is_some_and(&is_wanted) {
+            taken.push(char::from(self.take()?));
+        }
+        Ok(taken)
+    }
+
+    /// Skips white space and comments, and returns the byte behind them.
+    pub(crate) fn token(&mut self) -> Parsed<Option<u8>> {
+        let (comment, length) = self.comment;
+        loop {
+            match self.peek(0)? {
+                Some(b' ' | b'\t' | b'\n' | b'\r') => drop(self.take()?),
+                Some(byte) if byte == comment && self.peek(length - 1)? == Some(comment) => {
+                    self.take_while(usize::MAX, |byte| byte != b'\n')?;
+                }
+                other => return Ok(other),
+            }
+        }
+    }
+
+    /// Takes the next token if it is this byte.
+    pub(crate) fn accept(&mut self, byte: u8) -> Parsed<bool> {
+        let is_there = self.token()? == Some(byte);
+        if is_there {
+            self.take()?;
+        }
+        Ok(is_there)
+    }
+
+    /// Takes these bytes, which must come next.
+    pub(crate) fn expect(&mut self, bytes: &[u8], reason: &'static str) -> Parsed<()> {
+        self.token()?;
+        for byte in bytes {
+            if self.take()? != *byte {
+                return Err(SyntaxError::Damaged(self.line, reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// The error for what stands here. At the end of the input, that is a cut.
+    pub(crate) fn damaged(&mut self, reason: &'static str) -> SyntaxError {
+        match self.peek(0) {
+            Ok(Some(_)) => SyntaxError::Damaged(self.line, reason),
+            Ok(None) => SyntaxError::Cut(self.line),
+            Err(error) => error,
+        }
+    }
+
+    /// Takes up to `max` digits as the value of a byte.
+    pub(crate) fn byte_in_digits(&mut self, max: usize, radix: u32) -> Parsed<u8> {
+        let digits = self.take_while(max, |byte| char::from(byte).is_digit(radix))?;
+        u8::from_str_radix(&digits, radix).map_err(|_| self.damaged("an escape is no byte"))
+    }
+}

@@ -1,0 +1,24 @@
+//! The limits of this crate, with their reasons.
+
+/// Bytes of one Lua value, Erlang term or XML element. The largest are rosters and rooms, which are one value each.
+pub(crate) const VALUE_BYTES_MAX: usize = 16 << 20;
+/// Values within one value. Each takes some dozen bytes of memory, however short its text is.
+pub(crate) const VALUES_MAX: usize = 2_000_000;
+/// Values that are nested in each other. A stanza may have 80 levels, each of which is two levels in Erlang.
+pub(crate) const DEPTH_MAX: usize = 200;
+/// Files that include each other (XEP-0227 5.1 needs three).
+pub(crate) const INCLUDES_MAX: usize = 8;
+
+/// Bytes of one piece as JSON. Prosody and ejabberd accept stanzas of 512 KiB, unless their operator allows more.
+pub(crate) const PIECE_BYTES_MAX: usize = 2 << 20;
+/// Pieces of one portion. A portion is one commit, during which its entity does nothing else.
+pub(crate) const PORTION_PIECES_MAX: usize = 250;
+/// Bytes at which a portion takes no further piece.
+pub(crate) const PORTION_BYTES: usize = 256 << 10;
+
+/// Members of a shared group that become contacts. Each gets all others, so the cost grows with the square.
+pub(crate) const GROUP_MEMBERS_MAX: usize = 500;
+/// Names that the report keeps for one reason. It counts all.
+pub(crate) const NAMES_MAX: usize = 1_000;
+/// Reasons in the report. Some have a name from the source in their text.
+pub(crate) const REASONS_MAX: usize = 500;

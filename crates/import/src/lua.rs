@@ -1,0 +1,202 @@
+//! The Lua literals in which Prosody stores data. Nothing is run: a name other than a constant is an error.
+
+use crate::input::{Input, Parsed};
+use std::io::Read;
+
+pub use crate::input::SyntaxError;
+
+/// A Lua value.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Value {
+    /// `nil`.
+    Nil,
+    /// `true` or `false`.
+    Flag(bool),
+    /// A number.
+    Number(f64),
+    /// A string, which is bytes.
+    Text(Vec<u8>),
+    /// A table: the values by position, and the others with their keys.
+    Table(Vec<Self>, Vec<(Self, Self)>),
+}
+
+impl Value {
+    /// The string, if it is one in UTF-8.
+    pub fn text(&self) -> Option<&str> {
+        if let Self::Text(bytes) = self { str::from_utf8(bytes).ok() } else { None }
+    }
+
+    /// The number, also if it is written as a string.
+    pub fn number(&self) -> Option<f64> {
+        if let Self::Number(number) = self { Some(*number) } else { self.text()?.parse().ok() }
+    }
+
+    /// True unless it is `nil` or `false`, as in Lua.
+    pub fn is_true(&self) -> bool {
+        !matches!(self, Self::Nil | Self::Flag(false))
+    }
+
+    /// The values of a table by position.
+    pub fn list(&self) -> &[Self] {
+        if let Self::Table(list, _) = self { list } else { &[] }
+    }
+
+    /// The other values of a table, with their keys.
+    pub fn pairs(&self) -> &[(Self, Self)] {
+        if let Self::Table(_, pairs) = self { pairs } else { &[] }
+    }
+
+    /// Those of them whose keys are strings. Bytes that are not UTF-8 are replaced, so that no entry disappears.
+    pub fn named(&self) -> impl Iterator<Item = (String, &Self)> {
+        self.pairs().iter().filter_map(|(key, value)| match key {
+            Self::Text(key) => Some((String::from_utf8_lossy(key).into_owned(), value)),
+            _ => None,
+        })
+    }
+
+    /// The value with this name in a table, or `nil`.
+    pub fn get(&self, name: &str) -> &Self {
+        let is_it = |key: &Self| matches!(key, Self::Text(key) if key == name.as_bytes());
+        self.pairs().iter().find(|(key, _)| is_it(key)).map_or(&Self::Nil, |(_, value)| value)
+    }
+
+    /// The value with the key `false`, where Prosody keeps what is about the whole table.
+    pub fn about(&self) -> &Self {
+        self.pairs().iter().find(|(key, _)| *key == Self::Flag(false)).map_or(&Self::Nil, |(_, value)| value)
+    }
+}
+
+/// Reads the statements of a file: one `return VALUE;`, or any number of `item(VALUE);`.
+pub struct Reader<R>(Input<R>);
+
+impl<R: Read> Reader<R> {
+    /// A reader of these bytes.
+    pub fn new(source: R) -> Self {
+        Self(Input::new(source, (b'-', 2)))
+    }
+
+    /// The value of the next statement. `None` at the end.
+    ///
+    /// # Errors
+    /// The text is cut, damaged or too large.
+    pub fn statement(&mut self) -> Parsed<Option<Value>> {
+        self.0.begin();
+        if self.0.token()?.is_none() {
+            return Ok(None);
+        }
+        let value = match &*self.word()? {
+            "return" => self.value(0)?,
+            "item" => {
+                self.0.expect(b"(", "item lacks its bracket")?;
+                let value = self.value(0)?;
+                self.0.expect(b")", "item lacks its bracket")?;
+                value
+            }
+            _ => return Err(self.0.damaged("a statement must be return or item")),
+        };
+        self.0.accept(b';')?;
+        Ok(Some(value))
+    }
+
+    fn word(&mut self) -> Parsed<String> {
+        self.0.take_while(usize::MAX, |byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    }
+
+    fn value(&mut self, depth: usize) -> Parsed<Value> {
+        self.0.count(depth)?;
+        match self.0.token()? {
+            Some(b'{') => self.table(depth),
+            Some(b'"' | b'\'') => self.string(),
+            Some(b'0'..=b'9' | b'-') => self.number().map(Value::Number),
+            // Prosody writes infinity as `(1/0)`.
+            Some(b'(') => {
+                self.0.take()?;
+                let dividend = self.number()?;
+                self.0.expect(b"/0)", "only infinity stands in brackets")?;
+                Ok(Value::Number(dividend / 0.0))
+            }
+            _ => {
+                let word = self.word()?;
+                self.constant(&word)
+            }
+        }
+    }
+
+    fn constant(&mut self, word: &str) -> Parsed<Value> {
+        match word {
+            "nil" => Ok(Value::Nil),
+            "true" | "false" => Ok(Value::Flag(word == "true")),
+            _ => Err(self.0.damaged("a value is missing")),
+        }
+    }
+
+    fn number(&mut self) -> Parsed<f64> {
+        let digits = self.0.take_while(64, |byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte))?;
+        digits.parse().map_err(|_| self.0.damaged("a number is malformed"))
+    }
+
+    fn table(&mut self, depth: usize) -> Parsed<Value> {
+        let (mut list, mut pairs) = (Vec::new(), Vec::new());
+        self.0.take()?;
+        while !self.0.accept(b'}')? {
+            match self.field(depth + 1)? {
+                (None, value) => list.push(value),
+                (Some(Value::Number(position)), value) if position == (list.len() + 1) as f64 => {
+                    list.push(value)
+                }
+                (Some(key), value) => pairs.push((key, value)),
+            }
+            if !self.0.accept(b';')? && !self.0.accept(b',')? && self.0.token()? != Some(b'}') {
+                return Err(self.0.damaged("a table lacks a separator"));
+            }
+        }
+        Ok(Value::Table(list, pairs))
+    }
+
+    /// A field of a table, with its key if it has one.
+    fn field(&mut self, depth: usize) -> Parsed<(Option<Value>, Value)> {
+        if self.0.accept(b'[')? {
+            let key = self.value(depth)?;
+            self.0.expect(b"]", "a key lacks its bracket")?;
+            self.0.expect(b"=", "a key lacks its value")?;
+            return Ok((Some(key), self.value(depth)?));
+        } else if !self.0.token()?.is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'_') {
+            return Ok((None, self.value(depth)?));
+        }
+        self.0.count(depth)?;
+        let word = self.word()?;
+        match self.0.accept(b'=')? {
+            true => Ok((Some(Value::Text(word.into_bytes())), self.value(depth)?)),
+            false => Ok((None, self.constant(&word)?)),
+        }
+    }
+
+    fn string(&mut self) -> Parsed<Value> {
+        let (quote, mut bytes) = (self.0.take()?, Vec::new());
+        loop {
+            match self.0.take()? {
+                b'\\' => bytes.push(self.escaped()?),
+                byte if byte == quote => return Ok(Value::Text(bytes)),
+                byte => bytes.push(byte),
+            }
+        }
+    }
+
+    fn escaped(&mut self) -> Parsed<u8> {
+        if self.0.peek(0)?.is_some_and(|byte| byte.is_ascii_digit()) {
+            return self.0.byte_in_digits(3, 10);
+        }
+        Ok(match self.0.take()? {
+            b'a' => 7,
+            b'b' => 8,
+            b't' => b'\t',
+            b'n' => b'\n',
+            b'v' => 11,
+            b'f' => 12,
+            b'r' => b'\r',
+            b'x' => self.0.byte_in_digits(2, 16)?,
+            byte @ (b'\\' | b'"' | b'\'' | b'\n') => byte,
+            _ => return Err(self.0.damaged("an escape is unknown")),
+        })
+    }
+}

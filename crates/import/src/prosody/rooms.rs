@@ -1,0 +1,93 @@
+//! Rooms: the store `config` has settings and affiliations, and `muc_log` the messages.
+
+use super::stores::{milliseconds, values};
+use crate::collector::Collector;
+use crate::error::Result;
+use crate::lua::Value;
+use crate::xml::{self, CLIENT};
+use stentor_transfer::{Fields, Message, Owner, Piece};
+use stentor_xml::Element;
+
+const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
+
+/// The settings that have a field with the same values.
+const FIELDS: &[(&str, &str)] = &[
+    ("allow_member_invites", "muc#roomconfig_allowinvites"),
+    ("allow_pm", "muc#roomconfig_allowpm"),
+    ("archiving", "muc#roomconfig_enablearchiving"),
+    ("changesubject", "muc#roomconfig_changesubject"),
+    ("description", "muc#roomconfig_roomdesc"),
+    ("history_length", "muc#maxhistoryfetch"),
+    ("language", "muc#roomconfig_lang"),
+    ("members_only", "muc#roomconfig_membersonly"),
+    ("moderated", "muc#roomconfig_moderatedroom"),
+    ("name", "muc#roomconfig_roomname"),
+    ("password", "muc#roomconfig_roomsecret"),
+    ("presence_broadcast", "muc#roomconfig_presencebroadcast"),
+    ("whois", "muc#roomconfig_whois"),
+];
+/// The settings that are read in another way.
+const OTHERS: &[&str] =
+    &["hidden", "locked", "occupant_id_salt", "persistent", "subject", "subject_from", "subject_time"];
+
+/// Takes the value of a room in `config`.
+pub(super) fn room(jid: &str, room: &Value, collector: &Collector<'_>) -> Result {
+    let (owner, data) = (&Owner::Room(jid.to_owned()), room.get("_data"));
+    if data.get("destroyed").is_true() {
+        return collector.leave_out(owner, "rooms: it was destroyed, and its name is free here");
+    }
+    let flags = [
+        ("publicroom", !data.get("hidden").is_true()),
+        ("persistentroom", data.get("persistent").is_true()),
+        ("passwordprotectedroom", data.get("password").text().is_some_and(|it| !it.is_empty())),
+    ];
+    let flag = |(name, is_on)| (format!("muc#roomconfig_{name}"), values(&Value::Flag(is_on)));
+    let mut fields: Fields = flags.into_iter().map(flag).collect();
+    for (name, value) in data.named().filter(|(name, _)| !OTHERS.contains(&&**name)) {
+        match FIELDS.iter().find(|(known, _)| *known == name) {
+            Some((_, field)) => drop(fields.insert((*field).to_owned(), values(value))),
+            None => collector.change(owner, &format!("rooms: there is no option {name} here")),
+        }
+    }
+    collector.add(owner, Piece::Settings { node: String::new(), fields })?;
+
+    if let Some(subject) = data.get("subject").text() {
+        let at = data.get("subject_time").number().map_or(0, milliseconds);
+        let xml = xml::subject(data.get("subject_from").text().unwrap_or(jid), subject);
+        collector.add(owner, Piece::Subject { at, xml })?;
+    }
+    if let Some(salt) = data.get("occupant_id_salt").text() {
+        collector.add(owner, Piece::OccupantKey(format!("prosody:{salt}")))?;
+    }
+    // Affiliations stand beside the settings, or before 0.11 in a table of their own.
+    let beside = room.named().filter(|(name, _)| {
+        !["_data", "_jid", "jid", "_affiliations", "_affiliation_data"].contains(&&**name)
+    });
+    for (jid, affiliation) in beside.chain(room.get("_affiliations").named()) {
+        let about = room.get("_affiliation_data").get(&jid);
+        if about.get("hats").is_true() {
+            collector.leave_out(format!("{owner} {jid}"), "hats in rooms")?;
+        }
+        let [nick, reason] =
+            ["reserved_nickname", "reason"].map(|name| about.get(name).text().map(Into::into));
+        let affiliation = affiliation.text().unwrap_or_default().to_owned();
+        collector.add(owner, Piece::Affiliation { node: String::new(), jid, affiliation, nick, reason })?;
+    }
+    Ok(())
+}
+
+/// Takes an entry of `muc_log`. `kind` is the name of the stanza with its type.
+pub(super) fn message(room: &str, kind: &str, mut message: Message, collector: &Collector<'_>) -> Result {
+    let owner = Owner::Room(room.to_owned());
+    if kind.starts_with("presence") {
+        return collector.leave_out(owner, "presence in the log of a room");
+    }
+    // Prosody stores the author's address only while the room shows addresses.
+    let author = |stanza: Element| {
+        Some(stanza.child("x", MUC_USER)?.child("item", MUC_USER)?.attribute("jid")?.to_owned())
+    };
+    message.author = Some(&message.xml)
+        .filter(|xml| xml.contains(MUC_USER))
+        .and_then(|xml| author(Element::parse(xml, CLIENT).ok()?));
+    collector.archived(&owner, message)
+}

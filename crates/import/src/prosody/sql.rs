@@ -1,0 +1,89 @@
+//! The database: `prosody` has a row for each key of a value, and `prosodyarchive` one for each entry of a list.
+
+use super::stores::{Entry, Place, Stores, milliseconds};
+use crate::collector::Collector;
+use crate::error::Result;
+use crate::lua::Value;
+use crate::sql::{Database, Row};
+use serde_json::Value as Json;
+use std::path::Path;
+
+/// Reads both tables. `uploads` is the data folder that has the files.
+pub(crate) fn read_database(
+    database: &mut dyn Database,
+    has_archive: bool,
+    uploads: &Path,
+    collector: &Collector<'_>,
+) -> Result {
+    let stores = Stores { collector, uploads };
+    let (mut place, mut pairs) = (<[String; 3]>::default(), Vec::new());
+    let take = |[host, store, user]: &[String; 3], pairs: Vec<_>| match pairs.is_empty() {
+        true => Ok(()),
+        false => stores.value(Place { host, store, user }, &Value::Table(Vec::new(), pairs)),
+    };
+    database.rows(r#"SELECT * FROM prosody ORDER BY host, "user", store"#, &mut |row| {
+        let next = ["host", "store", "user"].map(|column| row.get(column).to_owned());
+        if next != place {
+            take(&std::mem::replace(&mut place, next), std::mem::take(&mut pairs))?;
+        }
+        match (row.get("key"), value_in(row)) {
+            (_, None) => collector.leave_out(place.join(" "), "a value in the database is damaged")?,
+            // This row has the keys that are no strings.
+            ("", Some(Value::Table(_, others))) => pairs.extend(others),
+            (key, Some(value)) => pairs.push((text(key), value)),
+        }
+        Ok(())
+    })?;
+    take(&place, pairs)?;
+    if !has_archive {
+        return Ok(());
+    }
+    database.rows(r#"SELECT * FROM prosodyarchive ORDER BY host, "user", store, sort_id"#, &mut |row| {
+        let place = Place { host: row.get("host"), store: row.get("store"), user: row.get("user") };
+        let xml = match row.get("type") {
+            "xml" => Some(row.get("value").to_owned()),
+            _ => value_in(row).and_then(|value| super::stanzas::xml_of(&value, false)),
+        };
+        let at = row.get("when").parse().map_or(0, milliseconds);
+        stores.entry(place, Entry { key: row.get("key"), with: row.get("with"), at, xml })
+    })
+}
+
+fn text(text: &str) -> Value {
+    Value::Text(text.as_bytes().to_vec())
+}
+
+fn value_in(row: Row<'_>) -> Option<Value> {
+    let value = row.get("value");
+    match row.get("type") {
+        "boolean" => Some(Value::Flag(value == "true")),
+        "number" => value.parse().ok().map(Value::Number),
+        "json" => serde_json::from_str(value).ok().map(from_json),
+        _ => Some(text(value)),
+    }
+}
+
+/// A table has its values by position in `__array`, and keys that are no strings in `__hash`, each before its value.
+fn from_json(json: Json) -> Value {
+    match json {
+        Json::Null => Value::Nil,
+        Json::Bool(flag) => Value::Flag(flag),
+        Json::Number(number) => number.as_f64().map_or(Value::Nil, Value::Number),
+        Json::String(string) => Value::Text(string.into_bytes()),
+        Json::Array(values) => Value::Table(values.into_iter().map(from_json).collect(), Vec::new()),
+        Json::Object(fields) => {
+            let (mut list, mut pairs) = (Vec::new(), Vec::new());
+            for (key, value) in fields {
+                match (&*key, from_json(value)) {
+                    ("__array", Value::Table(values, _)) => list = values,
+                    ("__hash", Value::Table(values, _)) => {
+                        let mut values = values.into_iter();
+                        pairs.extend(std::iter::from_fn(|| values.next().zip(values.next())));
+                    }
+                    (key, value) => pairs.push((text(key), value)),
+                }
+            }
+            Value::Table(list, pairs)
+        }
+    }
+}

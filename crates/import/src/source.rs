@@ -1,0 +1,169 @@
+//! Recognises the kind of a source, and calls its reader.
+
+use crate::collector::Collector;
+use crate::error::{Error, Result};
+use crate::sql::{Database, Sqlite};
+use crate::{Report, Spool, ejabberd, prosody, xep_0227};
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// The data of a server.
+pub enum Source {
+    /// A file or a folder.
+    Path(PathBuf),
+    /// A database.
+    Database(Box<dyn Database>),
+}
+
+/// The facts that a source may lack.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The folder of the old server's uploaded files.
+    pub uploads: Option<PathBuf>,
+    /// The domain of the accounts, for the schema of ejabberd that does not store it.
+    pub domain: Option<String>,
+}
+
+/// The kinds of sources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    ProsodyFolder,
+    ProsodySql,
+    EjabberdDump,
+    EjabberdSql,
+    Xep0227,
+    Export,
+}
+
+impl Kind {
+    /// Its name, and the data that it never holds.
+    fn description(self) -> &'static str {
+        match self {
+            Self::ProsodyFolder => {
+                "Prosody's data folder. It never holds the groups of mod_groups, passwords in LDAP, or stores that are in SQL."
+            }
+            Self::ProsodySql => {
+                "Prosody's database. It never holds the groups of mod_groups, passwords in LDAP, or uploaded files, \
+                 for which --uploads names the data folder."
+            }
+            Self::EjabberdDump => {
+                "ejabberd's dump. It never holds the data of modules that use SQL, temporary rooms, or uploaded files, \
+                 for which --uploads names the docroot."
+            }
+            Self::EjabberdSql => {
+                "ejabberd's database. It never holds the data of modules that use Mnesia, temporary rooms, or uploaded \
+                 files, for which --uploads names the docroot."
+            }
+            Self::Xep0227 => {
+                "XEP-0227. It never holds rooms, nodes of services, push registrations, shared groups or files. That of \
+                 ejabberd also lacks archives, OMEMO keys and all other personal nodes. That of Prosody also lacks block \
+                 lists and waiting messages."
+            }
+            Self::Export => {
+                "an export of Stentor. It never holds login tokens, invitations, or hats and voices in rooms."
+            }
+        }
+    }
+}
+
+/// Reads all sources into one spool. `progress` gets the number of pieces so far.
+///
+/// # Errors
+/// A source is of an unknown kind, cut, damaged or empty, or cannot be read.
+pub fn read(sources: Vec<Source>, options: &Options, progress: &dyn Fn(u64)) -> Result<(Spool, Report)> {
+    let collector = Collector::new(progress)?;
+    let mut has_files = false;
+    for source in sources {
+        let before = collector.spool.added();
+        let (place, kind) = match source {
+            Source::Path(path) => (path.display().to_string(), read_path(&path, options, &collector)?),
+            Source::Database(mut database) => {
+                (database.place(), read_database(&mut *database, options, &collector)?)
+            }
+        };
+        if collector.spool.added() == before {
+            let hint = if kind == Kind::EjabberdDump {
+                ". If ejabberd uses SQL, name its database instead"
+            } else {
+                ""
+            };
+            return Err(Error::unreadable(
+                place,
+                format!("it is empty: it has no account, room or node{hint}"),
+            ));
+        }
+        has_files |= matches!(kind, Kind::ProsodyFolder | Kind::ProsodySql);
+        collector.report.borrow_mut().sources.push(format!("{place}: {}", kind.description()));
+    }
+    match options.uploads.as_deref().filter(|_| !has_files) {
+        Some(folder) if prosody::is_data_folder(folder)? => prosody::read_uploads(folder, &collector)?,
+        Some(folder) => ejabberd::read_uploads(folder, &collector)?,
+        None => {}
+    }
+    collector.finish()
+}
+
+/// The paths in a folder, in the order of their names.
+pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
+    let paths =
+        std::fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut paths: Vec<PathBuf> = paths.map_err(Error::of_file(folder))?;
+    paths.sort();
+    Ok(paths)
+}
+
+const USE_DUMP: &str = "this is Mnesia's binary format. Run `ejabberdctl dump FILE`, and import that file";
+
+fn read_path(path: &Path, options: &Options, collector: &Collector<'_>) -> Result<Kind> {
+    let of_xml = |is_export| if is_export { Kind::Export } else { Kind::Xep0227 };
+    if path.is_dir() {
+        if path.join("schema.DAT").exists() {
+            return Err(Error::unreadable(path.display(), USE_DUMP));
+        } else if !prosody::is_data_folder(path)? {
+            return xep_0227::read_folder(path, collector).map(of_xml);
+        } else if path.join("prosody.sqlite").exists() {
+            collector.leave_out(
+                path.join("prosody.sqlite").display(),
+                "a database in the folder: name it as a source too",
+            )?;
+        }
+        prosody::read_folder(path, options.uploads.as_deref().unwrap_or(path), collector)?;
+        return Ok(Kind::ProsodyFolder);
+    }
+    let mut start = Vec::new();
+    File::open(path).and_then(|file| file.take(512).read_to_end(&mut start)).map_err(Error::of_file(path))?;
+    let refuse = |reason: &str| Err(Error::unreadable(path.display(), reason));
+    match start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&start).trim_ascii_start() {
+        [] => refuse("it is empty"),
+        [1, 2, 3, 4, b'c', b'X', b'M', ..] => refuse(USE_DUMP),
+        [b'<', ..] => xep_0227::read_file(path, collector).map(of_xml),
+        [b'{' | b'%', ..] => ejabberd::read_dump(path, collector).map(|()| Kind::EjabberdDump),
+        start if start.starts_with(b"SQLite format 3\0") => {
+            let uploads = options.uploads.clone().or_else(|| path.parent().map(Into::into));
+            read_database(&mut Sqlite::open(path)?, &Options { uploads, ..options.clone() }, collector)
+        }
+        _ => refuse(
+            "this is no data folder or SQLite file of Prosody, no dump of ejabberd, and no XEP-0227. For a database, \
+             give its postgresql:// URL, and not a file of SQL statements",
+        ),
+    }
+}
+
+fn read_database(database: &mut dyn Database, options: &Options, collector: &Collector<'_>) -> Result<Kind> {
+    let mut tables = Vec::new();
+    database.rows(database.tables_statement(), &mut |row| {
+        tables.push(row.get("name").to_owned());
+        Ok(())
+    })?;
+    let has = |table: &str| tables.iter().any(|name| name == table);
+    if has("prosody") {
+        let uploads = options.uploads.as_deref().unwrap_or(Path::new(""));
+        prosody::read_database(database, has("prosodyarchive"), uploads, collector).map(|()| Kind::ProsodySql)
+    } else if has("users") && has("rosterusers") {
+        ejabberd::read_database(database, &tables, options.domain.as_deref(), collector)
+            .map(|()| Kind::EjabberdSql)
+    } else {
+        Err(Error::unreadable(database.place(), "it has neither the tables of Prosody nor those of ejabberd"))
+    }
+}

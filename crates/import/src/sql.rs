@@ -1,0 +1,80 @@
+//! The databases of other servers, as rows of text.
+
+use crate::error::{Error, Result};
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, OpenFlags};
+use std::path::Path;
+
+/// A row of an answer.
+#[derive(Clone, Copy, Debug)]
+pub struct Row<'a> {
+    /// The names of the columns.
+    pub columns: &'a [String],
+    /// The values as text. `None` is NULL.
+    pub values: &'a [Option<String>],
+}
+
+impl Row<'_> {
+    /// The value of a column. Empty if it is NULL, or if this version of the schema lacks the column.
+    pub(crate) fn get(&self, column: &str) -> &str {
+        let value = self.columns.iter().zip(self.values).find(|(name, _)| *name == column);
+        value.and_then(|(_, value)| value.as_deref()).unwrap_or_default()
+    }
+}
+
+/// A database that is only read. All answers are from the same moment.
+pub trait Database {
+    /// Its name for messages, without a password.
+    fn place(&self) -> String;
+
+    /// The statement that lists its tables in the column `name`.
+    fn tables_statement(&self) -> &'static str;
+
+    /// Calls `take` with each row of a statement. The rows are never all in memory.
+    ///
+    /// # Errors
+    /// The database or `take` has failed.
+    fn rows(&mut self, statement: &str, take: &mut dyn FnMut(Row<'_>) -> Result) -> Result;
+}
+
+/// A file of SQLite.
+pub(crate) struct Sqlite(Connection, String);
+
+impl Sqlite {
+    pub(crate) fn open(path: &Path) -> Result<Self> {
+        let failed = |error| Error::unreadable(path.display(), error);
+        let connection =
+            Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY).map_err(failed)?;
+        connection.execute_batch("PRAGMA trusted_schema = OFF; BEGIN").map_err(failed)?;
+        Ok(Self(connection, path.display().to_string()))
+    }
+}
+
+impl Database for Sqlite {
+    fn place(&self) -> String {
+        self.1.clone()
+    }
+
+    fn tables_statement(&self) -> &'static str {
+        "SELECT name FROM sqlite_master WHERE type = 'table'"
+    }
+
+    fn rows(&mut self, statement: &str, take: &mut dyn FnMut(Row<'_>) -> Result) -> Result {
+        let failed = |error| Error::unreadable(&self.1, error);
+        let mut statement = self.0.prepare(statement).map_err(failed)?;
+        let columns: Vec<String> = statement.column_names().map(Into::into).collect();
+        let mut rows = statement.query([]).map_err(failed)?;
+        while let Some(row) = rows.next().map_err(failed)? {
+            let text = |at| match row.get_ref(at).ok()? {
+                ValueRef::Null => None,
+                ValueRef::Integer(number) => Some(number.to_string()),
+                ValueRef::Real(number) => Some(number.to_string()),
+                ValueRef::Text(bytes) | ValueRef::Blob(bytes) => {
+                    Some(String::from_utf8_lossy(bytes).into_owned())
+                }
+            };
+            take(Row { columns: &columns, values: &(0..columns.len()).map(text).collect::<Vec<_>>() })?;
+        }
+        Ok(())
+    }
+}

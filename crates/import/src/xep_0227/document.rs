@@ -1,0 +1,115 @@
+//! An XML file of any size, read an element at a time. Unlike a stream it may have comments, so quick-xml finds the
+//! elements. The framer then checks each of them.
+
+use crate::error::{Error, Result};
+use crate::limits::VALUE_BYTES_MAX;
+use quick_xml::Reader;
+use quick_xml::events::{BytesStart, Event};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufReader, Read, Take};
+use std::path::{Path, PathBuf};
+use stentor_xml::{Element, Node};
+
+/// The declarations of namespaces around an element: each attribute with its value as it is written.
+pub(super) type Scope = BTreeMap<String, String>;
+
+/// See the module.
+pub(super) struct Document {
+    pub path: PathBuf,
+    reader: Reader<Take<BufReader<File>>>,
+}
+
+/// An element of which only the start tag is read.
+pub(super) struct Tag {
+    /// The element without its content.
+    pub start: Element,
+    /// The declarations within it.
+    pub scope: Scope,
+    pub is_empty: bool,
+    written: String,
+}
+
+impl Document {
+    pub(super) fn open(path: &Path) -> Result<Self> {
+        let file = BufReader::new(File::open(path).map_err(Error::of_file(path))?);
+        Ok(Self { path: path.to_owned(), reader: Reader::from_reader(file.take(0)) })
+    }
+
+    /// The error for a file that cannot be read.
+    pub(super) fn unreadable(&self, reason: &str) -> Error {
+        Error::unreadable(self.path.display(), format!("{reason}, at byte {}", self.reader.buffer_position()))
+    }
+
+    fn event<'a>(&mut self, buffer: &'a mut Vec<u8>) -> Result<Event<'a>> {
+        buffer.clear();
+        let event = self.reader.read_event_into(buffer);
+        match event {
+            _ if self.reader.get_ref().limit() == 0 => {
+                Err(self.unreadable(&format!("an element has more than {VALUE_BYTES_MAX} bytes")))
+            }
+            Ok(Event::Eof) | Err(quick_xml::Error::Syntax(_)) => {
+                Err(self.unreadable("it is cut: an element does not end"))
+            }
+            Ok(Event::DocType(_)) => {
+                Err(self.unreadable("it has a document type, which XEP-0227 does not use"))
+            }
+            Ok(event) => Ok(event),
+            Err(_) => Err(self.unreadable("it is no well-formed XML in UTF-8")),
+        }
+    }
+
+    /// The next child of the open element, which has these declarations. `None` at that element's end.
+    pub(super) fn child(&mut self, scope: &Scope) -> Result<Option<Tag>> {
+        let mut buffer = Vec::new();
+        self.reader.get_mut().set_limit(VALUE_BYTES_MAX as u64);
+        loop {
+            return match self.event(&mut buffer)? {
+                Event::Start(start) => self.tag(&start, scope, false),
+                Event::Empty(start) => self.tag(&start, scope, true),
+                Event::End(_) => Ok(None),
+                _ => continue,
+            };
+        }
+    }
+
+    fn tag(&self, start: &BytesStart<'_>, around: &Scope, is_empty: bool) -> Result<Option<Tag>> {
+        let mut scope = around.clone();
+        for declaration in start.attributes().flatten().filter(|it| it.key.as_namespace_binding().is_some()) {
+            scope.insert(declaration.key.into_inner().to_owned(), declaration.value.replace('\'', "&apos;"));
+        }
+        let written = String::from(&**start);
+        let start = parse(&format!("<{written}/>"), &scope)
+            .ok_or_else(|| self.unreadable("a tag is not well-formed"))?;
+        Ok(Some(Tag { start, scope, is_empty, written }))
+    }
+
+    /// Reads the rest of an element. `None` if the framer refuses it.
+    pub(super) fn whole(&mut self, tag: Tag) -> Result<Option<Element>> {
+        if tag.is_empty {
+            return Ok(Some(tag.start));
+        }
+        let (mut xml, mut buffer, mut depth) = (format!("<{}>", tag.written), Vec::new(), 1_usize);
+        while depth > 0 {
+            let event = self.event(&mut buffer)?;
+            let (before, after) = match event {
+                Event::Start(_) => ("<", ">"),
+                Event::End(_) => ("</", ">"),
+                Event::Empty(_) => ("<", "/>"),
+                Event::Text(_) => ("", ""),
+                Event::CData(_) => ("<![CDATA[", "]]>"),
+                Event::GeneralRef(_) => ("&", ";"),
+                _ => continue,
+            };
+            depth = depth + usize::from(matches!(event, Event::Start(_)))
+                - usize::from(matches!(event, Event::End(_)));
+            xml.extend([before, &event, after]);
+        }
+        Ok(parse(&xml, &tag.scope))
+    }
+}
+
+fn parse(xml: &str, scope: &Scope) -> Option<Element> {
+    let declarations: String = scope.iter().map(|(name, value)| format!(" {name}='{value}'")).collect();
+    Element::parse(&format!("<w{declarations}>{xml}</w>"), "").ok()?.children().next().map(Node::to_element)
+}

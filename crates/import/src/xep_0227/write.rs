@@ -1,0 +1,222 @@
+//! Writes the format. The same data gives the same bytes.
+
+use super::{ARCHIVE, FORMS, FORWARD, MAM, OWN, PIE, PRIVACY, PRIVATE, PUBSUB, PUBSUB_OWNER, ROSTER, SCRAM};
+use crate::error::{Error, Result};
+use crate::spool::{Spool, json_of, rank};
+use crate::xml::{CLIENT, DELAY, STANZA_IDS, stamp, tag, text_of, with_text};
+use std::io::Write;
+use std::path::Path;
+use stentor_transfer::{Contact, Credentials, Fields, Message, Owner, Piece};
+use stentor_xml::{Element, escape_text};
+
+/// The folder beside the export that has the uploaded files, each under its slot.
+pub const FILES: &str = "files";
+
+/// Writes all owners of a spool as the host `domain`. `path` names `out` in errors.
+///
+/// # Errors
+/// The spool or `out` has failed.
+pub fn write_export(spool: &Spool, domain: &str, out: &mut dyn Write, path: &Path) -> Result {
+    let mut writer = Writer { out, path, open: Vec::new() };
+    writer.line("<?xml version='1.0' encoding='UTF-8'?>")?;
+    let root = tag("server-data", &[("xmlns", Some(PIE)), ("xmlns:stentor", Some(OWN))]);
+    let host = [root, tag("host", &[("jid", Some(domain))])];
+    writer.enter(&host)?;
+    let mut last = None;
+    while let Some(owner) = spool.owner_after(last.as_ref())? {
+        let own = match &owner {
+            Owner::Account(jid) => Some(tag("user", &[("name", jid.split('@').next())])),
+            Owner::Host(_) => None,
+            Owner::Room(jid) => Some(tag("stentor:room", &[("jid", Some(jid))])),
+            Owner::Node { service, name } => {
+                Some(tag("stentor:node", &[("service", Some(service)), ("name", Some(name))]))
+            }
+        };
+        let around: Vec<String> = host.iter().cloned().chain(own).collect();
+        writer.enter(&around)?;
+        writer.owner(spool, &owner, &around)?;
+        last = Some(owner);
+    }
+    writer.enter(&[])
+}
+
+struct Writer<'a> {
+    out: &'a mut dyn Write,
+    path: &'a Path,
+    /// The start tags of the open elements, without their `>`.
+    open: Vec<String>,
+}
+
+/// XML, and the start tags of the elements around it.
+type Placed = (Vec<String>, String);
+
+impl Writer<'_> {
+    fn line(&mut self, xml: &str) -> Result {
+        writeln!(self.out, "{:indent$}{xml}", "", indent = self.open.len()).map_err(Error::of_file(self.path))
+    }
+
+    /// Ends and begins elements until these are open.
+    fn enter(&mut self, tags: &[String]) -> Result {
+        let same = self.open.iter().zip(tags).take_while(|(open, tag)| open == tag).count();
+        while self.open.len() > same {
+            let start = self.open.pop().unwrap_or_default();
+            self.line(&format!("</{}>", start.split(['<', ' ']).nth(1).unwrap_or_default()))?;
+        }
+        for tag in tags.iter().skip(same) {
+            self.line(&format!("{tag}>"))?;
+            self.open.push(tag.clone());
+        }
+        Ok(())
+    }
+
+    fn owner(&mut self, spool: &Spool, owner: &Owner, around: &[String]) -> Result {
+        let mut pass = |ranks, place: &dyn Fn(&Piece) -> Option<Placed>| {
+            spool.each(owner, ranks, |piece, _| {
+                let Some((tags, xml)) = place(&piece) else { return Ok(()) };
+                self.enter(&[around, &tags].concat())?;
+                self.line(&xml)
+            })
+        };
+        let Owner::Account(jid) = owner else { return pass(0..=rank::FILES, &|piece| Some(data(piece))) };
+        // A user has one element for the settings of all nodes and one for their items, and a waiting message can also
+        // be in the archive. So these kinds are read twice.
+        pass(0..=rank::NODES, &|piece| (!matches!(piece, Piece::Item(_))).then(|| placed(piece)))?;
+        pass(rank::NODES..=rank::NODES, &|piece| matches!(piece, Piece::Item(_)).then(|| placed(piece)))?;
+        pass(rank::NODES + 1..=rank::MESSAGES, &|piece| match piece {
+            Piece::Message(message) => message.is_waiting.then(|| waiting(message, jid, owner.domain())),
+            piece => Some(placed(piece)),
+        })?;
+        pass(rank::MESSAGES..=rank::FILES, &|piece| match piece {
+            Piece::Message(message) => message.is_archived.then(|| archived(message)),
+            piece => Some(placed(piece)),
+        })
+    }
+}
+
+fn within(name: &str, namespace: &str) -> String {
+    tag(name, &[("xmlns", Some(namespace))])
+}
+
+/// A piece for which the format has no place.
+fn data(piece: &Piece) -> Placed {
+    let mut xml = "<stentor:data>".to_owned();
+    escape_text(&json_of(piece), &mut xml);
+    (Vec::new(), xml + "</stentor:data>")
+}
+
+/// A stanza with its namespace.
+fn stanza(xml: &str) -> String {
+    Element::parse(xml, CLIENT).map(|stanza| text_of(stanza.root())).unwrap_or_default()
+}
+
+fn placed(piece: &Piece) -> Placed {
+    let of_node =
+        |list: &str, node: &str| vec![within("pubsub", PUBSUB_OWNER), tag(list, &[("node", Some(node))])];
+    let person = |name, jid: &str, state: &str| tag(name, &[("jid", Some(jid)), (name, Some(state))]) + "/>";
+    match piece {
+        Piece::Credentials(credentials) => (Vec::new(), keys(credentials)),
+        Piece::Contact(contact) => (vec![within("query", ROSTER)], roster_item(contact)),
+        Piece::Request { xml, .. } => (Vec::new(), stanza(xml)),
+        Piece::Blocked(jids) => (vec![within("query", PRIVACY)], block_list(jids)),
+        Piece::Private(xml) => (vec![within("query", PRIVATE)], xml.clone()),
+        Piece::Card(xml) => (Vec::new(), xml.clone()),
+        Piece::Settings { node, fields } => (of_node("configure", node), form(fields)),
+        Piece::Affiliation { node, jid, affiliation, .. } => {
+            (of_node("affiliations", node), person("affiliation", jid, affiliation))
+        }
+        Piece::Subscription { node, jid, .. } => {
+            (of_node("subscriptions", node), person("subscription", jid, "subscribed"))
+        }
+        Piece::Item(item) => {
+            let start = tag("item", &[("id", Some(&item.id)), ("stentor:published", Some(&stamp(item.at)))]);
+            let mut payload = String::new();
+            Element::parse(&item.xml, "").iter().for_each(|element| element.write_to(PUBSUB, &mut payload));
+            (
+                vec![within("pubsub", PUBSUB), tag("items", &[("node", Some(&item.node))])],
+                format!("{start}>{payload}</item>"),
+            )
+        }
+        _ => data(piece),
+    }
+}
+
+fn keys(credentials: &Credentials) -> String {
+    let mut xml = String::new();
+    for (hash, keys) in &credentials.keys {
+        xml += &tag(
+            "scram-credentials",
+            &[("xmlns", Some(SCRAM)), ("mechanism", Some(&format!("SCRAM-{hash}")))],
+        );
+        xml += &format!(">{}", with_text("iter-count", &keys.iterations.to_string()));
+        for (name, value) in
+            [("salt", &keys.salt), ("server-key", &keys.server_key), ("stored-key", &keys.stored_key)]
+        {
+            xml += &with_text(name, value);
+        }
+        if let Some(pair) = &keys.sasl_prepared {
+            let keys = [("server-key", Some(&*pair.server_key)), ("stored-key", Some(&*pair.stored_key))];
+            xml += &(tag("stentor:sasl-prepared", &keys) + "/>");
+        }
+        xml += "</scram-credentials>";
+    }
+    xml
+}
+
+fn roster_item(contact: &Contact) -> String {
+    let attributes = [
+        ("jid", Some(&*contact.jid)),
+        ("name", contact.name.as_deref()),
+        ("subscription", Some(contact.subscription())),
+        ("ask", contact.asks.then_some("subscribe")),
+        ("approved", contact.is_approved.then_some("true")),
+    ];
+    let groups: String = contact.groups.iter().map(|group| with_text("group", group)).collect();
+    format!("{}>{groups}</item>", tag("item", &attributes))
+}
+
+/// The block list as the default privacy list (XEP-0191 5).
+fn block_list(jids: &[String]) -> String {
+    let rule = |(order, jid): (usize, &String)| {
+        let order = order.to_string();
+        tag(
+            "item",
+            &[("type", Some("jid")), ("value", Some(jid)), ("action", Some("deny")), ("order", Some(&order))],
+        ) + "/>"
+    };
+    format!(
+        "<default name='blocked'/><list name='blocked'>{}</list>",
+        jids.iter().enumerate().map(rule).collect::<String>()
+    )
+}
+
+fn form(fields: &Fields) -> String {
+    let field = |(name, values): (&String, &Vec<String>)| {
+        let values: String = values.iter().map(|value| with_text("value", value)).collect();
+        format!("{}>{values}</field>", tag("field", &[("var", Some(name))]))
+    };
+    let kind = format!("<field var='FORM_TYPE' type='hidden'><value>{PUBSUB}#node_config</value></field>");
+    format!("<x xmlns='{FORMS}' type='form'>{kind}{}</x>", fields.iter().map(field).collect::<String>())
+}
+
+/// A waiting message has its time, and its id in the archive.
+fn waiting(message: &Message, account: &str, domain: &str) -> Placed {
+    let xml = stanza(&message.xml);
+    let open =
+        xml.strip_suffix("</message>").map_or_else(|| format!("{}>", xml.trim_end_matches("/>")), Into::into);
+    let delay =
+        tag("delay", &[("xmlns", Some(DELAY)), ("from", Some(domain)), ("stamp", Some(&stamp(message.at)))]);
+    let id =
+        |id| tag("stanza-id", &[("xmlns", Some(STANZA_IDS)), ("by", Some(account)), ("id", Some(id))]) + "/>";
+    (
+        vec![tag("offline-messages", &[])],
+        format!("{open}{delay}/>{}</message>", message.id.as_deref().map(id).unwrap_or_default()),
+    )
+}
+
+fn archived(message: &Message) -> Placed {
+    let result = tag("result", &[("xmlns", Some(MAM)), ("id", message.id.as_deref())]);
+    let delay = format!("<delay xmlns='{DELAY}' stamp='{}'/>", stamp(message.at));
+    let xml =
+        format!("{result}><forwarded xmlns='{FORWARD}'>{delay}{}</forwarded></result>", stanza(&message.xml));
+    (vec![within("archive", ARCHIVE)], xml)
+}

@@ -1,0 +1,126 @@
+//! The domains in the sources of an import, and the settings that they need here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use stentor_admin::cli::{Failure, Terminal};
+use stentor_admin::operations::transfer::{Describe, DomainFacts};
+use stentor_entities::transfer::Rehearsal;
+use stentor_entities::{Archive, Hosts, Profile, UserLimits};
+use stentor_transfer::{Credentials, Owner};
+
+use super::server::call;
+
+/// The hash functions of SCRAM, the strongest first.
+const HASHES: [&str; 3] = ["SHA-512", "SHA-256", "SHA-1"];
+
+/// A domain of accounts, rooms or nodes in a source.
+pub(super) struct Domain {
+    pub facts: DomainFacts,
+    /// True if the server has the domain, in the same role.
+    pub is_served: bool,
+    /// The settings for rehearsals.
+    pub hosts: Arc<Hosts>,
+    /// The hash functions for which some account has no keys.
+    lacking: BTreeSet<&'static str>,
+}
+
+impl Domain {
+    /// Takes note of an account's password. A clear one gets keys for all hash functions.
+    pub(super) fn note(&mut self, credentials: &Credentials) {
+        if credentials.password.is_none() && !credentials.keys.is_empty() {
+            self.lacking.extend(HASHES.into_iter().filter(|hash| !credentials.keys.contains_key(*hash)));
+        }
+    }
+
+    /// The setting without which some clients cannot log in, if the domain lacks it.
+    fn mechanisms(&self) -> Option<String> {
+        let is_needed = self.facts.hashes.iter().any(|offered| self.lacking.contains(offered.as_str()));
+        let common = HASHES.into_iter().filter(|hash| !self.lacking.contains(hash));
+        let common: Vec<String> = common.map(|hash| format!("\"SCRAM-{hash}\"")).collect();
+        let list = if common.is_empty() { "\"PLAIN\"".to_owned() } else { common.join(", ") };
+        is_needed.then(|| format!("mechanisms = [{list}]"))
+    }
+}
+
+/// The domains, by their role and name.
+#[derive(Default)]
+pub(super) struct Domains(BTreeMap<(&'static str, String), Domain>);
+
+impl Domains {
+    /// The domain of an owner, whose address is valid.
+    pub(super) fn of(&mut self, owner: &Owner, terminal: &mut Terminal) -> Result<&mut Domain, Failure> {
+        let role = match owner {
+            Owner::Account(_) | Owner::Host(_) => "accounts",
+            Owner::Room(_) => "rooms",
+            Owner::Node { .. } => "nodes",
+        };
+        let vacant = match self.0.entry((role, owner.domain().to_owned())) {
+            std::collections::btree_map::Entry::Occupied(known) => return Ok(known.into_mut()),
+            std::collections::btree_map::Entry::Vacant(vacant) => vacant,
+        };
+        let facts =
+            call(terminal, &Describe { domain: stentor_admin::inputs::Domain(owner.domain().to_owned()) })?;
+        let archive = facts
+            .archive_days
+            .map_or(Archive::Off, |days| if days == 0 { Archive::Forever } else { Archive::Days(days) });
+        let limits = UserLimits {
+            roster_items_max: facts.contacts_max,
+            offline_messages_max: facts.waiting_max,
+            offline_bytes_max: facts.waiting_bytes_max,
+            ..UserLimits::default()
+        };
+        let hosts = Rehearsal::hosts(owner, Profile { archive, ..Profile::default() }, limits);
+        Ok(vacant.insert(Domain {
+            is_served: facts.role.as_deref() == Some(role),
+            facts,
+            hosts,
+            lacking: BTreeSet::new(),
+        }))
+    }
+
+    /// The settings that make the server have all domains.
+    pub(super) fn unserved(&self) -> Vec<String> {
+        let setting = |(role, name): &(&str, String)| match *role {
+            "accounts" => format!("a [[host]] with domain = \"{name}\""),
+            "rooms" => format!("rooms_domain = \"{name}\" in the [[host]] of these rooms"),
+            _ => format!("pubsub_domain = \"{name}\" in the [[host]] of these nodes"),
+        };
+        self.0.iter().filter(|(_, domain)| !domain.is_served).map(|(key, _)| setting(key)).collect()
+    }
+
+    /// All settings that are missing.
+    pub(super) fn settings(&self) -> Vec<String> {
+        let logins = self.0.iter().filter_map(|((_, name), domain)| {
+            Some(format!(
+                "{} in the [[host]] of {name}, since its accounts have no other keys in common",
+                domain.mechanisms()?
+            ))
+        });
+        self.unserved().into_iter().chain(logins).collect()
+    }
+
+    /// Facts about the settings that may differ from what users were promised.
+    pub(super) fn notes(&self, has_files: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        for ((_, name), Domain { facts, .. }) in self.0.iter().filter(|((role, _), _)| *role == "accounts") {
+            if facts.archive_days == Some(0) {
+                notes.push(format!(
+                    "{name} keeps archives forever. If the old server deleted them, set archive_days."
+                ));
+            }
+            if let Some(days) = facts.file_days.filter(|_| has_files) {
+                notes.push(format!(
+                    "{name} deletes files {days} days after the import, as upload.keep_days says."
+                ));
+            }
+        }
+        if has_files {
+            notes.push(
+                "Files keep their addresses, so the old host name and port must lead to web.listen."
+                    .to_owned(),
+            );
+        }
+        notes
+    }
+}

@@ -1,0 +1,172 @@
+//! `stentor export`: a folder with a file of XEP-0227, and the uploaded files.
+
+use std::fs::{DirBuilder, File, OpenOptions};
+use std::io::{BufWriter, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::Args;
+use serde_json::json;
+use stentor_admin::cli::{Failure, Terminal};
+use stentor_admin::inputs::{Account, Domain, Person};
+use stentor_admin::operations::{transfer, user_list};
+use stentor_import::{FILES, Spool, write_export};
+use stentor_transfer::{Cursor, FileAnswer, FileRequest, Owner, Page, Piece};
+
+use super::server::{Stop, Ticker, ask, ask_files, call, unexpected};
+use super::summary::Summary;
+use crate::cli::files::{create_private_folder, failure};
+
+/// `stentor export`
+#[derive(Debug, Args)]
+pub struct ExportArguments {
+    /// An account, or a domain with all its accounts, rooms and nodes
+    #[arg(value_name = "JID|DOMAIN")]
+    address: Person,
+    /// The folder to write, which must not exist yet [default: the address]
+    #[arg(long)]
+    folder: Option<PathBuf>,
+}
+
+/// An export under way.
+struct Run<'a> {
+    terminal: &'a mut Terminal,
+    folder: &'a Path,
+    spool: Spool,
+    ticker: Ticker,
+    has_files: bool,
+    /// The exported address, until the audit log has it.
+    begins: Option<String>,
+    summary: Summary,
+}
+
+pub(in crate::cli) fn run(arguments: &ExportArguments, terminal: &mut Terminal) -> Result<(), Failure> {
+    let folder = arguments.folder.clone().unwrap_or_else(|| arguments.address.to_string().into());
+    DirBuilder::new().mode(0o700).create(&folder).map_err(|error| failure(&folder, &error))?;
+    // A part of an export could be taken for the whole.
+    let summary =
+        export(&arguments.address, &folder, terminal).inspect_err(|_| drop(std::fs::remove_dir_all(&folder)));
+    let summary = summary.map_err(|Stop(failure)| failure)?;
+    terminal.output.print(&summary, |summary| summary.lines(&format!("Exported to {}:", folder.display())))
+}
+
+fn export(address: &Person, folder: &Path, terminal: &mut Terminal) -> Result<Summary, Stop> {
+    let domain = Domain(address.domain().to_owned());
+    let has_files = call(terminal, &transfer::Describe { domain: domain.clone() })?.file_days.is_some();
+    let (ticker, begins) = (Ticker::new(terminal.output), Some(address.to_string()));
+    let mut run = Run {
+        terminal,
+        folder,
+        spool: Spool::new()?,
+        ticker,
+        has_files,
+        begins,
+        summary: Summary::default(),
+    };
+    match address.local() {
+        Some(_) => run.owner(&Owner::Account(address.to_string()))?,
+        None => run.domain(&domain)?,
+    }
+    let path = folder.join("export.xml");
+    let mut out = BufWriter::new(create(&path)?);
+    write_export(&run.spool, &domain, &mut out, &path)?;
+    out.flush().and_then(|()| out.get_ref().sync_all()).map_err(|error| failure(&path, &error))?;
+    Ok(run.summary)
+}
+
+fn create(path: &Path) -> Result<File, Failure> {
+    OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+        .map_err(|error| failure(path, &error))
+}
+
+impl Run<'_> {
+    fn domain(&mut self, domain: &Domain) -> Result<(), Stop> {
+        self.owner(&Owner::Host(domain.to_string()))?;
+        let mut accounts: user_list::List =
+            serde_json::from_value(json!({ "host": domain })).map_err(|_| unexpected())?;
+        loop {
+            let page = call(self.terminal, &accounts)?;
+            for account in page.entries {
+                accounts.after = account.jid.parse::<Account>().ok();
+                self.owner(&Owner::Account(account.jid))?;
+            }
+            if !page.has_more {
+                break;
+            }
+        }
+        for is_nodes in [false, true] {
+            let mut listed = transfer::Listed { domain: domain.clone(), is_nodes, after: None };
+            while let owners = ask::<Vec<Owner>>(self.terminal, &listed)?
+                && let Some(Owner::Room(last) | Owner::Node { name: last, .. }) = owners.last()
+            {
+                listed.after = Some(last.clone());
+                owners.iter().try_for_each(|owner| self.owner(owner))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn owner(&mut self, owner: &Owner) -> Result<(), Stop> {
+        let mut next = Some(Cursor::default());
+        while let Some(cursor) = next {
+            let request =
+                transfer::Export { json: json!((owner, cursor)).to_string(), begins: self.begins.take() };
+            let page: Page = ask(self.terminal, &request)?;
+            for place in page.unreadable {
+                self.summary.report.leave_out(format!("{owner} {place}"), "the stored value is damaged");
+            }
+            page.pieces.into_iter().try_for_each(|(position, piece)| self.add(owner, position, piece))?;
+            next = page.next;
+        }
+        self.summary.report.count_owner(owner);
+        if let Owner::Account(account) = owner
+            && self.has_files
+        {
+            let FileAnswer::Slots(mut slots) = ask_files(self.terminal, &FileRequest::List(account.clone()))?
+            else {
+                return Err(unexpected().into());
+            };
+            slots.sort();
+            slots.dedup();
+            slots.into_iter().try_for_each(|slot| self.file(owner, slot))?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, owner: &Owner, position: u64, piece: Piece) -> Result<(), Stop> {
+        self.summary.report.count_piece(owner, &piece);
+        self.ticker.tick(|| format!("read {} things, at {owner}", self.spool.added()));
+        Ok(self.spool.add(owner, position, piece)?)
+    }
+
+    fn file(&mut self, owner: &Owner, slot: String) -> Result<(), Stop> {
+        create_private_folder(&self.folder.join(FILES))?;
+        let name = format!("{FILES}/{slot}");
+        let (path, mut offset) = (self.folder.join(&name), 0);
+        let mut file = create(&path)?;
+        loop {
+            let part = match ask_files(self.terminal, &FileRequest::Read { slot: slot.clone(), offset })? {
+                FileAnswer::Part(part) => STANDARD.decode(part).map_err(|_| unexpected())?,
+                // It has expired meanwhile, or its upload has never ended.
+                _ => {
+                    self.summary
+                        .report
+                        .leave_out(format!("{owner} {slot}"), "files: it is listed, but does not exist");
+                    return Ok(std::fs::remove_file(&path).map_err(|error| failure(&path, &error))?);
+                }
+            };
+            if part.is_empty() {
+                file.sync_all().map_err(|error| failure(&path, &error))?;
+                return self.add(owner, 0, Piece::File { slot, path: name });
+            }
+            file.write_all(&part).map_err(|error| failure(&path, &error))?;
+            offset += part.len() as u64;
+        }
+    }
+}

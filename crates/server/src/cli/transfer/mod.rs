@@ -1,0 +1,12 @@
+//! `stentor import` and `stentor export`. They read and write files with the rights of the caller, and pass the data
+//! through the running server.
+
+mod domains;
+mod export;
+mod import;
+mod postgres;
+mod server;
+mod summary;
+
+pub(super) use export::{ExportArguments, run as export};
+pub(super) use import::{ImportArguments, run as import};

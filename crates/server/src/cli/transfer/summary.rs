@@ -1,0 +1,61 @@
+//! The outcome of an import or an export, as JSON and for people.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use stentor_import::{Finding, Report};
+
+/// Names that people see for one reason. The JSON has up to a thousand.
+const NAMES_SHOWN: usize = 10;
+
+/// See the module.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Summary {
+    #[serde(flatten)]
+    pub report: Report,
+    /// Accounts, rooms and nodes that an earlier run has finished. They are in the counts too.
+    pub imported_before: u64,
+    /// The settings that the server lacks.
+    pub settings: Vec<String>,
+    pub notes: Vec<String>,
+}
+
+impl Summary {
+    /// `title` stands above the counts.
+    pub(super) fn lines(&self, title: &str) -> Vec<String> {
+        let Report { sources, counts, left_out, changed } = &self.report;
+        let mut counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count:>9}  {kind}")).collect();
+        if self.imported_before > 0 {
+            counts.push(format!(
+                "An earlier run has brought {} of these accounts, rooms and nodes.",
+                self.imported_before
+            ));
+        }
+        let sections = [
+            ("Sources:", sources.clone()),
+            (title, counts),
+            ("Left out:", findings(left_out)),
+            ("Different here:", findings(changed)),
+            ("Settings that are needed:", self.settings.clone()),
+            ("Notes:", self.notes.clone()),
+        ];
+        let section = |(title, lines): (&str, Vec<String>)| {
+            std::iter::once(title.to_owned())
+                .chain(lines.into_iter().map(|line| format!("  {line}")))
+                .collect::<Vec<_>>()
+        };
+        sections.into_iter().filter(|(_, lines)| !lines.is_empty()).flat_map(section).collect()
+    }
+}
+
+fn findings(findings: &BTreeMap<String, Finding>) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (reason, Finding { count, names }) in findings {
+        lines.push(format!("{count:>9}  {reason}"));
+        let more = (names.len() > NAMES_SHOWN).then(|| "and more, which --json lists".to_owned());
+        lines.extend(
+            names.iter().take(NAMES_SHOWN).cloned().chain(more).map(|name| format!("{:13}{name}", "")),
+        );
+    }
+    lines
+}
