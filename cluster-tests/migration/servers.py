@@ -196,6 +196,10 @@ modules:
                                          json.dumps(arguments).encode(), {"Host": DOMAIN})
         return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).read()
 
+    def is_ready(self):
+        # It opens its ports long before it answers.
+        return super().is_ready() and bool(self.call("registered_vhosts"))
+
     def finish(self):
         self.call("srg_create", group="guards", host=DOMAIN, label="Guards", description="", display="guards")
         for name in ["tybalt", "stranger"]:

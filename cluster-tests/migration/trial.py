@@ -29,8 +29,11 @@ PEERS = {
 }
 
 
-def compare(before, after, is_ejabberd):
-    if is_ejabberd:
+def compare(before, after, old):
+    if isinstance(old, Prosody) and before["preferences"] == []:
+        # With SQL it stores whose messages are never archived, but does not read that again.
+        before["preferences"] = [story.NURSE]
+    if isinstance(old, Ejabberd):
         # It has no occupant ids, and calls a room moderated in which everybody may speak.
         before["occupant id"] = after["occupant id"]
         for room in [story.HALL, story.TOMB]:
@@ -60,7 +63,7 @@ def check_move(folder, name, old, keys, url, before):
         done = json.loads(new.run("import", *old.source, "--json"))
         assert done == planned and done["settings"] == [] and done["counts"]["accounts"] == 5, done
         assert json.loads(new.run("import", *old.source, "--json"))["counts"] == done["counts"]
-        compare(before, asyncio.run(story.look(new, url)), isinstance(old, Ejabberd))
+        compare(before, asyncio.run(story.look(new, url)), old)
         check_export(folder, name, new)
         archive = asyncio.run(story.go_on(new, keys))
         assert archive.count("it waits") == 1 and archive[-1] == "the last", archive

@@ -1,5 +1,5 @@
-//! An XML file of any size, read an element at a time. Unlike a stream it may have comments, so quick-xml finds the
-//! elements. The framer then checks each of them.
+//! A file of XEP-0227 1.1 of any size, read an element at a time. Unlike a stream it may have comments, so quick-xml
+//! finds the elements. The framer then checks each of them.
 
 use crate::error::{Error, Result};
 use crate::limits::VALUE_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! Reads the format, also where other servers deviate from it.
+//! Reads XEP-0227 1.1, also where other servers deviate from it.
 
 use super::document::{Document, Scope, Tag};
 use super::{ARCHIVE, FORMS, FORWARD, MAM, OWN, PIE, PRIVACY, PRIVATE, PUBSUB, PUBSUB_OWNER, ROSTER, SCRAM};

@@ -1,4 +1,4 @@
-//! Writes the format. The same data gives the same bytes.
+//! Writes XEP-0227 1.1. The same data gives the same bytes.
 
 use super::{ARCHIVE, FORMS, FORWARD, MAM, OWN, PIE, PRIVACY, PRIVATE, PUBSUB, PUBSUB_OWNER, ROSTER, SCRAM};
 use crate::error::{Error, Result};

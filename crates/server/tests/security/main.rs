@@ -20,6 +20,7 @@ mod external;
 mod healthy;
 mod inactive;
 mod lookalikes;
+mod moving;
 mod nodes;
 mod operators;
 mod output;

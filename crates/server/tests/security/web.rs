@@ -17,7 +17,7 @@ fn start() -> Server {
 }
 
 /// Sends a request on a new connection, and returns the whole answer.
-fn exchange(server: &Server, request: &[u8]) -> String {
+pub(crate) fn exchange(server: &Server, request: &[u8]) -> String {
     let mut socket = TcpStream::connect(server.web.expect("a public port")).expect("it listens");
     socket.set_read_timeout(Some(DEADLINE)).expect("a socket");
     // The server may answer and close before it has read everything.
@@ -31,7 +31,7 @@ fn status(answer: &str) -> &str {
     answer.split(' ').nth(1).unwrap_or_default()
 }
 
-fn request(method: &str, path: &str, headers: &str, body: &str) -> Vec<u8> {
+pub(crate) fn request(method: &str, path: &str, headers: &str, body: &str) -> Vec<u8> {
     format!("{method} {path} HTTP/1.1\r\nHost: example.org\r\nConnection: close\r\n{headers}\r\n{body}")
         .into_bytes()
 }

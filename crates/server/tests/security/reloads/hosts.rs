@@ -16,6 +16,9 @@ pub(super) const ROWS: &[Row] = &[
     ("host.anonymous", "true", guest_is_served),
     ("host.refuse_lookalikes", "true", lookalike_is_refused),
     ("host.room_creators", "'operator'", |live| !creates_room(live)),
+    ("host.mechanisms", "['PLAIN', 'SCRAM-SHA-1']", |live| {
+        !live.stranger("own").1.contains(">SCRAM-SHA-512<")
+    }),
     ("host.contact.abuse", CONTACT, |live| is_contact(live, "abuse")),
     ("host.contact.admin", CONTACT, |live| is_contact(live, "admin")),
     ("host.contact.feedback", CONTACT, |live| is_contact(live, "feedback")),

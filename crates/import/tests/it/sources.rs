@@ -1,0 +1,148 @@
+//! Sources that the tests write themselves, and the pieces that they become.
+
+use serde_json::{Value, json};
+use std::path::Path;
+use stentor_import::{Error, Options, Report, Source, read};
+
+/// Reads `source` among these files. Returns each owner with each of its pieces as JSON.
+fn pieces(files: &[(&str, &str)], source: &str) -> Result<(Vec<(String, Value)>, Report), Error> {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, content) in files {
+        let path = folder.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, content).unwrap();
+    }
+    pieces_of(&folder.path().join(source))
+}
+
+fn pieces_of(source: &Path) -> Result<(Vec<(String, Value)>, Report), Error> {
+    let (spool, report) = read(vec![Source::Path(source.to_owned())], &Options::default(), &|_| {})?;
+    let (mut all, mut last) = (Vec::new(), None);
+    while let Some(owner) = spool.owner_after(last.as_ref())? {
+        spool.portions(&owner, |portion| {
+            all.extend(portion.pieces.iter().map(|piece| (owner.to_string(), json!(piece))));
+            Ok::<_, Error>(())
+        })?;
+        last = Some(owner);
+    }
+    Ok((all, report))
+}
+
+/// The pieces of an owner that have this kind.
+fn of(all: &[(String, Value)], owner: &str, kind: &str) -> Vec<Value> {
+    all.iter().filter(|(name, _)| name == owner).filter_map(|(_, piece)| piece.get(kind).cloned()).collect()
+}
+
+const TABLES: &str = "{tables,[{passwd,[{attributes,[us,password]}]},{motd,[{attributes,[server,packet]}]},
+    {roster,[{attributes,[usj,us,jid,name,subscription,ask,groups,askmessage,xs]}]},
+    {archive_msg,[{attributes,[us,id,timestamp,peer,bare_peer,packet,nick,type,origin_id]}]},
+    {muc_room,[{attributes,[name_host,opts]}]},{sr_group,[{attributes,[group_host,opts]}]}]}.\n";
+
+#[test]
+fn cut_and_empty_sources_are_errors() {
+    let user = "<server-data xmlns='urn:xmpp:pie:0'><host jid='a.example'><user name='a'/>";
+    let include = "<server-data xmlns='urn:xmpp:pie:0'><include xmlns='http://www.w3.org/2001/XInclude' href='../other'/>";
+    for (name, content, source, expected) in [
+        ("a/accounts/b.dat", "return { password = \"x", "", "it is cut"),
+        ("a/accounts/b.dat", "", "", "it is cut"),
+        ("dump", &format!("{TABLES}{{passwd,{{<<\"a\">>"), "dump", "it is cut"),
+        ("dump", TABLES, "dump", "If ejabberd uses SQL"),
+        ("dump", "", "dump", "it is empty"),
+        ("backup", "\x01\x02\x03\x04cXM", "backup", "ejabberdctl dump"),
+        ("a.sql", "insert into users", "a.sql", "postgresql://"),
+        ("a.xml", user, "a.xml", "it is cut"),
+        ("a.xml", "<server-data xmlns='urn:xmpp:pie:0'/>", "", "it is empty"),
+        ("in/a.xml", include, "in", "outside its folder"),
+    ] {
+        let error = pieces(&[(name, content), ("other", "<a/>")], source).unwrap_err().to_string();
+        assert!(error.contains(expected), "{name}: {error}");
+    }
+}
+
+#[test]
+fn prosody_folder_and_sqlite_give_the_same() {
+    let note = r#"{ "a<"; name = "note"; attr = { xmlns = "urn:n"; ["urn:x\001mood"] = "\195\169" } }"#;
+    let files = [
+        (
+            "a%2eexample/roster/b%2ec.dat",
+            r#"return { ["d@e"] = { subscription = "to"; groups = { G = true } };
+            [false] = { pending = { ["f@g"] = true } } }"#,
+        ),
+        ("a%2eexample/private/b%2ec.dat", &format!("return {{ note = {note} }}")),
+        ("a%2eexample/roles/b%2ec.dat", "return { admin = true }"),
+    ];
+    let (of_folder, report) = pieces(&files, "").unwrap();
+    let xml = of(&of_folder, "b.c@a.example", "private");
+    assert_eq!(xml, ["<note xmlns='urn:n' xmlns:ns0='urn:x' ns0:mood='é'>a&lt;</note>"]);
+    assert_eq!(report.left_out["Prosody's store roles is not read"].names, ["b.c@a.example"]);
+
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("prosody.sqlite");
+    let rows = r#"CREATE TABLE prosody (host, user, store, key, type, value); INSERT INTO prosody VALUES
+        ('a.example', 'b.c', 'roster', 'd@e', 'json', '{"subscription":"to","groups":{"G":true}}'),
+        ('a.example', 'b.c', 'private', 'note', 'json',
+            '{"name":"note","attr":{"xmlns":"urn:n","urn:x\u0001mood":"é"},"__array":["a<"]}'),
+        ('a.example', 'b.c', 'roster', '', 'json', '{"__hash":[false,{"pending":{"f@g":true}}]}')"#;
+    rusqlite::Connection::open(&path).unwrap().execute_batch(rows).unwrap();
+    assert_eq!(pieces_of(&path).unwrap().0, of_folder);
+}
+
+#[test]
+fn ejabberd_dump_keeps_rooms_anonymous() {
+    let said = |room: &str, id: u8| {
+        format!(
+            r#"{{archive_msg,{{<<"{room}">>,<<"r">>}},<<"{id}">>,{{1,0,{id}}},none,{{<<"a">>,<<"h">>,<<>>}},
+            {{xmlel,<<"message">>,[{{<<"from">>,<<"a@h/phone">>}}],[]}},<<"Nick">>,groupchat,<<>>}}."#
+        )
+    };
+    let rest = r#"{passwd,{<<"a">>,<<"h">>},<<"BANNED_ACCOUNT--1--spam">>}. {passwd,{<<"b">>,<<"h">>},<<"x">>}.
+        {roster,{<<"b">>,<<"h">>,x},x,{<<"c">>,<<"h">>,<<>>},<<>>,none,in,[],<<"hi">>,[]}. {motd,<<"h">>,x}.
+        {sr_group,{<<"all">>,<<"h">>},[{all_users,true},{displayed_groups,[<<"all">>]}]}.
+        {muc_room,{<<"hall">>,<<"r">>},[{password,<<"old">>},{password_protected,false},{moderated,true}]}."#;
+    let dump =
+        [TABLES, &said("hall", 2), &said("hall", 1), &said("hall", 1), &said("gone", 3), rest].concat();
+    let (all, report) = pieces(&[("dump", &dump)], "dump").unwrap();
+
+    let messages = of(&all, "hall@r", "message");
+    assert_eq!(messages.iter().map(|message| &message["id"]).collect::<Vec<_>>(), ["1", "2"]);
+    assert_eq!(messages[0]["xml"], "<message xmlns='jabber:client' from='hall@r/Nick'/>");
+    let fields = &of(&all, "hall@r", "settings")[0]["fields"];
+    assert_eq!(
+        (&fields["muc#roomconfig_moderatedroom"][0], &fields["muc#roomconfig_roomsecret"]),
+        (&json!("0"), &Value::Null)
+    );
+    assert_eq!(of(&all, "a@h", "disabled"), [json!({ "reason": "spam" })]);
+    assert_eq!(of(&all, "b@h", "request")[0]["jid"], "c@h");
+    let contacts = of(&all, "b@h", "contact");
+    assert_eq!(
+        (contacts.len(), &contacts[0]["jid"], &contacts[0]["groups"]),
+        (1, &json!("a@h"), &json!(["all"]))
+    );
+    let names: Vec<_> = report.left_out.values().flat_map(|finding| &finding.names).collect();
+    assert_eq!(names, ["motd", "hall@r", "gone@r"]);
+}
+
+#[test]
+fn xep_0227_of_other_servers_is_read() {
+    let main = "<?xml version='1.0'?><!-- a --><server-data xmlns='urn:xmpp:pie:0' \
+        xmlns:xi='http://www.w3.org/2001/XInclude'><host jid='h'><xi:include href='h/a.xml'/>\
+        <user name='b' password='b'><x xmlns='urn:other'/></user></host></server-data>";
+    // The keys are those of SHA-256, under another name.
+    let user = format!(
+        "<user xmlns='urn:xmpp:pie:0' name='a'><scram-credentials xmlns='urn:xmpp:pie:0#scram' mechanism='SCRAM-SHA-1'>\
+         <iter-count>4096</iter-count><salt>AA==</salt><stored-key>{0}=</stored-key><server-key>{0}=</server-key>\
+         </scram-credentials><presence type='subscribe' from='c@h'/>\
+         <vCard xmlns='vcard-temp'><FN><![CDATA[<A>]]>&amp;<!-- b --></FN><PHOTO><BINVAL>AAAA</BINVAL></PHOTO></vCard></user>",
+        "A".repeat(43)
+    );
+    let (all, report) = pieces(&[("main.xml", main), ("h/a.xml", &user)], "").unwrap();
+    assert_eq!(of(&all, "a@h", "credentials")[0]["keys"]["SHA-256"]["iterations"], 4_096);
+    assert_eq!(
+        of(&all, "a@h", "request")[0]["xml"],
+        "<presence xmlns='jabber:client' type='subscribe' from='c@h'/>"
+    );
+    assert_eq!(of(&all, "a@h", "card"), ["<vCard xmlns='vcard-temp'><FN>&lt;A&gt;&amp;</FN></vCard>"]);
+    assert_eq!(of(&all, "a@h", "item").len(), 2, "the picture becomes the avatar");
+    assert_eq!(of(&all, "b@h", "credentials")[0]["password"], Value::Null);
+    assert_eq!(report.left_out.len(), 2, "{report:?}");
+}

@@ -1,0 +1,269 @@
+//! `stentor import` and `stentor export`, with a data folder of Prosody that the tests write.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use stentor_admin::cli::{Output, Terminal};
+use stentor_admin::operations::transfer;
+use stentor_import::{Error, Options, Source};
+
+use crate::client::Client;
+use crate::nodes::ask;
+use crate::s3::S3;
+use crate::server::{PASSWORD, Server, address, wait_for};
+use crate::web::{exchange, request};
+
+const HALL: &str = "hall@rooms.example.org";
+/// The keys of the password "pencil".
+const KEYS: &str = r#"return { iteration_count = 4096; salt = "1e8994a3-5b22-4ed7-8ea5-afd3438da8ce";
+    stored_key = "39d5984124a1c4dbc64e36ca1ca4618216d8e1b8"; server_key = "95c2fab1759179335aa51e4bc7e08f0a7da2c2f2" }"#;
+const WEB: [(&str, &str); 2] =
+    [("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"), ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]")];
+
+/// An entry of a list. Its text names its key.
+fn item(key: &str, second: usize, attributes: &str, more: &str) -> String {
+    let body = format!(r#"{{ "text of {key}."; name = "body" }}"#);
+    format!(
+        r#"item({{ {body}; {more} name = "message"; key = "{key}"; when = {}; attr = {{ {attributes} }} }});"#,
+        1_600_000_000 + second
+    )
+}
+
+/// Writes the folder. Juliet's archive has so many messages from Romeo, of which the last still waits.
+fn prosody(server: &Server, messages: usize) -> PathBuf {
+    let (received, sent) =
+        (r#"from = "romeo@example.org/a""#, r#"from = "romeo@example.org/a"; to = "juliet@example.org""#);
+    let archive: String =
+        (1..=messages).map(|number| item(&format!("old-{number}"), number, received, "")).collect();
+    let id = format!(
+        r#"{{ name = "stanza-id"; attr = {{ xmlns = "urn:xmpp:sid:0"; by = "juliet@example.org"; id = "old-{messages}" }} }};"#
+    );
+    let said = r#"from = "hall@rooms.example.org/Mask"; type = "groupchat""#;
+    let contacts = r#"return { ["romeo@example.org"] = { subscription = "both" }; ["a b@c"] = { subscription = "to" } }"#;
+    let files = [
+        ("example%2eorg/accounts/juliet.dat", format!("return {{ password = {PASSWORD:?} }}")),
+        ("example%2eorg/accounts/romeo.dat", KEYS.to_owned()),
+        (
+            "example%2eorg/accounts/tybalt.dat",
+            format!("return {{ password = {PASSWORD:?}; disabled = true }}"),
+        ),
+        ("example%2eorg/tombstones.dat", "return { mercutio = 1 }".to_owned()),
+        ("example%2eorg/roster/juliet.dat", contacts.to_owned()),
+        ("example%2eorg/blocklist/juliet.dat", r#"return { ["paris@example.org"] = 1 }"#.to_owned()),
+        (
+            "example%2eorg/cloud_notify/romeo.dat",
+            r#"return { a = { jid = "push.example.net"; node = "n" } }"#.to_owned(),
+        ),
+        ("example%2eorg/archive/juliet.list", archive),
+        ("example%2eorg/archive/romeo.list", item("sent", 1, sent, "")),
+        ("example%2eorg/offline/juliet.list", item("queued", messages, received, &id)),
+        (
+            "example%2eorg/pep/romeo.dat",
+            r#"return { keys = { config = { access_model = "open" } }; diary = {} }"#.to_owned(),
+        ),
+        (
+            "example%2eorg/pep_keys/romeo.list",
+            r#"item({ name = "bundle"; attr = { xmlns = "urn:k" }; key = "1"; when = 5 });"#.to_owned(),
+        ),
+        (
+            "rooms%2eexample%2eorg/config/hall.dat",
+            r#"return { _data = { persistent = true }; ["juliet@example.org"] = "owner" }"#.to_owned(),
+        ),
+        (
+            "rooms%2eexample%2eorg/muc_log/hall.list",
+            item("said-1", 1, said, "") + &item("said-2", 2, said, ""),
+        ),
+        (
+            "pubsub%2eexample%2eorg/pubsub_nodes/news.dat",
+            r#"return { subscribers = { ["romeo@example.org"] = true } }"#.to_owned(),
+        ),
+        (
+            "upload/uploads.list",
+            r#"item({ name = "request"; key = "old-random"; with = "juliet@example.org" });"#.to_owned(),
+        ),
+        ("upload/http_file_share/old%2drandom.bin", "picture ".repeat(100_000)),
+    ];
+    let folder = server.folder().join("prosody");
+    for (name, content) in files {
+        fs::create_dir_all(folder.join(name).parent().unwrap()).unwrap();
+        fs::write(folder.join(name), content).unwrap();
+    }
+    folder
+}
+
+fn run(server: &Server, command: &str, arguments: &[&str], path: &Path) -> Value {
+    let output = server.command(&[&[command, "--json"], arguments, &[path.to_str().unwrap()]].concat());
+    assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// The results of a query to an archive.
+fn after(client: &mut Client, archive: &str, id: &str) -> String {
+    let page = format!("<set xmlns='http://jabber.org/protocol/rsm'><after>{id}</after></set>");
+    client.send(&format!(
+        "<iq type='set' id='page' to='{archive}'><query xmlns='urn:xmpp:mam:2'>{page}</query></iq>"
+    ));
+    client.until("id='page'") + &client.until("</iq>")
+}
+
+#[test]
+fn users_find_their_data_after_an_import() {
+    let server = Server::start(&WEB);
+    let source = prosody(&server, 3);
+    let planned = run(&server, "import", &["--dry-run"], &source);
+    assert_eq!(server.told(&["user", "list"]), json!([]));
+    assert_eq!(
+        planned["left_out"]["contacts: the address is invalid"]["names"],
+        json!(["juliet@example.org a b@c"])
+    );
+    assert!(
+        planned["settings"][0].as_str().unwrap().starts_with("mechanisms = [\"SCRAM-SHA-1\"]"),
+        "{planned}"
+    );
+    assert_eq!(run(&server, "import", &[], &source), planned);
+
+    let (mut romeo, _) = Client::starttls(&server, address("moving"), "example.org");
+    let plain = STANDARD.encode("\0romeo\0pencil");
+    romeo.send(&format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>"));
+    romeo.until("<success");
+    assert!(server.told(&["user", "show", "tybalt@example.org"])["disabled"].is_object());
+
+    // After a restart, too, only the waiting message is delivered, and nothing that Romeo has sent.
+    let server = server.kill_and_restart();
+    let mut juliet = Client::bound(&server, address("moving"), "juliet@example.org/a");
+    juliet.send("<presence/>");
+    let got = juliet.until("text of old-3.") + &juliet.settle();
+    assert!(got.matches("<body>").count() == 1 && got.contains("id='old-3'"), "{got}");
+    let page = after(&mut juliet, "juliet@example.org", "old-1");
+    assert!(page.matches("<body>").count() == 2 && page.contains("<first>old-2</first>"), "{page}");
+    assert!(after(&mut juliet, "juliet@example.org", "old-9").contains("item-not-found"));
+    let items = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='keys'/></pubsub>";
+    assert!(ask(&mut juliet, "romeo@example.org", "get", items).contains("<bundle"));
+    assert!(
+        ask(&mut juliet, "romeo@example.org", "get", &items.replace("keys", "diary"))
+            .contains("type='error'")
+    );
+
+    juliet
+        .send(&format!("<presence to='{HALL}/Jule'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    assert!(juliet.until("<subject").contains("id='said-2'"));
+    let moderate = "<moderate xmlns='urn:xmpp:message-moderate:1' id='said-2'><retract xmlns='urn:xmpp:message-retract:1'/></moderate>";
+    assert!(ask(&mut juliet, HALL, "set", moderate).contains("type='result'"));
+    let page = after(&mut juliet, HALL, "said-1");
+    assert!(
+        page.contains("<first>said-2</first>") && page.contains("<retracted") && !page.contains("text of"),
+        "{page}"
+    );
+    assert!(
+        exchange(&server, &request("GET", "/file_share/old-random/a.png", "", ""))
+            .ends_with(&"picture ".repeat(100_000))
+    );
+}
+
+/// Brings the first portion of Juliet's account to the server, as an import does before it breaks.
+fn begin_import(server: &Server, source: &Path) {
+    let (spool, _) =
+        stentor_import::read(vec![Source::Path(source.to_owned())], &Options::default(), &|_| {}).unwrap();
+    let owner = spool.owner_after(None).unwrap().unwrap();
+    let mut terminal = Terminal::new(server.folder().join("data/control.sock"), Output { is_json: true });
+    let first = |portion: stentor_transfer::Portion| {
+        if portion.from == 0 {
+            terminal
+                .call(&transfer::Import { json: json!((&owner, portion)).to_string(), is_continued: false })
+                .unwrap();
+        }
+        Ok::<_, Error>(())
+    };
+    spool.portions(&owner, first).unwrap();
+}
+
+fn archived(server: &Server) -> Vec<String> {
+    let lines =
+        String::from_utf8(server.command(&["archive", "export", "juliet@example.org"]).stdout).unwrap();
+    lines
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap()["text"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn broken_import_continues_without_doubles() {
+    // With another number, the source has changed since the break, so the account starts again.
+    for messages in [600, 300] {
+        let server = Server::start(&[]);
+        begin_import(&server, &prosody(&server, 600));
+        let server = server.kill_and_restart();
+        assert_eq!(server.told(&["user", "list"]), json!([]));
+        let source = prosody(&server, messages);
+        assert_eq!(run(&server, "import", &[], &source)["imported_before"], 0);
+        assert_eq!(run(&server, "import", &[], &source)["imported_before"], 6);
+        assert_eq!(
+            archived(&server),
+            (1..=messages).map(|number| format!("text of old-{number}.")).collect::<Vec<_>>()
+        );
+    }
+}
+
+#[test]
+fn new_account_inherits_nothing_and_stays() {
+    let server = Server::start(&[]);
+    let source = prosody(&server, 300);
+    begin_import(&server, &source);
+    server.account("juliet@example.org");
+    let report = run(&server, "import", &[], &source);
+    let kept = &report["left_out"]["everything of it: it exists here already, and was not changed"];
+    assert_eq!(kept["names"], json!(["juliet@example.org"]));
+    assert_eq!(
+        (archived(&server).len(), &server.told(&["user", "show", "juliet@example.org"])["contacts"]),
+        (0, &json!(0))
+    );
+}
+
+/// Imports a source, and exports the domain once its room and its node are listed.
+fn pass_through(server: &Server, source: &Path) -> PathBuf {
+    run(server, "import", &[], source);
+    let folder = server.folder().join("export");
+    wait_for("the directories", || {
+        let _ = fs::remove_dir_all(&folder);
+        let counts = &run(server, "export", &["example.org", "--folder"], &folder)["counts"];
+        counts["rooms"] == 1 && counts["nodes of services"] == 1
+    });
+    folder
+}
+
+#[test]
+fn export_import_and_export_give_the_same() {
+    let one = Server::start(&WEB);
+    let first = pass_through(&one, &prosody(&one, 120));
+    // The second server has its files in a bucket.
+    let Some(s3) = S3::start() else { return };
+    let bucket = [
+        ("STENTOR__S3__BUCKET", &*s3.bucket.name),
+        ("STENTOR__S3__ENDPOINT", &s3.bucket.endpoint),
+        ("AWS_ACCESS_KEY_ID", &s3.bucket.key.id),
+        ("AWS_SECRET_ACCESS_KEY", &s3.bucket.key.secret),
+    ];
+    let other = Server::start(&[&WEB[..], &bucket].concat());
+    let second = pass_through(&other, &first);
+    let text = fs::read_to_string(first.join("export.xml")).unwrap();
+    assert_eq!(text, fs::read_to_string(second.join("export.xml")).unwrap());
+    roxmltree::Document::parse(&text).unwrap();
+    for part in
+        ["id='old-120'", "<offline-messages>", "paris@", "push.example.net", "mercutio", "said-2", "disabled"]
+    {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    let file = fs::read_dir(second.join("files")).unwrap().next().unwrap().unwrap();
+    assert_eq!(fs::read_to_string(file.path()).unwrap(), "picture ".repeat(100_000));
+
+    let own = one.folder().join("juliet");
+    assert_eq!(
+        run(&one, "export", &["juliet@example.org", "--folder"], &own)["counts"]["archived messages"],
+        120
+    );
+    assert_eq!(one.command(&["export", "nobody@example.org", "--folder", "nobody"]).status.code(), Some(1));
+    assert!(!one.folder().join("nobody").exists());
+}
