@@ -30,6 +30,7 @@ mod stanza;
 mod stay;
 mod stored;
 pub mod submission;
+pub mod transfer;
 pub mod user;
 mod xep_0115_caps;
 

@@ -32,6 +32,7 @@ pub mod sessions;
 pub mod space;
 pub mod tokens;
 pub mod trace;
+pub mod transfer;
 pub mod upgrade;
 pub mod user_list;
 pub mod users;
@@ -115,6 +116,11 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<cluster::Drain>(),
     Entry::of::<upgrade::Status>(),
     Entry::of::<upgrade::Finish>(),
+    Entry::of::<transfer::Describe>(),
+    Entry::of::<transfer::Import>(),
+    Entry::of::<transfer::File>(),
+    Entry::of::<transfer::Listed>(),
+    Entry::of::<transfer::Export>(),
     Entry::of::<backup::Backup>(),
     Entry::of::<backup::Stream>(),
     Entry::of::<server::Status>(),

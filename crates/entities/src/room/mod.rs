@@ -48,6 +48,7 @@ mod requests;
 mod resting;
 mod restored;
 mod submitted;
+mod transfer;
 mod unconfirmed;
 mod voice;
 mod xep_0313_archive;
@@ -89,6 +90,7 @@ use stentor_engine::{
     Retirement, Rows,
 };
 use stentor_xmpp::{BareJid, Kind, Stanza};
+pub(crate) use transfer::EXPORTED;
 use unconfirmed::Unconfirmed;
 use voice::Voices;
 use xep_0313_archive::{ASKED, EXPIRED, Questions};
@@ -157,6 +159,8 @@ pub struct Room {
     jid: BareJid,
     hosts: Arc<Hosts>,
     stage: Stage,
+    /// Set if the room was imported, or is being imported.
+    imported: Option<Box<crate::transfer::Imported>>,
     expiry: Expiry,
     /// When it was created, in milliseconds since 1970 UTC.
     founded: u64,
@@ -209,6 +213,7 @@ impl Entity for Room {
             jid: key.jid().clone(),
             hosts: Arc::clone(hosts),
             stage: Stage::Vacant,
+            imported: None,
             expiry: Expiry::default(),
             founded: 0,
             config: Config::default(),

@@ -26,6 +26,7 @@ mod sent;
 mod services;
 mod sessions;
 mod timer;
+mod xep_0227_transfer;
 
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
@@ -63,6 +64,8 @@ pub(crate) use pep::KnownHashes;
 pub(crate) use services::server_info;
 pub use services::{CallServer, CallServers, OPERATION_NODES, ROLE, STANDARD_NODES, Uploads};
 pub use sessions::RESTING;
+pub(crate) use xep_0227_transfer::EXPORTED;
+pub use xep_0227_transfer::credentials_in;
 
 /// Collections of a user's records, besides those of its mail.
 pub mod collection {
@@ -99,6 +102,8 @@ pub struct User {
     disabled: Option<Box<Disabled>>,
     /// True if an operator has given the account a role (XEP-0133).
     has_role: bool,
+    /// Set if the account was imported, or is being imported.
+    imported: Option<Box<crate::transfer::Imported>>,
     roster: Roster,
     resources: Vec<Resource>,
     /// Set while sessions of the previous user are expected to attach.
@@ -166,6 +171,7 @@ impl Entity for User {
             account: None,
             disabled: None,
             has_role: false,
+            imported: None,
             roster: Roster::default(),
             resources: Vec::new(),
             gathering: None,

@@ -19,6 +19,8 @@ const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
     invite::routes,
     reset::routes,
     home::routes,
+    // Last, because it takes any path of its form.
+    upload::old_routes,
 ];
 
 pub(super) fn all(app: &mut web::ServiceConfig) {

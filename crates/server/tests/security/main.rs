@@ -24,6 +24,7 @@ mod healthy;
 mod inactive;
 mod keystore;
 mod lookalikes;
+mod moving;
 mod nodes;
 mod operators;
 mod output;

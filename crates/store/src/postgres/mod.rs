@@ -22,6 +22,7 @@ mod connections;
 mod dial;
 mod durability;
 mod export;
+mod foreign;
 mod lane;
 mod level;
 mod marks;
@@ -43,6 +44,7 @@ mod trouble;
 pub use config::{PostgresConfig, PostgresError};
 pub use connections::Connections;
 pub use durability::Durability;
+pub use foreign::{ForeignDatabase, TextRows};
 
 use crate::backend::{Backend, Fault};
 use crate::export_format::Secret;

@@ -27,6 +27,7 @@ mod requests;
 mod submitted;
 mod subscribe;
 mod subscribers;
+mod transfer;
 
 use super::model::{Affiliation, Node, address};
 use super::service::{parts, reports};
@@ -52,8 +53,9 @@ pub(crate) use load::defaults;
 pub(crate) use people::People;
 pub(crate) use repeats::Stamp;
 pub(crate) use subscribers::default_options;
+pub(crate) use transfer::EXPORTED;
 
-/// Single records: the creation of the node, the node itself, and the time at which it is woken.
+/// Single records: the creation of the node, the node itself, the time at which it is woken, and its import.
 const NODE: Collection = Collection("node");
 /// One record for each subscription, by the subscribed address.
 const SUBSCRIBERS: Collection = Collection("subscribers");
@@ -76,6 +78,8 @@ pub struct ServiceNode {
     hosts: Arc<Hosts>,
     /// `None` if nobody has created the node.
     founded: Option<Founded>,
+    /// Set if the node was imported, or is being imported.
+    imported: Option<Box<crate::transfer::Imported>>,
     node: Node,
     items: Items,
     subscribers: Subscribers,
@@ -103,6 +107,7 @@ impl Entity for ServiceNode {
             name: address::name_of(key.jid()).unwrap_or_default(),
             hosts: Arc::clone(hosts),
             founded: None,
+            imported: None,
             node: Node::new(defaults()),
             items: Items::default(),
             subscribers: Subscribers::default(),
@@ -154,6 +159,10 @@ impl Entity for ServiceNode {
             }
             Event::Command(ask, Command::Request(request)) if Submission::is_in(&request) => {
                 let reply = self.submitted(now, &request, effects);
+                effects.reply(ask, reply);
+            }
+            Event::Command(ask, Command::Request(request)) if crate::transfer::is_request(&request) => {
+                let reply = crate::transfer::answer(self, now, &request, effects);
                 effects.reply(ask, reply);
             }
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),

@@ -2,6 +2,7 @@
 
 use crate::erasure;
 use crate::submission::Submission;
+use crate::transfer::{self, Importer};
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::{Item, State};
@@ -24,6 +25,7 @@ impl User {
     pub(crate) fn command(&mut self, now: Now, ask: Ask, command: Command, effects: &mut Effects) {
         let reply = match command {
             Command::Request(request) if erasure::is_request(&request) => self.erase(now, request, effects),
+            Command::Request(it) if transfer::is_request(&it) => transfer::answer(self, now, &it, effects),
             // The entity of a host has no account, but handles requests about its invitations.
             Command::Request(_) if self.is_vacant() => Reply::NotFound,
             Command::Request(request) if Submission::is_in(&request) => {
@@ -68,6 +70,7 @@ impl User {
         if self.account.is_some() || self.is_closed || self.jid.local().is_none() {
             return if self.account.is_some() { Reply::Exists } else { Reply::NotFound };
         }
+        self.discard_import(now, effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1}}", now.unix));
         self.account = Some(Account { knows_services: true });

@@ -8,6 +8,7 @@ mod rfc_6121_delivery;
 mod settle;
 mod stranded;
 mod submitted;
+mod transfer;
 mod xep_0280_carbons;
 mod xep_0313_archive;
 mod xep_0359_stanza_ids;

@@ -1,5 +1,5 @@
-//! What operators do with uploaded files: list those of an account, rank the accounts, and delete. The work runs on the
-//! thread of the files, beside the requests of users.
+//! What operators do with uploaded files: list those of an account, rank the accounts, delete, import and export. The
+//! work runs on the thread of the files, beside the requests of users.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -8,10 +8,11 @@ use std::time::Duration;
 use actix_web::web::Data;
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use stentor_transfer::{FileAnswer, FileRequest};
 use tokio::sync::{mpsc, oneshot};
 
 use super::storage::Doing;
-use super::{File, Refusal, Uploads, hours};
+use super::{File, Refusal, Uploads, hours, transfer};
 use crate::limits::{FILE_JOBS_MAX, OWNER_DOMAINS_MAX};
 
 /// A piece of work for the thread of the files.
@@ -116,6 +117,19 @@ impl Files {
                 files.retain(|file| file.time >= since);
                 uploads.delete(files).await
             })
+        })
+        .await
+    }
+
+    /// Lists, reads or stores files for an export or an import.
+    ///
+    /// # Errors
+    /// See [`FilesError`].
+    pub async fn transfer(&self, request: FileRequest) -> Result<FileAnswer, FilesError> {
+        self.run(move |uploads| {
+            Box::pin(
+                async move { transfer::answer(&uploads, &mut *uploads.arriving.lock().await, request).await },
+            )
         })
         .await
     }

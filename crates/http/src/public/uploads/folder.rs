@@ -2,6 +2,7 @@
 //! link to each file by account, which is no copy. `incoming/` has incomplete files, and `notes/` the notes.
 
 use std::fs::{self, DirBuilder};
+use std::io::Read as _;
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -12,6 +13,7 @@ use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use stentor_transfer::PART_BYTES;
 use stentor_upload::Space;
 
 use super::body::Body;
@@ -79,6 +81,19 @@ impl Storage for Arc<Folder> {
         Box::pin(blocking(self, move |_| match path.map(|path| path.metadata()?.modified()).transpose() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             time => Ok(time?.map(|time| time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())),
+        }))
+    }
+
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>> {
+        let path = self.file(name);
+        Box::pin(blocking(self, move |_| {
+            let (mut part, mut file) = match fs::File::open(path?) {
+                Err(error) if error.kind() == ErrorKind::NotFound => return Err(Refusal::Missing),
+                file => (Vec::new(), file?),
+            };
+            io::Seek::seek(&mut file, io::SeekFrom::Start(offset))?;
+            io::Read::take(file, PART_BYTES as u64).read_to_end(&mut part)?;
+            Ok(part)
         }))
     }
 

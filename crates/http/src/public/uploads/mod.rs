@@ -11,6 +11,7 @@ mod s3;
 mod settings;
 mod signing;
 mod storage;
+mod transfer;
 mod usage;
 
 use std::cell::{Cell, RefCell};
@@ -21,7 +22,7 @@ use std::time::{Duration, SystemTime};
 use actix_web::rt::spawn;
 use actix_web::{HttpRequest, HttpResponse, web};
 use stentor_upload::{Slot, SlotKey, Space};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Mutex, Notify, mpsc};
 
 pub use files::{Files, FilesError, Holding, Ranking};
 pub use s3::BucketError;
@@ -42,6 +43,8 @@ use usage::Usage;
 
 /// The uploaded files. They are used by one thread.
 pub(super) struct Uploads {
+    /// The file that an import is storing. Requests of imports and exports take turns.
+    arriving: Mutex<Option<transfer::Arriving>>,
     key: SlotKey,
     storage: Box<dyn Storage>,
     shares: Arc<dyn Shares>,
@@ -82,6 +85,7 @@ impl Uploads {
             usage: Usage::new(),
             added: Cell::default(),
             attempts: RefCell::default(),
+            arriving: Mutex::default(),
         });
         spawn(cleaning::clean_regularly(uploads.clone()));
         spawn(cleaning::clean_after_removals(uploads.clone(), removed));
@@ -98,9 +102,8 @@ impl Uploads {
     /// Stores the body as the file of a slot, and deletes the account's oldest files if its share is used up.
     pub(super) async fn store(&self, slot: Slot, name: String, payload: web::Payload) -> Result<(), Refusal> {
         let file = File { account: slot.account, name, bytes: slot.bytes, time: now() };
-        self.receive(&file, payload).await?;
-        self.count(file.bytes.cast_signed());
-        self.added.set(self.added.get().saturating_add(file.bytes));
+        self.receive(&file, Box::pin(payload)).await?;
+        self.count_new(&file);
         // This is asked last, because the account can be removed during the upload.
         if (self.removed.0)(&file.account).await >= Some(Duration::from_millis(slot.given)) {
             self.remove(&file, cleaning::ACCOUNT_IS_REMOVED).await;
@@ -116,6 +119,12 @@ impl Uploads {
         Ok(())
     }
 
+    /// Counts a file that this process has stored.
+    fn count_new(&self, file: &File) {
+        self.count(file.bytes.cast_signed());
+        self.added.set(self.added.get().saturating_add(file.bytes));
+    }
+
     /// Counts the bytes of a file that this process has stored, or has removed if they are negative.
     fn count(&self, bytes: i64) {
         self.space.set_used(self.space.used().saturating_add_signed(bytes));
@@ -123,7 +132,7 @@ impl Uploads {
     }
 
     /// Receives a file. This ends an older attempt, whose client has probably lost its network.
-    async fn receive(&self, file: &File, payload: web::Payload) -> Result<(), Refusal> {
+    async fn receive(&self, file: &File, payload: body::Payload) -> Result<(), Refusal> {
         if !self.space.admit(file.bytes, 0) {
             return Err(Refusal::Full);
         }
@@ -140,9 +149,9 @@ impl Uploads {
         stored
     }
 
-    /// See [`Storage::serve`].
-    pub(super) async fn serve(&self, name: &str, request: &HttpRequest) -> Result<HttpResponse, Refusal> {
-        self.storage.serve(name, request).await
+    /// Answers a request for the file whose address has this random part, also if it was another server's.
+    pub(super) async fn serve(&self, slot: &str, request: &HttpRequest) -> Result<HttpResponse, Refusal> {
+        self.storage.serve(&transfer::name_of(slot), request).await
     }
 
     /// The limits for the files of an account. If its domain is not served any more, the account cannot upload new

@@ -41,6 +41,9 @@ pub(super) trait Storage {
     /// When the file with this name was stored, since 1970. `None` if it does not exist.
     fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>>;
 
+    /// A part of a file from this byte on, for an export. It is empty behind the end.
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>>;
+
     /// The files of an account. A file is listed once for each attempt to upload it that was not cleaned up.
     fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>>;
 
