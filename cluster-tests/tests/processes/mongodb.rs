@@ -67,8 +67,11 @@ fn domains_come_and_go(cluster: &Cluster) -> Result {
 }
 
 fn has_kept_domain(cluster: &Cluster) -> Result {
-    let domains = cluster.ask("a", &["domain", "list"])?.to_string();
-    assert!(domains.contains("kept.example") && !domains.contains("gone.example"), "{domains}");
+    // This member may learn of the removal later than the one that was asked.
+    cluster.until("only the kept domain is listed", |cluster| {
+        let domains = cluster.ask("a", &["domain", "list"])?.to_string();
+        Ok(domains.contains("kept.example") && !domains.contains("gone.example"))
+    })?;
     assert_eq!(cluster.ask("a", &["user", "list"])?.as_array().map(Vec::len), Some(CLIENTS as usize + 1));
     Ok(())
 }
