@@ -134,7 +134,7 @@ fn each_mistake_names_place_and_allowed_values() {
     check(
         "HOST\n[listn]\nc2s = []\n",
         &[
-            "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, auth, store, \
+            "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, acme, auth, store, \
          cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, calls, \
          host, profile",
         ],
@@ -143,7 +143,7 @@ fn each_mistake_names_place_and_allowed_values() {
     check(
         "HOST\nkeeep = false\n[log]\nfilter = '=='\nformat = 'jsn'\nlevel = 1\n",
         &[
-            "/etc/s.toml:5:1: host.0.keeep: is no setting; did you mean keep?; allowed: domain, certificate, key, \
+            "/etc/s.toml:5:1: host.0.keeep: is no setting; did you mean keep?; allowed: domain, certificate, key, acme, \
          client_authorities, client_crls, keep, archive, archive_days, registration, users_invite, anonymous, \
          refuse_lookalikes, see_other_host, rooms, rooms_domain, room_creators, pubsub, \
          pubsub_domain, mechanisms, contact, upload",

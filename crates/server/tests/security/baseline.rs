@@ -17,6 +17,8 @@ const POOL_MAX: usize = 4;
 
 /// Entities of the hosts: each host, its service for rooms and its service for nodes. They stay loaded like accounts.
 const HOSTS: usize = 6;
+/// The entity that stores the audit log. Each command that changes something loads it.
+const REGISTRY: usize = 1;
 
 /// A client that logs in after the last row, and must be served.
 const AFTER: &str = "after@example.org/phone";
@@ -49,7 +51,7 @@ impl Baseline {
         let most = [
             ("connections", clients),
             ("sessions", clients),
-            ("entities", accounts + HOSTS),
+            ("entities", accounts + HOSTS + REGISTRY),
             ("store_write_sets_waiting", 0),
             ("store_queries_waiting", 0),
         ];

@@ -148,6 +148,8 @@ fn hear(scene: &mut Scene, asked: &mut [Asked]) {
             assert!(is_any || to.resource() == Some(client.jid.resource()), "{got:?}");
             match asked.iter_mut().find(|asked| asked.is_about(&got)) {
                 Some(asked) => asked.hears(index, &got),
+                // The removal of the account returns the message that waits for it.
+                None if got.id() == Some("waits") => {}
                 None => assert!(!answers(&got), "nobody has asked: {got:?}"),
             }
         }

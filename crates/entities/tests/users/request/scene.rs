@@ -288,7 +288,7 @@ fn life(domain: &str, has_lived: bool) -> Memory {
         scene.says(a, "<presence type='subscribe' to='carol@b.example'/>");
         scene.says(d, &format!("<presence type='subscribe' to='{alice}'><status>&lt;</status></presence>"));
         scene.tells(a, FromSession::Detached { attachment: 1, resumable: false });
-        scene.says(b, &format!("<message type='chat' to='{alice}' id='1'><body>x</body></message>"));
+        scene.says(b, &format!("<message type='chat' to='{alice}' id='waits'><body>x</body></message>"));
     }
     Rc::unwrap_or_clone(scene.store)
 }

@@ -105,6 +105,12 @@ fn token_of_another_domain_reaches_nothing() {
             403 => drop(forbidden.insert(name)),
             // It needs an input that its schema does not describe, and has not begun.
             400 => {}
+            // Its own refused calls are in the log of its domain, with the addresses that it has named.
+            _ if name == "audit" => {
+                let entries = answer["entries"].as_array().into_iter().flatten();
+                let mut others = entries.filter(|entry| !entry["by"].to_string().contains(&token[8..20]));
+                assert!(others.all(|entry| foreign(entry).is_empty()), "{answer}");
+            }
             // It has limited itself to the token's own domain. With a field for that, its other addresses may be of
             // any domain, such as that of a spammer. Answers can repeat those, but name nothing else.
             _ => {
