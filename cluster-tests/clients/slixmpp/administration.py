@@ -77,7 +77,8 @@ async def main():
     guest = await Client("guest", "first").log_in()
     assert not any(node.startswith(ADMIN) for node in await guest.menu())
     assert await guest.run(ADMIN + "add-user", account) == "forbidden"
-    for node, field in [("get-registered-users-list", "registereduserjids"), ("get-online-users-list", "onlineuserjids")]:
+    lists = [("get-registered-users-list", "registereduserjids"), ("get-online-users-list", "onlineuserjids")]
+    for node, field in lists:
         listed = await admin.do(ADMIN + node, {"max_items": "25"})
         assert [str(jid) for jid in listed[field]] == [f"admin@{DOMAIN}", GUEST], listed
     statistics = await admin.do(ADMIN + "user-stats", {"accountjid": GUEST})
