@@ -50,7 +50,11 @@ macro_rules! ranking {
             }
 
             async fn run(self, context: &Context, caller: &Caller) -> Answer<Space> {
-                let limit = usize::from(self.limit).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
+                let limit = usize::from(self.limit);
+                if !(1..=CONTROL_PAGE_ENTRIES_MAX).contains(&limit) {
+                    let message = format!("limit must be from 1 to {CONTROL_PAGE_ENTRIES_MAX}");
+                    return Err(ControlError::bad_request(message));
+                }
                 let scope = context.scope(self.host.as_ref(), caller)?;
                 tokio::select! {
                     space = async {
