@@ -19,6 +19,13 @@ import story
 from servers import DOMAIN, Ejabberd, Prosody, Stentor, make_certificate, postgresql
 
 SCHEMA = "/usr/share/ejabberd/sql/pg.sql"
+# Runs a command, and then prints its greatest memory. That figure includes the memory of the process that started the
+# command, so this one is small.
+WITH_PEAK = """
+import resource, subprocess, sys
+subprocess.run(sys.argv[1:], check=True)
+print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
+"""
 # For each part: the old server, from its folder and a function that creates a database, and whether clients use OMEMO.
 PEERS = {
     "prosody": (lambda folder, _: Prosody(folder), True),
@@ -100,9 +107,9 @@ def measure(folder, count):
             archive.write(f'item({{{{"message {number}";name="body"}};name="message";key="{os.urandom(12).hex()}";'
                           f'when={1_700_000_000 + number};attr={{from="{story.ROMEO}/a";type="chat"}}}});\n')
     with Stentor(folder / f"memory-{count}").running() as server:
-        command = subprocess.Popen([*server.program, "import", host.parent, "--json"], stdout=subprocess.PIPE)
-        report = json.load(command.stdout)
-        peak = os.wait4(command.pid, 0)[2].ru_maxrss
+        command = [sys.executable, "-S", "-c", WITH_PEAK, *server.program, "import", host.parent, "--json"]
+        printed, peak = subprocess.check_output(command).rsplit(maxsplit=1)
+    report, peak = json.loads(printed), int(peak)
     assert report["counts"]["archived messages"] == count, report
     print(f"{count} messages: the command needs {peak // 1024} MiB")
     return peak
