@@ -80,7 +80,9 @@ fn reads_examine_only_what_they_return() {
     assert_eq!(reader.marks(&List::InSlots(Having::Online, slots), None, 5).unwrap().len(), 5);
     let reads: Vec<_> =
         shards.iter().flat_map(|shard| shard.find(&database.name, "system.profile")).collect();
-    let reads: Vec<_> = reads.iter().filter(|read| read.get_str("ns").unwrap().ends_with(".rows")).collect();
+    // The profile also has MongoDB's own commands, and reads that a router must repeat. These examine nothing.
+    let reads = reads.iter().filter(|read| read.contains_key("keysExamined"));
+    let reads: Vec<_> = reads.filter(|read| read.get_str("ns").unwrap().ends_with(".rows")).collect();
     assert!(reads.len() > queries.len(), "{reads:?}");
     for read in reads {
         let examined = ["keysExamined", "docsExamined"].map(|count| read.get_i32(count).unwrap());
