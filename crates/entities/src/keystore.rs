@@ -4,24 +4,20 @@
 //! when it starts, and then follows the log. Like the [catalog](crate::catalog), the entity accepts a change only from
 //! somebody who has seen all earlier ones. The log has no values, so a deleted key is in no later backup.
 
-use crate::{Hosts, stored};
+use crate::ledger::{self, Content};
+use crate::stored;
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
-use stentor_engine::{
-    Append, Collection, Command, Effects, Entity, Epoch, Event, Flaw, Key, LOG, LogId, Now, QUIET, Query,
-    Reply, Retirement, Rows,
-};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+use std::sync::LazyLock;
+use stentor_engine::{Collection, Command, Effects, Flaw, Key, LogId};
+use stentor_xmpp::BareJid;
 
 /// The address of the keystore. No stanza reaches a service with such a localpart.
 pub const ADDRESS: &str = "+keystore@stentor.invalid";
 /// Its records. Each is versioned JSON.
 pub const RECORDS: Collection = Collection("keystore");
-/// Changes that stay in the log. A member that has missed more reads all records again.
-const CHANGES_KEPT: u64 = 1_024;
 
 /// The new value of each record that changes. `None` deletes it.
 pub type Writes = BTreeMap<String, Option<String>>;
@@ -40,13 +36,10 @@ pub fn key() -> Key {
     KEY.clone()
 }
 
-/// The command that stores a change, if `after` is the last one. The answer is [`Reply::Done`], or [`Reply::Exists`]
+/// The command that stores a change, if `after` is the last one. The answer is `Reply::Done`, or `Reply::Exists`
 /// if another change came first.
 pub fn command(after: LogId, writes: &Writes) -> Command {
-    let change = ElementBuilder::new("keystore", ns::STENTOR_DOMAINS).attr("after", after.0.to_string());
-    let mut request = Stanza::iq(IqType::Set, "change");
-    request.push(&change.text(&serde_json::to_string(writes).unwrap_or_default()).build());
-    Command::Request(request)
+    ledger::command::<Keystore>(after, &serde_json::to_string(writes).unwrap_or_default())
 }
 
 /// Decodes a record.
@@ -62,80 +55,27 @@ pub fn names_in(entry: &[u8]) -> Option<Vec<String>> {
     read::<Changed>(entry).ok().map(|changed| changed.names)
 }
 
-/// See the module.
+/// The content of the keystore's entity.
 #[derive(Debug)]
-pub(crate) struct Keystore {
-    /// The last change. `None` if the store could not be read.
-    position: Option<LogId>,
-}
+pub(crate) struct Keystore;
 
-impl Keystore {
-    fn change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
-        let element = request.child("keystore", ns::STENTOR_DOMAINS)?;
-        let after = LogId(element.attribute("after")?.parse().ok()?);
-        let writes: Writes = serde_json::from_str(&element.root().text()).ok()?;
+impl Content for Keystore {
+    const ELEMENT: &str = "keystore";
+    const CHANGES_KEPT: u64 = 1_024;
+    type Change = Writes;
+
+    fn read(text: &str) -> Option<(Writes, Bytes)> {
+        let writes: Writes = serde_json::from_str(text).ok()?;
         let entry = serde_json::to_vec(&Changed { v: 1, names: writes.keys().cloned().collect() }).ok()?;
-        if after != self.position? {
-            return Some(Reply::Exists);
-        }
+        Some((writes, entry.into()))
+    }
+
+    fn write(writes: Writes, effects: &mut Effects) {
         for (name, value) in writes {
             match value {
                 Some(value) => effects.put(RECORDS, name, value),
                 None => effects.delete(RECORDS, name),
             }
         }
-        if after == LogId(0) {
-            // The log has nothing to send, so no start needs to load this entity.
-            effects.put(LOG, QUIET, "{\"v\":1}");
-        }
-        let id = *self.position.insert(after.next());
-        effects.append(Append { id, contact: None, value: entry.into() });
-        if id.0 > CHANGES_KEPT {
-            effects.remove(LogId(id.0 - CHANGES_KEPT));
-        }
-        Some(Reply::Done)
-    }
-}
-
-impl Entity for Keystore {
-    type Context = Arc<Hosts>;
-
-    fn new(_: Key, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<Query>) {
-        (Self { position: None }, vec![Query::Tail])
-    }
-
-    fn loaded(&mut self, _: Now, rows: Vec<Rows>, _: &mut Effects) {
-        if let [Rows::Tail(tail)] = rows[..] {
-            self.position = Some(tail);
-        }
-    }
-
-    fn handle(&mut self, _: Now, event: Event, effects: &mut Effects) {
-        let Event::Command(ask, command) = event else { return };
-        let reply = match command {
-            Command::Request(request) => self.change(&request, effects).unwrap_or(Reply::Failed),
-            Command::Settle => Reply::Done,
-            _ => Reply::NotFound,
-        };
-        effects.reply(ask, reply);
-    }
-
-    fn reconfigure(&mut self, _: &Arc<Hosts>) {}
-
-    fn abandon(self, _: &mut Effects) {}
-
-    fn hand_over(self, _: &mut Effects) -> Vec<Event> {
-        Vec::new()
-    }
-
-    fn retire(&mut self, _: Now, _: Retirement, _: &mut Effects) {}
-
-    fn is_idle(&self) -> bool {
-        true
-    }
-
-    /// An entity that could not read the store ends soon, and the next change loads it again.
-    fn is_vacant(&self) -> bool {
-        self.position.is_none()
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::catalog::{self, Catalog};
 use crate::keystore::{self, Keystore};
+use crate::ledger::Ledger;
 use crate::registry::{self, Registry};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
@@ -20,9 +21,9 @@ fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
         Key::User(_) => of::<User>(key, epoch, hosts),
         Key::Room(_) => of::<Room>(key, epoch, hosts),
         Key::Node(_) => of::<ServiceNode>(key, epoch, hosts),
-        Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Catalog>(key, epoch, hosts),
+        Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Ledger<Catalog>>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == registry::ADDRESS => of::<Registry>(key, epoch, hosts),
-        Key::Service(ref it) if it.as_str() == keystore::ADDRESS => of::<Keystore>(key, epoch, hosts),
+        Key::Service(ref it) if it.as_str() == keystore::ADDRESS => of::<Ledger<Keystore>>(key, epoch, hosts),
         Key::Service(ref domain) if hosts.has_nodes(domain.domain()) => of::<NodeService>(key, epoch, hosts),
         Key::Service(_) => of::<RoomService>(key, epoch, hosts),
         Key::Domain(_) => of::<RemoteDomain>(key, epoch, hosts),

@@ -17,6 +17,7 @@ mod incoming;
 mod internal;
 pub mod keystore;
 mod kinds;
+mod ledger;
 mod limit;
 mod mail;
 mod pubsub;

@@ -5,15 +5,13 @@
 //! ones, so the rules can be checked against the member's table.
 
 use super::{DomainRecord, Rules, State};
-use crate::{Hosts, stored};
+use crate::ledger::{self, Content};
+use crate::stored;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::sync::{Arc, LazyLock};
-use stentor_engine::{
-    Append, Collection, Command, Effects, Entity, Epoch, Event, Flaw, Key, LOG, LogId, Now, QUIET, Query,
-    Record, Reply, Retirement, Rows,
-};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+use std::sync::LazyLock;
+use stentor_engine::{Collection, Command, Effects, Flaw, Key, LogId, Record};
+use stentor_xmpp::BareJid;
 
 /// The address of the catalog. No stanza reaches a service with such a localpart.
 pub const ADDRESS: &str = "+domains@stentor.invalid";
@@ -23,8 +21,6 @@ pub const DOMAINS: Collection = Collection("domains");
 pub const RULES: Collection = Collection("rules");
 /// The record with the last [`Change::salt`].
 pub const SALT: (Collection, &str) = (Collection("members"), "salt");
-/// Changes that stay in the log. A member that has missed more reads all records again.
-const CHANGES_KEPT: u64 = 256;
 
 /// The key of the catalog.
 pub fn key() -> Key {
@@ -74,13 +70,10 @@ impl Change {
         stored::checked(value)
     }
 
-    /// The command that stores this change, if `after` is the last one. The answer is [`Reply::Done`], or
-    /// [`Reply::Exists`] if another change came first.
+    /// The command that stores this change, if `after` is the last one. The answer is `Reply::Done`, or
+    /// `Reply::Exists` if another change came first.
     pub fn command(&self, after: LogId) -> Command {
-        let change = ElementBuilder::new("change", ns::STENTOR_DOMAINS).attr("after", after.0.to_string());
-        let mut request = Stanza::iq(IqType::Set, "change");
-        request.push(&change.text(&json(self)).build());
-        Command::Request(request)
+        ledger::command::<Catalog>(after, &json(self))
     }
 }
 
@@ -96,22 +89,20 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// See the module.
+/// The content of the catalog's entity.
 #[derive(Debug)]
-pub(crate) struct Catalog {
-    /// The last change. `None` if the store could not be read.
-    position: Option<LogId>,
-}
+pub(crate) struct Catalog;
 
-impl Catalog {
-    fn change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
-        let element = request.child("change", ns::STENTOR_DOMAINS)?;
-        let after = LogId(element.attribute("after")?.parse().ok()?);
-        let text = element.root().text();
-        let change = Change::read(text.as_bytes()).ok()?;
-        if after != self.position? {
-            return Some(Reply::Exists);
-        }
+impl Content for Catalog {
+    const ELEMENT: &str = "change";
+    const CHANGES_KEPT: u64 = 256;
+    type Change = Change;
+
+    fn read(text: &str) -> Option<(Change, Bytes)> {
+        Some((Change::read(text.as_bytes()).ok()?, Bytes::copy_from_slice(text.as_bytes())))
+    }
+
+    fn write(change: Change, effects: &mut Effects) {
         for record in &change.domains {
             effects.put(DOMAINS, record.domain.as_str(), json(record));
         }
@@ -124,58 +115,5 @@ impl Catalog {
         if change.salt.is_some() {
             effects.put(SALT.0, SALT.1, json(&Change::new(Vec::new(), change.salt)));
         }
-        if after == LogId(0) {
-            // The log has nothing to send, so no start needs to load this entity.
-            effects.put(LOG, QUIET, "{\"v\":1}");
-        }
-        let id = *self.position.insert(after.next());
-        effects.append(Append { id, contact: None, value: text.into() });
-        if id.0 > CHANGES_KEPT {
-            effects.remove(LogId(id.0 - CHANGES_KEPT));
-        }
-        Some(Reply::Done)
-    }
-}
-
-impl Entity for Catalog {
-    type Context = Arc<Hosts>;
-
-    fn new(_: Key, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<Query>) {
-        (Self { position: None }, vec![Query::Tail])
-    }
-
-    fn loaded(&mut self, _: Now, rows: Vec<Rows>, _: &mut Effects) {
-        if let [Rows::Tail(tail)] = rows[..] {
-            self.position = Some(tail);
-        }
-    }
-
-    fn handle(&mut self, _: Now, event: Event, effects: &mut Effects) {
-        let Event::Command(ask, command) = event else { return };
-        let reply = match command {
-            Command::Request(request) => self.change(&request, effects).unwrap_or(Reply::Failed),
-            Command::Settle => Reply::Done,
-            _ => Reply::NotFound,
-        };
-        effects.reply(ask, reply);
-    }
-
-    fn reconfigure(&mut self, _: &Arc<Hosts>) {}
-
-    fn abandon(self, _: &mut Effects) {}
-
-    fn hand_over(self, _: &mut Effects) -> Vec<Event> {
-        Vec::new()
-    }
-
-    fn retire(&mut self, _: Now, _: Retirement, _: &mut Effects) {}
-
-    fn is_idle(&self) -> bool {
-        true
-    }
-
-    /// An entity that could not read the store ends soon, and the next change loads it again.
-    fn is_vacant(&self) -> bool {
-        self.position.is_none()
     }
 }

@@ -1,0 +1,111 @@
+//! The entity behind the catalog and the keystore. It has records, and a log of the latest changes, which members follow.
+//!
+//! The entity decides nothing. It accepts a change only from a caller that has seen all earlier ones.
+
+use crate::Hosts;
+use bytes::Bytes;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use stentor_engine::{
+    Append, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query, Reply, Retirement,
+    Rows,
+};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{IqType, Stanza, ns};
+
+/// The content of a [`Ledger`]: the format of its changes, and the records that they write.
+pub(crate) trait Content {
+    /// The name of the element that carries a change.
+    const ELEMENT: &str;
+    /// Changes that stay in the log. A member that has missed more reads all records again.
+    const CHANGES_KEPT: u64;
+    /// A decoded change.
+    type Change;
+
+    /// Decodes a change. Also returns its entry for the log.
+    fn read(text: &str) -> Option<(Self::Change, Bytes)>;
+
+    /// Writes the records of a change.
+    fn write(change: Self::Change, effects: &mut Effects);
+}
+
+/// The command that stores a change, if `after` is the last one.
+pub(crate) fn command<C: Content>(after: LogId, text: &str) -> Command {
+    let change = ElementBuilder::new(C::ELEMENT, ns::STENTOR_DOMAINS).attr("after", after.0.to_string());
+    let mut request = Stanza::iq(IqType::Set, "change");
+    request.push(&change.text(text).build());
+    Command::Request(request)
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Ledger<C> {
+    /// The last change. `None` if the store could not be read.
+    position: Option<LogId>,
+    content: PhantomData<C>,
+}
+
+impl<C: Content> Ledger<C> {
+    fn change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
+        let element = request.child(C::ELEMENT, ns::STENTOR_DOMAINS)?;
+        let after = LogId(element.attribute("after")?.parse().ok()?);
+        let (change, entry) = C::read(&element.root().text())?;
+        if after != self.position? {
+            return Some(Reply::Exists);
+        }
+        C::write(change, effects);
+        if after == LogId(0) {
+            // The log has nothing to send, so no start needs to load this entity.
+            effects.put(LOG, QUIET, "{\"v\":1}");
+        }
+        let id = *self.position.insert(after.next());
+        effects.append(Append { id, contact: None, value: entry });
+        if id.0 > C::CHANGES_KEPT {
+            effects.remove(LogId(id.0 - C::CHANGES_KEPT));
+        }
+        Some(Reply::Done)
+    }
+}
+
+impl<C: Content> Entity for Ledger<C> {
+    type Context = Arc<Hosts>;
+
+    fn new(_: Key, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<Query>) {
+        (Self { position: None, content: PhantomData }, vec![Query::Tail])
+    }
+
+    fn loaded(&mut self, _: Now, rows: Vec<Rows>, _: &mut Effects) {
+        if let [Rows::Tail(tail)] = rows[..] {
+            self.position = Some(tail);
+        }
+    }
+
+    fn handle(&mut self, _: Now, event: Event, effects: &mut Effects) {
+        let Event::Command(ask, command) = event else { return };
+        let reply = match command {
+            Command::Request(request) => self.change(&request, effects).unwrap_or(Reply::Failed),
+            Command::Settle => Reply::Done,
+            _ => Reply::NotFound,
+        };
+        effects.reply(ask, reply);
+    }
+
+    fn reconfigure(&mut self, _: &Arc<Hosts>) {}
+
+    fn abandon(self, _: &mut Effects) {}
+
+    fn hand_over(self, _: &mut Effects) -> Vec<Event> {
+        Vec::new()
+    }
+
+    fn retire(&mut self, _: Now, _: Retirement, _: &mut Effects) {}
+
+    fn is_idle(&self) -> bool {
+        true
+    }
+
+    /// An entity that could not read the store ends soon, and the next change loads it again.
+    fn is_vacant(&self) -> bool {
+        self.position.is_none()
+    }
+}
