@@ -12,7 +12,7 @@ pub enum Error {
     Unreadable {
         /// The file or the database.
         place: String,
-        /// What is wrong, and what to do.
+        /// The problem and its remedy.
         reason: String,
     },
     /// A file cannot be read or written.

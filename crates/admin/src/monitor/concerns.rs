@@ -14,11 +14,11 @@ use crate::operations::server::UploadStatus;
 /// Something that needs attention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Concern {
-    /// What it is about.
+    /// The part of the server that is affected.
     pub subject: Subject,
     /// True if users suffer from it now, or very soon.
     pub is_urgent: bool,
-    /// What is wrong, and what to do.
+    /// The problem and its remedy.
     pub text: String,
 }
 

@@ -62,7 +62,7 @@ pub struct BadRow {
     pub line: u64,
     /// Its address, if it has a valid one.
     pub jid: Option<String>,
-    /// What is wrong. It never quotes a cell, which may be a password.
+    /// The mistake in the row. It quotes no cell, because a cell may hold a password.
     pub problem: String,
 }
 

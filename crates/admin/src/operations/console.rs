@@ -50,7 +50,7 @@ pub struct ConsoleLink {
 }
 
 impl Operation for Link {
-    // Whoever is logged in could otherwise outlast the end of his own token.
+    // Only the socket may create a link. Otherwise a caller could keep its rights after its token has ended.
     const ABOUT: About = About::new("console", Role::Administer, Effect::Changes).local();
     type Output = ConsoleLink;
 

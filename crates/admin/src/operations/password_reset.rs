@@ -44,7 +44,7 @@ pub struct ResetLink {
 }
 
 impl Operation for Reset {
-    // Whoever creates the link can use it, so it needs the same role as a change of the password.
+    // The caller could use the link itself. So this needs the same role as a change of the password.
     const ABOUT: About = About::new("user.reset", Role::Administer, Effect::Changes);
     type Output = ResetLink;
 

@@ -55,7 +55,7 @@ pub(crate) trait Importer {
     /// The collection of the record [`IMPORTED`].
     const COLLECTION: Collection;
 
-    /// That record, if the entity has it.
+    /// The record of the import. `None` if no import has begun.
     fn imported(&mut self) -> &mut Option<Box<Imported>>;
 
     /// True if the entity cannot be imported, because it exists.

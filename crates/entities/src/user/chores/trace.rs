@@ -20,7 +20,7 @@ pub(super) fn describe(user: &mut User, now: Now, order: Trace, effects: &mut Ef
         };
         let is_cut = archived.len() >= order.sightings_max() as usize;
         let logged = archived.iter().chain(open).filter_map(|row| user.sighting(&peer, row.id, &row.value));
-        // Of two sightings of one entry the first stays, and the watch knows more.
+        // The watch has more details than the log. It comes first, because only the first sighting of an entry counts.
         let sightings = user.watched(&peer).iter().cloned().chain(logged).collect();
         let (obstacle, notes) = (user.obstacle(&peer.to_jid()), user.notes(&peer));
         with(&View { obstacle, notes, ..View::of(&order, sightings, is_cut) })

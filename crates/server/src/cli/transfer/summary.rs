@@ -13,7 +13,7 @@ const NAMES_SHOWN: usize = 10;
 pub(super) struct Summary {
     #[serde(flatten)]
     pub report: Report,
-    /// Accounts, rooms and nodes that an earlier run has finished. They are in the counts too.
+    /// The number of accounts, rooms and nodes that were imported before. The counts include them.
     pub imported_before: u64,
     /// The settings that the server lacks.
     pub settings: Vec<String>,
@@ -27,7 +27,7 @@ impl Summary {
         let mut counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count:>9}  {kind}")).collect();
         if self.imported_before > 0 {
             counts.push(format!(
-                "An earlier run has brought {} of these accounts, rooms and nodes.",
+                "{} of these accounts, rooms and nodes were already imported.",
                 self.imported_before
             ));
         }
