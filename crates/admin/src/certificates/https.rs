@@ -1,7 +1,6 @@
 //! The HTTPS client for an authority. That of `instant-acme` trusts only one authority of a file, reads answers of any
 //! size, and drops the time that a refusal asks to wait for.
 
-use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,9 +15,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
-use rustls::{ClientConfig, RootCertStore};
 use stentor_config::AcmeConfig;
-use stentor_config::limits::PEM_BYTES_MAX;
 
 use super::limits::{ACME_ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
 use super::record::now;
@@ -33,18 +30,7 @@ pub(super) struct Https {
 
 impl Https {
     pub(super) fn new(config: &AcmeConfig) -> Result<Self, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match &config.authority {
-            Some(path) => {
-                let unusable = |why: &dyn Display| format!("{}: {why}", path.display());
-                let text = stentor_files::read(path, PEM_BYTES_MAX).map_err(|why| unusable(&why))?;
-                stentor_files::certificates(&text.bytes).map_err(|why| unusable(&why))?
-            }
-            None => rustls_native_certs::load_native_certs().certs,
-        });
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let tls = tls.map_err(|error| error.to_string())?.with_root_certificates(roots).with_no_client_auth();
+        let tls = stentor_outbound::tls_client(config.authority.as_deref())?;
         let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_only().enable_http1().build();
         let client = Client::builder(TokioExecutor::new()).build(connector);
         Ok(Self { client, limited_until: Arc::default() })

@@ -20,6 +20,8 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("cluster", &["engine", "xmpp"]),
     // It reads files, whatever their content.
     ("files", &[]),
+    ("outbound", &["files"]),
+    ("logins", &["outbound"]),
     ("store", &["engine", "files", "xmpp"]),
     ("mongodb", &["engine", "store"]),
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
@@ -31,8 +33,8 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     (
         "admin",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "net", "runtime", "store", "transfer",
-            "upload", "xml", "xmpp",
+            "auth", "config", "engine", "entities", "files", "http", "logins", "net", "outbound", "runtime",
+            "store", "transfer", "upload", "xml", "xmpp",
         ],
     ),
     // It reaches the server only through operations.
@@ -110,13 +112,27 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("actix-web", &["admin", "console", "http"], &[]),
     ("bincode", &["cluster"], &[]),
     ("fjall", &["store"], &[]),
+    ("jsonwebtoken", &["logins"], &[]),
+    ("ldap3", &["logins"], &[]),
     ("mongodb", &["mongodb"], &["store"]),
     ("quick-xml", &["import", "xml"], &["xmpp"]),
     ("rusqlite", &["import"], &[]),
     ("sled", &["store"], &[]),
     (
         "tokio",
-        &["admin", "cluster-tests", "http", "load", "mongodb", "net", "runtime", "server", "store"],
+        &[
+            "admin",
+            "cluster-tests",
+            "http",
+            "load",
+            "logins",
+            "mongodb",
+            "net",
+            "outbound",
+            "runtime",
+            "server",
+            "store",
+        ],
         &[],
     ),
     ("tokio-postgres", &["store"], &[]),

@@ -1,0 +1,1 @@
+//! Logins that another service checks: LDAP, JWT and HTTP.
