@@ -60,7 +60,7 @@ fn any_member_answers_and_sends_only_once() -> Result {
         let send = |port| call(port, token, "message.send", &message(sender));
         let answers =
             thread::scope(|scope| [a, b].map(|port| scope.spawn(move || send(port))).map(|it| it.join()));
-        assert!(answers.iter().any(|answer| matches!(answer, Ok(Ok((200, _))))), "{answers:?}");
+        assert!(answers.iter().all(|answer| matches!(answer, Ok(Ok((200, _))))), "{answers:?}");
     }
     cluster.kill("a");
     cluster.settled(&["b"])?;

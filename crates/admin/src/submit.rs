@@ -54,9 +54,7 @@ impl Repeatable {
         let input = serde_json::to_string(input).map_err(ControlError::fault)?;
         let name = digest(&format!("{} {key}", entity.jid()));
         if !UNDER_WAY.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone()) {
-            return Err(ControlError::conflict(
-                "a request with this idempotency key is under way; try again",
-            ));
+            return Err(under_way());
         }
         Ok(Self { entity, receipt: Some((name, digest(&input))) })
     }
@@ -93,11 +91,14 @@ impl Repeatable {
         let submission =
             Submission { stanza, receipt: self.receipt.clone(), expired: self.expired(context).await? };
         let reply = context.administration.ask(self.entity.clone(), submission.command()).await;
-        if matches!(reply, None | Some(Reply::Failed))
+        if matches!(reply, None | Some(Reply::Failed | Reply::Exists))
             && let Some(first) = self.first_answer(context).await?
         {
             // Another member was first, or only the answer was lost.
             return Ok(first);
+        }
+        if matches!(reply, Some(Reply::Exists)) {
+            return Err(under_way());
         }
         let Reply::Answer(answer) = understood(&self.entity, reply)? else {
             return Err(ControlError::failed());
@@ -115,6 +116,10 @@ impl Drop for Repeatable {
             UNDER_WAY.lock().unwrap_or_else(PoisonError::into_inner).remove(name);
         }
     }
+}
+
+fn under_way() -> ControlError {
+    ControlError::conflict("a request with this idempotency key is under way; try again")
 }
 
 /// The names of the receipts whose time is over.

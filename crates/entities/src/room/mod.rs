@@ -161,6 +161,8 @@ pub struct Room {
     stage: Stage,
     /// Set if the room was imported, or is being imported.
     imported: Option<Box<crate::transfer::Imported>>,
+    /// Set once a backend has submitted a stanza with an idempotency key.
+    receipts: Option<Box<crate::submission::Latest>>,
     expiry: Expiry,
     /// When it was created, in milliseconds since 1970 UTC.
     founded: u64,
@@ -214,6 +216,7 @@ impl Entity for Room {
             hosts: Arc::clone(hosts),
             stage: Stage::Vacant,
             imported: None,
+            receipts: None,
             expiry: Expiry::default(),
             founded: 0,
             config: Config::default(),

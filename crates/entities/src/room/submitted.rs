@@ -16,25 +16,31 @@ impl Room {
         if !self.stage.exists() || matches!(self.stage, Stage::Locked) {
             return Reply::NotFound;
         }
-        Submission::decide(now, request, effects, |mut message, effects| {
-            let (room, nick) = (self.jid.clone(), message.from().and_then(Jid::resource).unwrap_or_default());
-            if self.occupants.is_anothers(nick, &room) || self.affiliations.is_reserved(nick, &room) {
-                return Err(
-                    StanzaError::new(Condition::Conflict).with_text("somebody in the room has this nickname")
-                );
-            }
-            if !xep_0334_hints::is_lasting(&message) {
-                return Err(
-                    StanzaError::new(Condition::NotAllowed).with_text("a hint forbids to store the message")
-                );
-            }
-            message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
-            user::strip_own(&mut message, &room);
-            stamp(&mut message, self.secret.id_of(&room));
-            let id = self.mail.next_id(now.unix);
-            let message = self.publish(now, id, &room, message, effects);
-            self.notify_mentioned(now, &message, effects);
-            Ok(self.ids.text(id).to_string())
-        })
+        Submission::decide(
+            self,
+            |it| &mut it.receipts,
+            now,
+            request,
+            effects,
+            |this, mut message, effects| {
+                let (room, nick) =
+                    (this.jid.clone(), message.from().and_then(Jid::resource).unwrap_or_default());
+                if this.occupants.is_anothers(nick, &room) || this.affiliations.is_reserved(nick, &room) {
+                    return Err(StanzaError::new(Condition::Conflict)
+                        .with_text("somebody in the room has this nickname"));
+                }
+                if !xep_0334_hints::is_lasting(&message) {
+                    return Err(StanzaError::new(Condition::NotAllowed)
+                        .with_text("a hint forbids to store the message"));
+                }
+                message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
+                user::strip_own(&mut message, &room);
+                stamp(&mut message, this.secret.id_of(&room));
+                let id = this.mail.next_id(now.unix);
+                let message = this.publish(now, id, &room, message, effects);
+                this.notify_mentioned(now, &message, effects);
+                Ok(this.ids.text(id).to_string())
+            },
+        )
     }
 }

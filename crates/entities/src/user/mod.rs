@@ -104,6 +104,8 @@ pub struct User {
     has_role: bool,
     /// Set if the account was imported, or is being imported.
     imported: Option<Box<crate::transfer::Imported>>,
+    /// Set once a backend has submitted a stanza with an idempotency key.
+    receipts: Option<Box<crate::submission::Latest>>,
     roster: Roster,
     resources: Vec<Resource>,
     /// Set while sessions of the previous user are expected to attach.
@@ -172,6 +174,7 @@ impl Entity for User {
             disabled: None,
             has_role: false,
             imported: None,
+            receipts: None,
             roster: Roster::default(),
             resources: Vec::new(),
             gathering: None,

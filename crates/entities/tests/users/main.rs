@@ -61,6 +61,7 @@ mod sleeping;
 mod stored;
 mod stranded;
 mod stream_management;
+mod submissions;
 mod subscriptions;
 mod superseded;
 mod taking_over;

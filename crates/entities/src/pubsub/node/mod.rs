@@ -80,6 +80,8 @@ pub struct ServiceNode {
     founded: Option<Founded>,
     /// Set if the node was imported, or is being imported.
     imported: Option<Box<crate::transfer::Imported>>,
+    /// Set once a backend has submitted a stanza with an idempotency key.
+    receipts: Option<Box<crate::submission::Latest>>,
     node: Node,
     items: Items,
     subscribers: Subscribers,
@@ -108,6 +110,7 @@ impl Entity for ServiceNode {
             hosts: Arc::clone(hosts),
             founded: None,
             imported: None,
+            receipts: None,
             node: Node::new(defaults()),
             items: Items::default(),
             subscribers: Subscribers::default(),

@@ -9,21 +9,28 @@ use stentor_xmpp::{Condition, Stanza, StanzaError};
 impl User {
     /// Sends a submitted message as one of the account's clients would. It is refused if it would not be stored.
     pub(crate) fn submitted(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
-        Submission::decide(now, request, effects, |message, effects| {
-            let refused = |text| Err(StanzaError::new(Condition::NotAllowed).with_text(text));
-            if self.disabled.is_some() || self.is_closed {
-                return refused("the sender is disabled, or its domain is closed");
-            }
-            if !self.stores(&message) {
-                return refused(
-                    "the message would not be stored: its host has keep = false, or a hint forbids it",
-                );
-            }
-            if let Some(error) = self.guarded(Passing::Sent, &message) {
-                return Err(error);
-            }
-            let id = message.id().unwrap_or_default().to_owned();
-            self.say_on_behalf(now, message, effects).map(|()| id)
-        })
+        Submission::decide(
+            self,
+            |it| &mut it.receipts,
+            now,
+            request,
+            effects,
+            |this, message, effects| {
+                let refused = |text| Err(StanzaError::new(Condition::NotAllowed).with_text(text));
+                if this.disabled.is_some() || this.is_closed {
+                    return refused("the sender is disabled, or its domain is closed");
+                }
+                if !this.stores(&message) {
+                    return refused(
+                        "the message would not be stored: its host has keep = false, or a hint forbids it",
+                    );
+                }
+                if let Some(error) = this.guarded(Passing::Sent, &message) {
+                    return Err(error);
+                }
+                let id = message.id().unwrap_or_default().to_owned();
+                this.say_on_behalf(now, message, effects).map(|()| id)
+            },
+        )
     }
 }
