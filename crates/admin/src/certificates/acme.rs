@@ -82,18 +82,28 @@ pub(super) async fn authorize<F: Future<Output = Result<(), ControlError>>>(
         order => order?,
     };
     publish(challenges(&mut order).await?).await?;
-    let mut authorizations = order.authorizations();
+    let (mut errors, mut authorizations) = (BTreeMap::new(), order.authorizations());
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
+        let name = authorization.identifier().to_string();
         if authorization.status == AuthorizationStatus::Pending
             && let Some(mut challenge) = authorization.challenge(ChallengeType::Http01)
         {
-            challenge.set_ready().await?;
+            match challenge.set_ready().await {
+                // A refused request and a validation that has failed at once look alike here.
+                Err(error @ Error::Api(_)) => drop(errors.insert(name, error)),
+                result => result?,
+            }
         }
     }
     // The order is invalid with the first name that fails. So only the authorizations tell which others are good.
     let (mut refused, mut authorizations) = (Refused::new(), order.authorizations());
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         let (mut pause, longest) = ACME_POLL_PAUSES;
+        if let Some(error) = errors.remove(&authorization.identifier().to_string())
+            && authorization.refresh().await?.status == AuthorizationStatus::Pending
+        {
+            return Err(error.into());
+        }
         while authorization.status == AuthorizationStatus::Pending {
             sleep(pause).await;
             pause = longest.min(pause * 2);
