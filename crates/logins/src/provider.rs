@@ -1,0 +1,84 @@
+//! The questions to a provider, and its answers. Reasons are words for the operator, and never reach a client.
+
+use crate::{LoginSettings, ProviderKind, Steps};
+
+/// What a client has sent. It has no `Debug`, because of the secret.
+#[derive(Clone, Copy)]
+pub struct Login<'a> {
+    /// The prepared localpart. Only OAUTHBEARER may lack it, which only tokens use.
+    pub user: Option<&'a str>,
+    /// The prepared domainpart. The domains of a profile share one provider.
+    pub domain: &'a str,
+    /// The password or token, as the client sent it. It is never empty.
+    pub secret: &'a str,
+}
+
+/// Somebody whom the provider knows, and has not disabled.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Person {
+    /// The localpart. The caller prepares it, and refuses the login if the client has named another.
+    pub user: String,
+    /// The name for people to read.
+    pub name: Option<String>,
+    /// An id that the provider never gives to anybody else. With it, a name that is used again opens no old account.
+    pub id: Option<String>,
+}
+
+/// The provider gave no answer that can be trusted. This says nothing about the person.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Unavailable(pub String);
+
+/// Why a login has not succeeded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The provider said no. This counts as a wrong password.
+    #[error("{0}")]
+    Denied(String),
+    /// The client may try again later.
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+}
+
+/// What the provider says about a person without a password.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// The person may log in.
+    Enabled(Person),
+    /// The person is disabled or unknown, for this reason.
+    Disabled(String),
+    /// This provider cannot be asked.
+    Unknown,
+}
+
+/// A service that checks logins. Each future may be dropped at any time.
+#[derive(Debug)]
+pub enum Provider {}
+
+impl Provider {
+    /// The provider of these settings, if they name one. This reads files, and connects to nothing.
+    ///
+    /// # Errors
+    /// A file cannot be read, or has the wrong content.
+    pub fn new(settings: &LoginSettings) -> Result<Option<Self>, String> {
+        match settings.provider {
+            ProviderKind::Local | ProviderKind::Ldap | ProviderKind::Jwt | ProviderKind::Http => Ok(None),
+        }
+    }
+
+    /// Checks a password or token.
+    ///
+    /// # Errors
+    /// See [`Refusal`].
+    pub async fn verify(&self, _login: Login<'_>, _steps: &mut Steps) -> Result<Person, Refusal> {
+        match *self {}
+    }
+
+    /// Asks whether a person may still log in.
+    ///
+    /// # Errors
+    /// See [`Unavailable`].
+    pub async fn standing(&self, _user: &str, _domain: &str, _steps: &mut Steps) -> Result<Standing, Unavailable> {
+        match *self {}
+    }
+}

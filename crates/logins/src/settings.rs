@@ -1,0 +1,57 @@
+//! `[host.login]`: who checks the logins of a domain. The crate `config` has the rules for these values.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The kinds of [`Provider`](crate::Provider).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ProviderKind {
+    /// None: the server checks the passwords that it stores.
+    #[default]
+    Local,
+    /// A directory.
+    Ldap,
+    /// Signed tokens.
+    Jwt,
+    /// A web service.
+    Http,
+}
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoginSettings {
+    /// Who checks logins. Only its table counts.
+    pub provider: ProviderKind,
+    /// PEM file of the authorities that sign the provider's certificate, in place of the system's.
+    pub authority: Option<PathBuf>,
+    /// The longest time for one login, with the wait for a free call.
+    pub timeout_seconds: u64,
+    /// Calls of one member to the provider at the same time.
+    pub calls_max: u64,
+    /// The time between two searches for people whom the provider has disabled.
+    pub recheck_seconds: u64,
+}
+
+impl Default for LoginSettings {
+    fn default() -> Self {
+        Self {
+            provider: ProviderKind::Local,
+            authority: None,
+            timeout_seconds: 10,
+            calls_max: 32,
+            recheck_seconds: 300,
+        }
+    }
+}
+
+impl LoginSettings {
+    /// True unless the server checks passwords itself.
+    pub fn has_provider(&self) -> bool {
+        self.provider != ProviderKind::Local
+    }
+
+    /// [`Self::timeout_seconds`] as a time.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout_seconds)
+    }
+}

@@ -1,0 +1,26 @@
+//! The record of what a provider did, for `stentor check login`.
+
+use std::fmt::Display;
+
+/// The steps of one question. A real login records none.
+#[derive(Debug, Default)]
+pub struct Steps(Option<Vec<String>>);
+
+impl Steps {
+    /// Records every step.
+    pub fn recorded() -> Self {
+        Self(Some(Vec::new()))
+    }
+
+    /// Adds a step that has succeeded. It must not quote a secret.
+    pub fn note(&mut self, step: impl Display) {
+        if let Some(steps) = &mut self.0 {
+            steps.push(step.to_string());
+        }
+    }
+
+    /// Takes the steps so far, in order.
+    pub fn take(&mut self) -> Vec<String> {
+        self.0.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+}
