@@ -116,6 +116,9 @@ impl Context {
             Err(Condition::ResourceConstraint) => {
                 Err(ControlError::refused("too many wrong passwords; try again in some minutes"))
             }
+            Err(Condition::RemoteServerTimeout) => {
+                Err(ControlError::unavailable("the login provider did not answer; try again"))
+            }
             Err(_) => Err(ControlError::unavailable("the store did not answer; try again")),
         }
     }

@@ -54,6 +54,8 @@ pub struct Context {
     pub files: Option<stentor_http::Files>,
     /// The stored certificates.
     pub keystore: Arc<Keystore>,
+    /// The services that check logins.
+    pub providers: Arc<crate::providers::Providers>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
     /// Records the last minutes, for the overview.

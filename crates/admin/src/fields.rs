@@ -137,7 +137,7 @@ mod tests {
             assert_eq!(found, expected, "{name}");
         };
         let (address, text) = (FieldKind::Address, FieldKind::Text);
-        check("user.add", &[("jid", address.clone(), true), ("password", FieldKind::Secret, true)]);
+        check("user.add", &[("jid", address.clone(), true), ("password", FieldKind::Secret, false)]);
         check("domain.remove", &[("domain", text.clone(), true), ("wait", FieldKind::Flag, false)]);
         let names = ["owner", "admin", "member", "outcast", "none"].map(str::to_owned).to_vec();
         let affiliation = ("affiliation", FieldKind::Choice(names), true);

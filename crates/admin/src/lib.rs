@@ -26,6 +26,7 @@ pub mod members;
 pub mod monitor;
 mod operation;
 pub mod operations;
+pub mod providers;
 pub mod qr;
 mod range;
 mod registry;

@@ -41,6 +41,27 @@ pub const CONTROL_SHORT: Duration = Duration::from_secs(30);
 /// The time limit for a request whose work grows with the store, or that waits for sessions to end.
 pub const CONTROL_LONG: Duration = Duration::from_secs(4 * 3_600);
 
+/// Logins that wait for one provider, or are being checked. Further ones are told to try again.
+pub const PROVIDER_QUESTIONS_MAX: usize = 4_096;
+
+/// While a provider is down, the token of a device works if that has logged in within this time.
+pub const TRUSTED_IN_OUTAGE: Duration = Duration::from_secs(24 * 3_600);
+
+/// Bytes of a provider's id for a person.
+pub const PERSON_ID_BYTES_MAX: usize = 1_024;
+
+/// Loaded accounts that are listed at once for a round of such checks.
+pub const RECHECK_PAGE: usize = 2_000;
+
+/// Accounts of one provider that are checked again at the same time.
+pub const RECHECKED_AT_ONCE: usize = 16;
+
+/// Calls in a row without an answer, after which such a round gives up.
+pub const RECHECK_FAILURES_MAX: usize = 32;
+
+/// If a service says no to at least so many people in a round, and yes to none, nobody is disabled.
+pub const ALL_DISABLED_MIN: usize = 10;
+
 /// How long the reader of a backup may read nothing. With sled, all writes wait meanwhile.
 pub const BACKUP_STALL: Duration = Duration::from_secs(60);
 

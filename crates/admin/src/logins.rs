@@ -80,7 +80,9 @@ impl Context {
             },
             Holder::Account { jid, credential } => match BareJid::parse(jid) {
                 Ok(jid) if self.credential_of(&jid).await?.as_ref() == Some(credential) => {
-                    self.caller_of_account(&jid).await
+                    // A login to the console is shorter than the time for which an outage is excused.
+                    let is_admitted = self.providers.still_admits(&jid, Self::now()).await?;
+                    if is_admitted { self.caller_of_account(&jid).await } else { Ok(None) }
                 }
                 _ => Ok(None),
             },

@@ -5,10 +5,10 @@ use std::{fmt, mem};
 
 use stentor_xmpp::BareJid;
 
-use crate::limits::MESSAGE_BYTES_MAX;
+use crate::limits::{MESSAGE_BYTES_MAX, PROVIDER_MESSAGE_BYTES_MAX};
 use crate::{
-    Fault, Found, Mechanism, Offer, PlainCheck, PlainVerdict, SaslFailure, ServerNonce, ServerSecret,
-    external, plain, scram,
+    Fault, Found, Mechanism, Offer, PlainCheck, PlainVerdict, ProviderLogin, ProviderVerdict, SaslFailure,
+    ServerNonce, ServerSecret, external, plain, provider, scram,
 };
 
 /// The next step. Debug output does not show the data.
@@ -24,6 +24,8 @@ pub enum Step {
     /// Run this check on a thread for blocking work, and pass the result to [`Exchange::verified`]. Read nothing from
     /// the client meanwhile.
     Verify(PlainCheck),
+    /// Ask the domain's provider, and pass the result to [`Exchange::provided`]. Read nothing from the client meanwhile.
+    AskProvider(ProviderLogin),
     /// The client has authenticated. The exchange has ended.
     Success {
         /// The authenticated account, which is also the authorization identity.
@@ -61,6 +63,12 @@ pub(crate) enum State {
     ScramChallenged(Box<scram::Challenged>),
     /// PLAIN: the result of the password check.
     PlainCheck(BareJid),
+    /// The client's first message, for the provider of this domain.
+    Provider(String),
+    /// The provider's answer.
+    ProviderAsked,
+    /// OAUTHBEARER: the client's answer to the error.
+    BearerRefused,
     /// Nothing: the exchange has ended.
     Done,
 }
@@ -82,6 +90,8 @@ impl Exchange {
             Mechanism::Scram { hash, is_plus } => {
                 State::Scram(Box::new(scram::Start { hash, is_plus, offer: offer.clone(), nonce, secret }))
             }
+            Mechanism::OAuthBearer => State::Provider(offer.domain.clone()),
+            Mechanism::Plain if offer.has_provider => State::Provider(offer.domain.clone()),
             Mechanism::Plain => State::Plain(plain::Start {
                 domain: offer.domain.clone(),
                 iterations: offer.iterations,
@@ -110,14 +120,17 @@ impl Exchange {
             (Some(response), _) => self.response(response),
             // XEP-0175 2: a guest need not send any data.
             (None, State::Anonymous(_)) => self.response(&[]),
-            (None, State::Scram(_) | State::Plain(_) | State::External(_)) => Step::Challenge(Vec::new()),
+            (None, State::Scram(_) | State::Plain(_) | State::External(_) | State::Provider(_)) => {
+                Step::Challenge(Vec::new())
+            }
             (None, _) => self.fail(SaslFailure::MalformedRequest),
         }
     }
 
     /// Handles the data in `<response/>`.
     pub fn response(&mut self, message: &[u8]) -> Step {
-        if message.len() > MESSAGE_BYTES_MAX {
+        let is_for_provider = matches!(self.state, State::Provider(_));
+        if message.len() > if is_for_provider { PROVIDER_MESSAGE_BYTES_MAX } else { MESSAGE_BYTES_MAX } {
             return self.fail(SaslFailure::MalformedRequest);
         }
         let next = match mem::replace(&mut self.state, State::Done) {
@@ -125,6 +138,8 @@ impl Exchange {
             State::ScramChallenged(challenged) => challenged.client_final(message),
             State::Plain(start) => start.message(message),
             State::External(start) => start.message(message),
+            State::Provider(domain) => provider::message(self.mechanism, domain, message),
+            State::BearerRefused => Err(SaslFailure::NotAuthorized),
             // XEP-0175 2: a guest may send trace information, which is ignored.
             State::Anonymous(identity) => Ok((State::Done, Step::Success { identity, data: None })),
             _ => Err(SaslFailure::MalformedRequest),
@@ -150,6 +165,15 @@ impl Exchange {
     pub fn verified(&mut self, verdict: PlainVerdict) -> Step {
         let next = match mem::replace(&mut self.state, State::Done) {
             State::PlainCheck(identity) => plain::verified(identity, verdict),
+            _ => Err(SaslFailure::TemporaryAuthFailure),
+        };
+        self.advance(next)
+    }
+
+    /// Handles the answer of the provider that this exchange has asked.
+    pub fn provided(&mut self, verdict: ProviderVerdict) -> Step {
+        let next = match mem::replace(&mut self.state, State::Done) {
+            State::ProviderAsked => provider::verdict(self.mechanism, verdict),
             _ => Err(SaslFailure::TemporaryAuthFailure),
         };
         self.advance(next)
@@ -185,6 +209,7 @@ impl fmt::Debug for Step {
                 f.debug_struct("NeedCredentials").field("identity", identity).finish()
             }
             Self::Verify(_) => f.write_str("Verify(..)"),
+            Self::AskProvider(login) => login.fmt(f),
             Self::Success { identity, .. } => {
                 f.debug_struct("Success").field("identity", identity).finish_non_exhaustive()
             }

@@ -9,7 +9,8 @@
 //! The crate has these mechanisms:
 //! - SCRAM-SHA-1, -SHA-256 and -SHA-512 (RFC 5802, RFC 7677), each with `-PLUS` by `tls-exporter` (RFC 9266) and
 //!   `tls-server-end-point` (RFC 5929), XEP-0440 1.0.0, XEP-0474 0.5.0.
-//! - PLAIN (RFC 4616).
+//! - PLAIN (RFC 4616), against stored keys or for a provider.
+//! - OAUTHBEARER (RFC 7628), for a provider.
 //! - EXTERNAL by the client's certificate (XEP-0178 1.2).
 //! - ANONYMOUS for guests (RFC 4505, XEP-0175).
 //! - HT-SHA-256 for tokens (XEP-0484 0.2.0).
@@ -34,6 +35,7 @@ mod mechanism;
 mod offer;
 pub mod payload;
 mod plain;
+mod provider;
 mod scram;
 #[cfg(test)]
 mod tests;
@@ -52,4 +54,5 @@ pub use known_client::{KnownClient, TokenRecord, TokenVerdict};
 pub use mechanism::{Family, Mechanism};
 pub use offer::{NS_CHANNEL_BINDING, Offer, Security, Settings};
 pub use plain::{PlainCheck, PlainVerdict};
+pub use provider::{Asked, LoginProviders, ProviderLogin, ProviderVerdict};
 pub use scram::ServerNonce;

@@ -10,6 +10,12 @@ pub const MESSAGE_BYTES_MAX: usize = 4_096;
 /// Bytes of one SASL message as base64 text.
 pub const MESSAGE_TEXT_BYTES_MAX: usize = MESSAGE_BYTES_MAX.div_ceil(3) * 4;
 
+/// Bytes of a message for a provider, after decoding. A token with 200 groups has about 10,000.
+pub const PROVIDER_MESSAGE_BYTES_MAX: usize = 16 * 1_024;
+
+/// The same as base64 text.
+pub const PROVIDER_MESSAGE_TEXT_BYTES_MAX: usize = PROVIDER_MESSAGE_BYTES_MAX.div_ceil(3) * 4;
+
 /// Random bytes in the server's nonce. They are 24 characters in base64, without padding.
 pub const NONCE_RANDOM_BYTES: usize = 18;
 

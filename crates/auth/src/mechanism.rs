@@ -11,6 +11,8 @@ pub enum Family {
     Scram(Hash),
     /// [`Mechanism::Plain`], which shows the password to the server, and to anybody who can read the connection.
     Plain,
+    /// [`Mechanism::OAuthBearer`]. It needs a provider.
+    OAuthBearer,
     /// [`Mechanism::Anonymous`].
     Anonymous,
 }
@@ -29,6 +31,8 @@ pub enum Mechanism {
     },
     /// RFC 4616, only with TLS.
     Plain,
+    /// RFC 7628: a token from a provider.
+    OAuthBearer,
     /// A token from the server, with or without channel binding (XEP-0484). It is offered separately.
     HashedToken(Option<ChannelBindingType>),
     /// RFC 4505: login without an account (XEP-0175).
@@ -36,7 +40,7 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::External,
         Self::Scram { hash: Hash::Sha512, is_plus: true },
         Self::Scram { hash: Hash::Sha256, is_plus: true },
@@ -45,6 +49,7 @@ impl Mechanism {
         Self::Scram { hash: Hash::Sha256, is_plus: false },
         Self::Scram { hash: Hash::Sha1, is_plus: false },
         Self::Plain,
+        Self::OAuthBearer,
         Self::Anonymous,
     ];
 
@@ -59,6 +64,7 @@ impl Mechanism {
             Self::Scram { hash: Hash::Sha512, is_plus: false } => "SCRAM-SHA-512",
             Self::Scram { hash: Hash::Sha512, is_plus: true } => "SCRAM-SHA-512-PLUS",
             Self::Plain => "PLAIN",
+            Self::OAuthBearer => "OAUTHBEARER",
             Self::HashedToken(Some(ChannelBindingType::TlsExporter)) => "HT-SHA-256-EXPR",
             Self::HashedToken(Some(ChannelBindingType::TlsServerEndPoint)) => "HT-SHA-256-ENDP",
             Self::HashedToken(None) => "HT-SHA-256-NONE",

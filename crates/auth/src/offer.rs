@@ -24,6 +24,8 @@ pub struct Settings {
     /// The number of iterations that is announced for accounts that do not exist. It must be the one for other
     /// credentials.
     pub iterations: Iterations,
+    /// True if a provider checks PLAIN. The other mechanisms do not ask it, so they must not be offered then.
+    pub has_provider: bool,
 }
 
 impl Default for Settings {
@@ -38,6 +40,7 @@ impl Default for Settings {
             channel_binding: true,
             downgrade_protection: true,
             iterations: Iterations::default(),
+            has_provider: false,
         }
     }
 }
@@ -57,6 +60,7 @@ impl Settings {
             match family {
                 Family::External => mechanisms.push(Mechanism::External),
                 Family::Plain => mechanisms.push(Mechanism::Plain),
+                Family::OAuthBearer => mechanisms.push(Mechanism::OAuthBearer),
                 Family::Anonymous => mechanisms.push(Mechanism::Anonymous),
                 Family::Scram(hash) => {
                     mechanisms.append(&mut with_binding);
@@ -92,6 +96,7 @@ pub struct Offer {
     pub(crate) identities: Vec<BareJid>,
     pub(crate) iterations: Iterations,
     pub(crate) downgrade_protection: bool,
+    pub(crate) has_provider: bool,
     mechanisms: Vec<Mechanism>,
 }
 
@@ -109,6 +114,7 @@ impl Offer {
             Mechanism::External => !identities.is_empty(),
             Mechanism::Scram { is_plus: true, .. } => bindings.types().next().is_some(),
             Mechanism::Scram { is_plus: false, .. } | Mechanism::Plain | Mechanism::Anonymous => true,
+            Mechanism::OAuthBearer => settings.has_provider,
             Mechanism::HashedToken(_) => false,
         };
         let mut mechanisms = settings.mechanisms();
@@ -121,6 +127,7 @@ impl Offer {
             identities,
             iterations: settings.iterations,
             downgrade_protection: settings.downgrade_protection,
+            has_provider: settings.has_provider,
         }
     }
 

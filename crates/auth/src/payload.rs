@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::SaslFailure;
-use crate::limits::{MESSAGE_BYTES_MAX, MESSAGE_TEXT_BYTES_MAX};
+use crate::limits::{PROVIDER_MESSAGE_BYTES_MAX, PROVIDER_MESSAGE_TEXT_BYTES_MAX};
 
 /// The data in `<auth/>`. `None` if there is no initial response. An empty response (`=`) is different.
 ///
@@ -15,9 +15,9 @@ pub fn decode_initial(text: &str) -> Result<Option<Vec<u8>>, SaslFailure> {
     match text {
         "" => Ok(None),
         "=" => Ok(Some(Vec::new())),
-        _ if text.len() > MESSAGE_TEXT_BYTES_MAX => Err(SaslFailure::MalformedRequest),
+        _ if text.len() > PROVIDER_MESSAGE_TEXT_BYTES_MAX => Err(SaslFailure::MalformedRequest),
         _ => match STANDARD.decode(text) {
-            Ok(data) if data.len() > MESSAGE_BYTES_MAX => Err(SaslFailure::MalformedRequest),
+            Ok(data) if data.len() > PROVIDER_MESSAGE_BYTES_MAX => Err(SaslFailure::MalformedRequest),
             Ok(data) => Ok(Some(data)),
             Err(_) => Err(SaslFailure::IncorrectEncoding),
         },
@@ -66,8 +66,8 @@ mod tests {
         check("\0", Err(SaslFailure::IncorrectEncoding));
         check("\u{e9}", Err(SaslFailure::IncorrectEncoding));
         check(&"A".repeat(1 << 20), Err(SaslFailure::MalformedRequest));
-        check(&STANDARD.encode([0; MESSAGE_BYTES_MAX + 1]), Err(SaslFailure::MalformedRequest));
-        assert!(decode_initial(&STANDARD.encode([0; MESSAGE_BYTES_MAX])).is_ok());
+        check(&STANDARD.encode([0; PROVIDER_MESSAGE_BYTES_MAX + 1]), Err(SaslFailure::MalformedRequest));
+        assert!(decode_initial(&STANDARD.encode([0; PROVIDER_MESSAGE_BYTES_MAX])).is_ok());
     }
 
     #[test]

@@ -25,19 +25,24 @@ pub(crate) struct LookUp {
     password: Zeroizing<String>,
 }
 
+/// The account and the password in the client's message.
+pub(crate) fn parse<'a>(message: &'a [u8], domain: &str) -> Result<(BareJid, &'a str), SaslFailure> {
+    let mut parts = message.split(|byte| *byte == 0).map(std::str::from_utf8);
+    let (Some(Ok(authzid)), Some(Ok(username)), Some(Ok(password)), None) =
+        (parts.next(), parts.next(), parts.next(), parts.next())
+    else {
+        return Err(SaslFailure::MalformedRequest);
+    };
+    if username.is_empty() || password.is_empty() {
+        return Err(SaslFailure::MalformedRequest);
+    }
+    let authzid = Some(authzid).filter(|authzid| !authzid.is_empty());
+    Ok((identity(username, authzid, domain)?, password))
+}
+
 impl Start {
     pub(crate) fn message(self, message: &[u8]) -> Result<(State, Step), SaslFailure> {
-        let mut parts = message.split(|byte| *byte == 0).map(std::str::from_utf8);
-        let (Some(Ok(authzid)), Some(Ok(username)), Some(Ok(password)), None) =
-            (parts.next(), parts.next(), parts.next(), parts.next())
-        else {
-            return Err(SaslFailure::MalformedRequest);
-        };
-        if username.is_empty() || password.is_empty() {
-            return Err(SaslFailure::MalformedRequest);
-        }
-        let authzid = Some(authzid).filter(|authzid| !authzid.is_empty());
-        let identity = identity(username, authzid, &self.domain)?;
+        let (identity, password) = parse(message, &self.domain)?;
         let password = prepare_password(password).map_err(|_| SaslFailure::NotAuthorized)?;
         let password = Zeroizing::new(password.into_owned());
         let look_up = LookUp { identity: identity.clone(), password, start: self };

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use stentor_entities::RoomCreators;
+use stentor_logins::LoginSettings;
 
 use super::auth::{AuthConfig, MECHANISMS, Mechanism};
 use super::rule::{ContactUri, DomainName, File, Flag, Integer, OneOf, Optional, OtherHost, Several};
@@ -58,6 +59,8 @@ pub struct HostConfig {
     pub refuse_lookalikes: bool,
     /// The login mechanisms, the preferred ones first. If it is empty, those of `[auth]` are offered.
     pub mechanisms: Vec<Mechanism>,
+    /// The provider that checks logins, if there is one.
+    pub login: LoginSettings,
     /// Where clients are redirected: `host`, or `host:port` (RFC 6120 4.9.3.19).
     pub see_other_host: Option<String>,
     /// True if there are rooms (XEP-0045).
@@ -93,6 +96,7 @@ impl Default for HostConfig {
             anonymous: false,
             refuse_lookalikes: false,
             mechanisms: Vec::new(),
+            login: LoginSettings::default(),
             see_other_host: None,
             rooms: true,
             rooms_domain: None,
@@ -160,6 +164,7 @@ impl Component for HostConfig {
                 Several { item: OneOf(MECHANISMS), min: 0, max: MECHANISMS.len() },
             ),
         ),
+        live("login", &At(|host: &mut Self| &mut host.login, Section)),
         live("contact", &At(|host: &mut Self| &mut host.contact, Section)),
         live("upload", &At(|host: &mut Self| &mut host.upload, Section)),
     ];
@@ -269,6 +274,7 @@ impl Rule<Vec<HostConfig>> for Hosts {
                 host.name_files(item);
             }
             reader.within(&index.to_string(), |reader| host.check_archive(item, reader));
+            reader.within(&index.to_string(), |reader| host.follow_provider(item, reader));
             if hosts.iter().any(|other| other.domain == host.domain) && !host.domain.is_empty() {
                 let place = item.get("domain").map_or(&item.place, |domain| &domain.place);
                 let what = format!("{} is there twice", host.domain);

@@ -28,6 +28,7 @@ mod limits_section;
 mod listen;
 mod listeners;
 mod log;
+mod login;
 mod mend;
 mod misnamed;
 mod mistake;
@@ -76,6 +77,7 @@ pub use profile::{DEFAULT_PROFILE, ProfileConfig};
 pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use setting::{Change, Diff, Listed, Reload};
+pub use stentor_logins::{LoginSettings, ProviderKind};
 pub use stentor_store::Engine;
 pub use store::{ENGINES, MONGODB_STANZA_BYTES_MAX, StoreConfig, StoreEngine, StoreTls};
 pub use stream_management::StreamManagementConfig;
@@ -239,6 +241,7 @@ impl Config {
         }
         mistakes.extend(cluster::check_files(&config, &root, now));
         mistakes.extend(secrets::check(&config, &root));
+        mistakes.extend(login::check_files(&config, &root));
         mistakes.extend(s3::check_key(&config.s3, root.get("s3")));
         finish(path, config, mistakes)
     }
@@ -357,6 +360,7 @@ impl Config {
                 }
             }
             host.client_authorities = host.client_authorities.as_ref().map(|path| base.join(path));
+            login::resolve(&mut host.login, base);
             host.client_crls.iter_mut().for_each(|path| *path = base.join(&path));
         }
     }

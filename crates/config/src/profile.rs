@@ -73,6 +73,7 @@ impl ProfileConfig {
             });
         }
         profile.settings.check_archive(node, reader);
+        profile.settings.follow_provider(node, reader);
         profile
     }
 }

@@ -41,10 +41,20 @@ fn default_with_hosts_of(config: &Config) -> Config {
             see_other_host: given.see_other_host,
             rooms_domain: given.rooms_domain,
             pubsub_domain: given.pubsub_domain,
+            login: with_examples_of(given.login),
             ..HostConfig::default()
         };
     }
     expected
+}
+
+/// The default settings of a provider, with those of `given` that have no default.
+fn with_examples_of(given: LoginSettings) -> LoginSettings {
+    let mut login = LoginSettings { authority: given.authority, ..LoginSettings::default() };
+    let (user_claim, session_seconds) = (login.jwt.user_claim, login.jwt.session_seconds);
+    login.jwt = stentor_logins::JwtSettings { user_claim, session_seconds, ..given.jwt };
+    login.http = stentor_logins::HttpSettings { protocol: login.http.protocol, ..given.http };
+    login
 }
 
 #[test]

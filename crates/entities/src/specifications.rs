@@ -15,6 +15,7 @@ const ELSEWHERE: &[Feature] = &[
     Feature::named("RFC 7395", "An XMPP Subprotocol for WebSocket", ""),
     Feature::named("RFC 7590", "Use of TLS in XMPP", ""),
     Feature::named("RFC 7622", "XMPP: Address Format", ""),
+    Feature::named("RFC 7628", "SASL Mechanisms for OAuth (OAUTHBEARER)", ""),
     Feature::named("RFC 7677", "SCRAM-SHA-256 and SCRAM-SHA-256-PLUS SASL Mechanisms", ""),
     Feature::named("RFC 9266", "Channel Bindings for TLS 1.3", ""),
     Feature::named("XEP-0004", "Data Forms", "2.13.2"),

@@ -1,6 +1,6 @@
 //! The questions to a provider, and its answers. Reasons are words for the operator, and never reach a client.
 
-use crate::{LoginSettings, ProviderKind, Steps};
+use crate::{Jwt, LoginSettings, ProviderKind, Steps, WebService};
 
 /// What a client has sent. It has no `Debug`, because of the secret.
 #[derive(Clone, Copy)]
@@ -53,7 +53,12 @@ pub enum Standing {
 
 /// A service that checks logins. Each future may be dropped at any time.
 #[derive(Debug)]
-pub enum Provider {}
+pub enum Provider {
+    /// Signed tokens.
+    Jwt(Box<Jwt>),
+    /// A web service.
+    Http(Box<WebService>),
+}
 
 impl Provider {
     /// The provider of these settings, if they name one. This reads files, and connects to nothing.
@@ -61,8 +66,26 @@ impl Provider {
     /// # Errors
     /// A file cannot be read, or has the wrong content.
     pub fn new(settings: &LoginSettings) -> Result<Option<Self>, String> {
-        match settings.provider {
-            ProviderKind::Local | ProviderKind::Ldap | ProviderKind::Jwt | ProviderKind::Http => Ok(None),
+        Ok(Some(match settings.provider {
+            ProviderKind::Local => return Ok(None),
+            ProviderKind::Ldap => return Err("this program cannot ask a directory".to_owned()),
+            ProviderKind::Jwt => Self::Jwt(Box::new(Jwt::new(settings)?)),
+            ProviderKind::Http => Self::Http(Box::new(WebService::new(settings)?)),
+        }))
+    }
+
+    /// Keeps what the provider before a reload has fetched, because it may be down now.
+    pub fn inherit(&self, before: &Self) {
+        if let (Self::Jwt(jwt), Self::Jwt(before)) = (self, before) {
+            jwt.inherit(before);
+        }
+    }
+
+    /// Its kind, as the subject of a sentence.
+    pub fn noun(&self) -> &'static str {
+        match self {
+            Self::Jwt(_) => "a signed token (JWT)",
+            Self::Http(_) => "a web service",
         }
     }
 
@@ -70,15 +93,26 @@ impl Provider {
     ///
     /// # Errors
     /// See [`Refusal`].
-    pub async fn verify(&self, _login: Login<'_>, _steps: &mut Steps) -> Result<Person, Refusal> {
-        match *self {}
+    pub async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
+        match self {
+            Self::Jwt(jwt) => jwt.verify(login, steps).await,
+            Self::Http(service) => service.verify(login, steps).await,
+        }
     }
 
     /// Asks whether a person may still log in.
     ///
     /// # Errors
     /// See [`Unavailable`].
-    pub async fn standing(&self, _user: &str, _domain: &str, _steps: &mut Steps) -> Result<Standing, Unavailable> {
-        match *self {}
+    pub async fn standing(
+        &self,
+        user: &str,
+        domain: &str,
+        steps: &mut Steps,
+    ) -> Result<Standing, Unavailable> {
+        match self {
+            Self::Jwt(_) => Ok(Standing::Unknown),
+            Self::Http(service) => service.standing(user, domain, steps).await,
+        }
     }
 }

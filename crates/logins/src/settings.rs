@@ -3,6 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use stentor_outbound::Uri;
+
+use crate::{HttpSettings, JwtSettings};
+
 /// The kinds of [`Provider`](crate::Provider).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ProviderKind {
@@ -30,6 +34,10 @@ pub struct LoginSettings {
     pub calls_max: u64,
     /// The time between two searches for people whom the provider has disabled.
     pub recheck_seconds: u64,
+    /// For [`ProviderKind::Jwt`].
+    pub jwt: JwtSettings,
+    /// For [`ProviderKind::Http`].
+    pub http: HttpSettings,
 }
 
 impl Default for LoginSettings {
@@ -40,6 +48,8 @@ impl Default for LoginSettings {
             timeout_seconds: 10,
             calls_max: 32,
             recheck_seconds: 300,
+            jwt: JwtSettings::default(),
+            http: HttpSettings::default(),
         }
     }
 }
@@ -54,4 +64,13 @@ impl LoginSettings {
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout_seconds)
     }
+}
+
+/// True for the URL of a web service that has no name and no password in it.
+pub fn is_service_url(text: &str) -> bool {
+    text.parse::<Uri>().is_ok_and(|url| {
+        matches!(url.scheme_str(), Some("http" | "https"))
+            && url.authority().is_some_and(|it| !it.host().is_empty() && !it.as_str().contains('@'))
+            && !text.contains('#')
+    })
 }

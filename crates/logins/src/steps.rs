@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use crate::limits::QUOTED_MAX;
+
 /// The steps of one question. A real login records none.
 #[derive(Debug, Default)]
 pub struct Steps(Option<Vec<String>>);
@@ -23,4 +25,9 @@ impl Steps {
     pub fn take(&mut self) -> Vec<String> {
         self.0.as_mut().map(std::mem::take).unwrap_or_default()
     }
+}
+
+/// The beginning of somebody else's text, in quotes and without control characters.
+pub(crate) fn quoted(text: &str) -> String {
+    format!("{:?}", text.chars().take(QUOTED_MAX).collect::<String>())
 }

@@ -94,6 +94,8 @@ pub(crate) struct Unauthenticated {
 enum Place {
     Awaited(oneshot::Receiver<()>),
     Refused,
+    /// Given back while the connection waited for a provider.
+    Returned,
     Held,
     /// Held by a connection that is slow to log in.
     Slow,
@@ -198,6 +200,14 @@ impl Addresses {
 }
 
 impl Counts {
+    fn give_back(&mut self, address: IpAddr, was_slow: bool) {
+        let Some(places) = self.unauthenticated.get_mut(&address) else { return };
+        places.give_back(was_slow, self.limits.unauthenticated_max);
+        if places.is_unused() {
+            self.unauthenticated.remove(&address);
+        }
+    }
+
     /// True if too many connections of this address have ended without authentication.
     fn is_restless(&self, address: IpAddr, now: Instant) -> bool {
         self.fruitless.count(&address, now) >= self.limits.fruitless_per_minute_max
@@ -224,6 +234,14 @@ impl Unauthenticated {
                 .get_mut(&self.address)
                 .into_iter()
                 .for_each(Places::note_slow);
+        }
+    }
+
+    /// Passes the connection's place to the next one of its address. The connection continues without one.
+    pub(crate) fn give_place_back(&mut self) {
+        if matches!(self.place, Place::Held | Place::Slow) {
+            let was_slow = matches!(std::mem::replace(&mut self.place, Place::Returned), Place::Slow);
+            self.addresses.counts().give_back(self.address, was_slow);
         }
     }
 
@@ -319,7 +337,7 @@ impl Drop for Entered {
 impl Drop for Unauthenticated {
     fn drop(&mut self) {
         let mut counts = self.addresses.counts();
-        let (now, most) = (Instant::now(), counts.limits.unauthenticated_max);
+        let now = Instant::now();
         // Under the lock, so that no place is passed to this connection after it has looked.
         let place = match std::mem::replace(&mut self.place, Place::Refused) {
             Place::Awaited(mut given) => {
@@ -337,15 +355,14 @@ impl Drop for Unauthenticated {
         }
         let is_restless = counts.is_restless(self.address, now);
         let places = counts.unauthenticated.get_mut(&self.address);
-        let Some(places) = places.filter(|_| !matches!(place, Place::Refused)) else { return };
+        let Some(places) = places.filter(|_| !matches!(place, Place::Refused | Place::Returned)) else {
+            return;
+        };
         places.served += u64::from(self.is_excused);
         if is_restless {
             places.refuse_waiting();
         }
-        places.give_back(matches!(place, Place::Slow), most);
-        if places.is_unused() {
-            counts.unauthenticated.remove(&self.address);
-        }
+        counts.give_back(self.address, matches!(place, Place::Slow));
     }
 }
 

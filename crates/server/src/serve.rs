@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use stentor_admin::certificates::Keystore;
 use stentor_admin::domains::{Keeper, Member};
 use stentor_admin::monitor::Monitor;
+use stentor_admin::providers::{ProviderTable, Providers};
 use stentor_admin::socket::{ControlServer, Desk};
 use stentor_admin::{Context, Phase, Process, ad_hoc, members};
 use stentor_auth::ServerSecret;
@@ -90,7 +91,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     ));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     tokio::spawn(stentor_admin::upgrade::follow(runtime.administration(), cluster.clone()));
-    let services = services(&config, &runtime, &keystore, secret.clone())?;
+    let providers =
+        Providers::new(runtime.administration(), ProviderTable::new(&config).map_err(ServeError::Provider)?);
+    let services = services(&config, &runtime, &keystore, &providers, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
@@ -108,6 +111,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         services: Arc::clone(&services),
         federation: federation.clone(),
         keystore: Arc::clone(&keystore),
+        providers: Arc::clone(&providers),
     };
     let server =
         Server::new(config, source, logs, Arc::clone(&keeper), connections, cluster.clone(), sender.clone());
@@ -120,18 +124,20 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         keeper,
         files,
         keystore: Arc::clone(&keystore),
+        providers: Arc::clone(&providers),
         process: Arc::clone(&server) as _,
         monitor,
         phase: sender,
         started: Instant::now(),
     };
     accepting.push(tokio::spawn(Monitor::run(context.clone())));
+    accepting.push(tokio::spawn(Providers::run(context.clone())));
     runtime.shared().on_call(ad_hoc::receiver(&context));
     wiring::accept_admin(admin_ports, &context)?;
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, keystore, phase, federation, cluster, somebody });
+        http.tell(Running { services, keystore, providers, phase, federation, cluster, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));
@@ -244,6 +250,7 @@ fn services(
     config: &Config,
     runtime: &Runtime,
     keystore: &Arc<Keystore>,
+    providers: &Arc<Providers>,
     secret: ServerSecret,
 ) -> Result<Arc<Services>, ServeError> {
     let table = wiring::Table(runtime.administration());
@@ -251,6 +258,7 @@ fn services(
         wiring::stream_settings(config, &table, secret),
         wiring::load_certificates(config, &table, keystore)?,
         Arc::new(StoreCredentials::new(runtime.shared())),
+        Arc::clone(providers) as _,
         Addresses::new(wiring::address_limits(config)),
         wiring::session_limits(config),
         runtime.administration(),

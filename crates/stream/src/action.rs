@@ -1,6 +1,6 @@
 //! The requests of a stream to its caller.
 
-use stentor_auth::{Mechanism, PlainCheck, SaslFailure};
+use stentor_auth::{Mechanism, PlainCheck, ProviderLogin, SaslFailure};
 use stentor_xmpp::{BareJid, FullJid, Stanza, StreamCondition, StreamError};
 
 use crate::xep_0484::ClientLogin;
@@ -38,6 +38,9 @@ pub enum Action {
     /// Blocking work for a thread of its own: run the check, answer with
     /// [`verified`](crate::ClientStream::verified).
     Verify(PlainCheck),
+    /// Ask the domain's provider, and answer with [`provided`](crate::ClientStream::provided) or with
+    /// [`postpone_authentication`](crate::ClientStream::postpone_authentication).
+    AskProvider(Box<ProviderLogin>),
     /// The client has authenticated. The stream needs no answer.
     Authenticated {
         /// The account.

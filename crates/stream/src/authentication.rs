@@ -5,10 +5,10 @@ use std::mem;
 use std::sync::Arc;
 
 use stentor_auth::{
-    Exchange, Fault, Found, Mechanism, Offer, PlainVerdict, SaslFailure, ServerNonce, Step, TokenProof,
-    TokenVerdict, payload,
+    Exchange, Fault, Found, Mechanism, Offer, PlainVerdict, ProviderVerdict, SaslFailure, ServerNonce, Step,
+    TokenProof, TokenVerdict, payload,
 };
-use stentor_xml::RawElement;
+use stentor_xml::{Limits, RawElement};
 use stentor_xmpp::{
     BareJid, Condition, IqType, Stanza, StanzaError, StanzaFault, StreamCondition, StreamError, ns,
 };
@@ -64,6 +64,11 @@ impl Authenticating {
             is_invited: false,
             failures: 0,
         }
+    }
+
+    /// The limits of the client's elements in this stage.
+    pub(crate) fn limits(&self, shared: &Shared) -> Limits {
+        self.host.login_limits(shared.settings.unbound_limits)
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
@@ -231,6 +236,15 @@ impl Authenticating {
         self.answer(|exchange| exchange.verified(verdict), shared, out)
     }
 
+    pub(crate) fn provided(
+        &mut self,
+        verdict: ProviderVerdict,
+        shared: &mut Shared,
+        out: &mut Vec<u8>,
+    ) -> Next {
+        self.answer(|exchange| exchange.provided(verdict), shared, out)
+    }
+
     /// Handles the caller's answer. An unexpected answer is ignored.
     fn answer(
         &mut self,
@@ -313,6 +327,11 @@ impl Authenticating {
             }
             Step::Verify(check) => {
                 shared.action = Some(Action::Verify(check));
+                self.turn = Turn::Caller(exchange);
+            }
+            Step::AskProvider(login) => {
+                self.account.clone_from(&login.account);
+                shared.action = Some(Action::AskProvider(Box::new(login)));
                 self.turn = Turn::Caller(exchange);
             }
             // XEP-0388 2.3: "If the stream's from attribute does not match ... the server MUST fail the authentication".

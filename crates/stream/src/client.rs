@@ -3,7 +3,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use stentor_auth::{Fault, Found, PlainVerdict, SaslFailure};
+use stentor_auth::{Fault, Found, PlainVerdict, ProviderVerdict, SaslFailure};
 use stentor_xml::{Element, Frame, Framer};
 use stentor_xmpp::{
     BareJid, Condition, FullJid, Stanza, StanzaError, StreamCondition, StreamError, StreamManagementError, ns,
@@ -137,6 +137,7 @@ impl ClientStream {
             Ok(Some(stage)) => {
                 match &stage {
                     Stage::Header(_) => self.restart(),
+                    Stage::Authenticating(stage) => self.framer.set_limits(stage.limits(&self.shared)),
                     Stage::Bound(_) => self.framer.set_limits(self.shared.settings.bound_limits),
                     _ => {}
                 }
@@ -178,6 +179,14 @@ impl ClientStream {
         }
     }
 
+    /// The provider's answer. This answers [`Action::AskProvider`].
+    pub fn provided(&mut self, verdict: ProviderVerdict, out: &mut Vec<u8>) {
+        if let Stage::Authenticating(stage) = &mut self.stage {
+            let next = stage.provided(verdict, &mut self.shared, out);
+            self.go(next, out);
+        }
+    }
+
     /// The stored data of the client, if there is any. This answers [`Action::NeedClient`].
     pub fn client_found(&mut self, found: Result<Option<FoundClient>, Fault>, out: &mut Vec<u8>) {
         if let Stage::Authenticating(stage) = &mut self.stage {
@@ -195,7 +204,7 @@ impl ClientStream {
     }
 
     /// Ends the stream of a client that may log in later, but not now. This also answers
-    /// [`Action::NeedCredentials`], [`Action::NeedClient`] and [`Action::Verify`].
+    /// [`Action::NeedCredentials`], [`Action::NeedClient`], [`Action::Verify`] and [`Action::AskProvider`].
     pub fn postpone_authentication(&mut self, why: Postponed, out: &mut Vec<u8>) {
         if let Stage::Authenticating(stage) = &mut self.stage {
             let next = stage.postpone(why, &mut self.shared);

@@ -51,21 +51,26 @@ pub(crate) fn header(
             let security = Security::Tls { bindings: tls.bindings, client: tls.client };
             let offer = Offer::new(&host.authentication, &host.domain, security);
             shared.write(out, |out| {
-                write_features(out, settings.unbound_limits, settings.unbound_idle_seconds, |out| {
-                    offer.write_features(out);
-                    if host.sasl2 {
-                        xep_0388::write_feature(&offer, host.stream_management, out);
-                    }
-                    if host.invitations {
-                        for namespace in [ns::INVITED_REGISTRATION, ns::INVITED_REGISTRATION_BEFORE] {
-                            let _ = write!(out, "<register xmlns='{namespace}'/>");
+                write_features(
+                    out,
+                    host.login_limits(settings.unbound_limits),
+                    settings.unbound_idle_seconds,
+                    |out| {
+                        offer.write_features(out);
+                        if host.sasl2 {
+                            xep_0388::write_feature(&offer, host.stream_management, out);
                         }
-                    }
-                    // Apps look for this feature before they show a token, too.
-                    if host.registration || host.invitations {
-                        let _ = write!(out, "<register xmlns='{}'/>", ns::REGISTER_FEATURE);
-                    }
-                });
+                        if host.invitations {
+                            for namespace in [ns::INVITED_REGISTRATION, ns::INVITED_REGISTRATION_BEFORE] {
+                                let _ = write!(out, "<register xmlns='{namespace}'/>");
+                            }
+                        }
+                        // Apps look for this feature before they show a token, too.
+                        if host.registration || host.invitations {
+                            let _ = write!(out, "<register xmlns='{}'/>", ns::REGISTER_FEATURE);
+                        }
+                    },
+                );
             });
             Ok(Stage::Authenticating(Box::new(Authenticating::new(host, offer, header.from))))
         }

@@ -17,6 +17,12 @@ pub const UNBOUND: Limits = Limits {
 const _: () = assert!(UNBOUND.stanza_bytes_max as usize > stentor_auth::limits::MESSAGE_TEXT_BYTES_MAX);
 const _: () = assert!(UNBOUND.stanza_bytes_max as usize > STREAM_MANAGEMENT_ID_BYTES);
 
+/// Bytes of an element during authentication, if a provider checks the host's logins.
+pub const PROVIDER_LOGIN_BYTES: u32 = 24 * 1024;
+
+const _: () =
+    assert!(PROVIDER_LOGIN_BYTES as usize > stentor_auth::limits::PROVIDER_MESSAGE_TEXT_BYTES_MAX + 2_048);
+
 /// The longest SM-ID that XEP-0198 5 allows. `<resume/>` contains one.
 const STREAM_MANAGEMENT_ID_BYTES: usize = 4_000;
 

@@ -79,6 +79,12 @@ impl Host {
             see_other_host: None,
         }
     }
+
+    /// The limits during authentication. The token of a provider needs more room than a password.
+    pub(crate) fn login_limits(&self, unbound: Limits) -> Limits {
+        let needed = if self.authentication.has_provider { limits::PROVIDER_LOGIN_BYTES } else { 0 };
+        Limits { stanza_bytes_max: unbound.stanza_bytes_max.max(needed), ..unbound }
+    }
 }
 
 impl Settings {

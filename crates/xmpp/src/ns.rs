@@ -40,6 +40,8 @@ pub const COMMANDS: &str = "http://jabber.org/protocol/commands";
 pub const STENTOR_INVITATIONS: &str = "urn:stentor:invitations:1";
 /// Requests of administrators and web pages to an account, about the link to reset its password.
 pub const STENTOR_RESET: &str = "urn:stentor:reset:1";
+/// Requests about accounts whose logins a provider checks.
+pub const STENTOR_LOGINS: &str = "urn:stentor:logins:1";
 /// Session establishment (RFC 3921). It is offered as optional, for clients that still request it.
 pub const SESSION: &str = "urn:ietf:params:xml:ns:xmpp-session";
 /// Rosters (RFC 6121 2).

@@ -10,8 +10,8 @@ use super::output::{Failure, Output};
 use crate::ControlErrorKind;
 use crate::inputs::Password;
 
-/// The longest line that is read. A password has at most 4,096 bytes, so one that was cut here is refused anyway.
-const LINE_BYTES_MAX: u64 = 8_192;
+/// The longest line that is read. A password has at most 4,096 bytes and a token 16,384, so one that was cut here is refused anyway.
+const LINE_BYTES_MAX: u64 = 32_768;
 
 /// Ctrl-C, if the terminal sends no signal for it.
 const INTERRUPT: u8 = 3;
@@ -35,29 +35,52 @@ pub(super) fn read(arguments: &Password, jid: &BareJid, output: &Output) -> Resu
     Ok(Password::new(password))
 }
 
+/// A password or token that is only tried, so it may break the rules for new ones. It may be missing.
+pub(super) fn read_to_try(arguments: &Password, jid: &BareJid) -> Result<Password, Failure> {
+    let stdin = io::stdin();
+    let password = if arguments.password_stdin {
+        Some(line(&mut BufReader::new(TextReader::new(stdin.lock())))?)
+    } else if arguments.is_missing() && stdin.is_terminal() {
+        Some(ask(&format!("Password or token of {jid}, or nothing: "), line_or_nothing)?)
+            .filter(|it| !it.is_empty())
+    } else {
+        arguments.password.clone()
+    };
+    Ok(Password { password, password_stdin: false })
+}
+
 fn refused(why: impl Into<String>) -> Failure {
     Failure::new(ControlErrorKind::Refused, why)
 }
 
 fn ask_twice(jid: &BareJid) -> Result<String, Failure> {
-    let first = ask(&format!("Password for {jid}: "))?;
-    let second = ask("Repeat it: ")?;
+    let first = ask(&format!("Password for {jid}: "), line)?;
+    let second = ask("Repeat it: ", line)?;
     if first == second { Ok(first) } else { Err(refused("the two passwords differ")) }
 }
 
-fn ask(prompt: &str) -> Result<String, Failure> {
+fn ask(
+    prompt: &str,
+    read: fn(&mut io::StdinLock<'static>) -> Result<String, Failure>,
+) -> Result<String, Failure> {
     // This comes before the prompt, since it discards everything that was typed so far.
     let silence = Silence::begin();
     eprint!("{prompt}");
     io::stderr().flush()?;
-    let password = line(&mut io::stdin().lock());
+    let password = read(&mut io::stdin().lock());
     drop(silence);
     eprintln!();
     password
 }
 
-/// The first line, without its end.
+/// The first line, which must not be empty.
 fn line(input: &mut impl BufRead) -> Result<String, Failure> {
+    let text = "no password was given: type one, or pass it on standard input with --password-stdin";
+    Some(line_or_nothing(input)?).filter(|line| !line.is_empty()).ok_or_else(|| refused(text))
+}
+
+/// The first line, without its end.
+fn line_or_nothing(input: &mut impl BufRead) -> Result<String, Failure> {
     let mut input = input.take(LINE_BYTES_MAX);
     let mut line = Vec::new();
     loop {
@@ -77,11 +100,6 @@ fn line(input: &mut impl BufRead) -> Result<String, Failure> {
     let line = String::from_utf8(line).map_err(|_| refused("the password must be text in UTF-8"))?;
     let line = line.strip_suffix('\n').unwrap_or(&line);
     let line = line.strip_suffix('\r').unwrap_or(line);
-    if line.is_empty() {
-        return Err(refused(
-            "no password was given: type one, or pass it on standard input with --password-stdin",
-        ));
-    }
     Ok(line.to_owned())
 }
 
@@ -130,7 +148,7 @@ mod tests {
         check(b"\n", None);
         check(b"\xff\n", None);
         check(b"sec\x03ret\n", None);
-        let long = vec![b'x'; 10_000];
+        let long = vec![b'x'; 40_000];
         assert!(prepare_password(&line(&mut &*long).expect("the beginning of it")).is_err());
     }
 }

@@ -101,6 +101,17 @@ impl Terminal {
         Ok(())
     }
 
+    /// Fills in a password or token that is only tried. It stays missing if none is given.
+    pub(crate) fn read_password_to_try(
+        &self,
+        password: &mut Password,
+        account: &BareJid,
+    ) -> Result<(), Failure> {
+        self.connect()?;
+        *password = password::read_to_try(password, account)?;
+        Ok(())
+    }
+
     /// The server's process, if the system knows it.
     pub(crate) fn server_process(&self) -> Result<Option<OwnedFd>, Failure> {
         Ok(self.connect()?.server_process())

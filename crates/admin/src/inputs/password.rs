@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A password. In JSON it is a string. On the command line it is two options, and
 /// [`Terminal::read_password`](crate::cli::Terminal::read_password) fills it in.
-#[derive(Clone, clap::Args)]
+#[derive(Clone, Default, clap::Args)]
 pub struct Password {
     /// The password. Other users can see it in the list of processes, and the shell's history keeps it
     #[arg(long, conflicts_with = "password_stdin")]
@@ -22,6 +22,11 @@ impl Password {
     /// This text as a password.
     pub fn new(text: String) -> Self {
         Self { password: Some(text), password_stdin: false }
+    }
+
+    /// True if none was given.
+    pub fn is_missing(&self) -> bool {
+        self.password.is_none()
     }
 
     /// Its text.

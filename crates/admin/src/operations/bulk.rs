@@ -167,6 +167,7 @@ fn check(context: &Context, caller: &Caller, jid: &BareJid, password: &str) -> R
     context
         .expect_served(jid.domain())
         .and_then(|()| context.expect_open(jid.domain()))
+        .and_then(|()| context.expect_no_provider(jid.domain()))
         .map_err(|error| error.message)?;
     if stentor_xmpp::is_guest(jid) {
         return Err("such names are reserved for guests".to_owned());
@@ -216,7 +217,11 @@ async fn exists(context: &Context, jid: &BareJid) -> Answer<bool> {
 
 /// Returns false if somebody has just taken the name.
 async fn add(context: &Context, caller: &Caller, row: &Row, jid: &BareJid) -> Answer<bool> {
-    let add = users::Add { jid: Account(jid.clone()), password: Password::new(row.password.clone()) };
+    let add = users::Add {
+        jid: Account(jid.clone()),
+        password: Password::new(row.password.clone()),
+        no_password: false,
+    };
     match add.run(context, caller).await {
         Ok(_) => Ok(true),
         Err(error) if error.kind == ControlErrorKind::Conflict => Ok(false),

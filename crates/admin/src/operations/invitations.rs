@@ -133,6 +133,11 @@ impl Invite {
         let host = host.ok_or_else(|| ControlError::not_found(format!("{wanted} is not served here")))?;
         context.expect_open(wanted)?;
         let is_open = host.registration != Registration::Off;
+        if host.login.has_provider() && self.contact.is_none() {
+            let message =
+                format!("a provider decides who has an account at {}, so nobody can be invited", host.domain);
+            return Err(ControlError::refused(message));
+        }
         if !is_open && self.contact.is_none() {
             return Err(ControlError::refused(format!(
                 "nobody can create accounts on {}: write registration = \"invited\" below its domain, and run \

@@ -18,6 +18,7 @@ pub mod domains;
 pub mod files;
 pub mod invitation_list;
 pub mod invitations;
+pub mod login_check;
 pub mod overview;
 pub mod password_reset;
 pub mod push;
@@ -44,6 +45,7 @@ use crate::Entry;
 pub static OPERATIONS: &[Entry] = &[
     Entry::of::<push::Check>(),
     Entry::of::<dns::Check>(),
+    Entry::of::<login_check::Check>(),
     Entry::of::<domains::Add>(),
     Entry::of::<domains::List>(),
     Entry::of::<domains::Close>(),

@@ -162,7 +162,7 @@ pub struct UserDetails {
     /// Set if the account is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<DisabledEntry>,
-    /// The SASL mechanisms for which it has credentials.
+    /// The SASL mechanisms for which it has credentials, or the kind of its provider.
     pub mechanisms: Vec<String>,
     /// Contacts on its roster.
     pub contacts: u64,
@@ -197,11 +197,10 @@ impl Operation for Show {
         let sessions = sessions::of(context, &jid).await?.iter().map(SessionEntry::of).collect();
         let disabled = disabled(context, &jid).await?;
         let credential = context.services.credentials.credential(&jid).await.map_err(ControlError::fault)?;
-        let credential = credential.into_account();
-        let named =
-            [(Hash::Sha512, "SCRAM-SHA-512"), (Hash::Sha256, "SCRAM-SHA-256"), (Hash::Sha1, "SCRAM-SHA-1")];
-        let named = named.into_iter().filter(|(hash, _)| credential.as_ref().is_some_and(|it| it.has(*hash)));
-        let mechanisms = named.map(|(_, name)| name.to_owned()).collect();
+        let mechanisms = match context.providers.of(jid.domain()) {
+            Some(gate) => vec![format!("by {}", gate.provider.noun())],
+            None => credential.into_account().as_ref().map(mechanisms).unwrap_or_default(),
+        };
         Ok(UserDetails {
             jid: jid.to_string(),
             disabled,
@@ -229,6 +228,13 @@ impl Operation for Show {
         }
         lines
     }
+}
+
+/// The SASL mechanisms for which a credential has keys.
+pub(super) fn mechanisms(credential: &stentor_auth::Credential) -> Vec<String> {
+    let named =
+        [(Hash::Sha512, "SCRAM-SHA-512"), (Hash::Sha256, "SCRAM-SHA-256"), (Hash::Sha1, "SCRAM-SHA-1")];
+    named.into_iter().filter(|(hash, _)| credential.has(*hash)).map(|(_, name)| name.to_owned()).collect()
 }
 
 /// `None` if the account is not disabled.

@@ -21,9 +21,14 @@ use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operatio
 pub struct Add {
     /// The account's address, such as juliet@example.org
     pub jid: Account,
-    /// Its password
+    /// Its password. An account has none if a provider checks the logins of its domain
     #[command(flatten)]
+    #[serde(default, skip_serializing_if = "Password::is_missing")]
     pub password: Password,
+    /// Ask for no password, because a provider checks the logins of the domain
+    #[arg(long, conflicts_with_all = ["password", "password_stdin"])]
+    #[serde(skip)]
+    pub no_password: bool,
 }
 
 impl Operation for Add {
@@ -35,13 +40,20 @@ impl Operation for Add {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer {
-        let Self { jid, password } = self;
+        let Self { jid, password, .. } = self;
         context.expect_served(jid.domain())?;
         context.expect_open(jid.domain())?;
         // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
         if let Some(Err(why)) = jid.local().map(stentor_xmpp::prepare_localpart) {
             return Err(ControlError::refused(format!("{jid}: {why}")));
         }
+        if password.is_missing() {
+            let message =
+                format!("the password is missing, and no provider checks the logins of {}", jid.domain());
+            context.providers.of(jid.domain()).ok_or_else(|| ControlError::bad_request(message))?;
+            return context.providers.create(&jid).await.and(Done::OK);
+        }
+        context.expect_no_provider(jid.domain())?;
         context.ask(&jid, Command::CreateAccount(keys(context, password).await?)).await?;
         Done::OK
     }
@@ -58,7 +70,9 @@ impl Operation for Add {
                 format!("many other servers turn this name into {other}, so their users cannot reach {jid}");
             terminal.output.warning(&text, None);
         }
-        terminal.read_password(&mut self.password, &self.jid)?;
+        if !self.no_password {
+            terminal.read_password(&mut self.password, &self.jid)?;
+        }
         terminal.show(&self).map(drop)
     }
 }
@@ -83,6 +97,7 @@ impl Operation for Passwd {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer {
+        context.expect_no_provider(self.jid.domain())?;
         context.ask(&self.jid, Command::SetCredentials(keys(context, self.password).await?, None)).await?;
         Done::OK
     }

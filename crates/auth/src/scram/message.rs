@@ -108,7 +108,7 @@ fn nonce(attribute: Option<&str>) -> Result<&str, SaslFailure> {
 }
 
 /// Decodes a `saslname`: `=2C` is a comma, and `=3D` is an equals sign. Any other `=` is an error.
-fn sasl_name(name: &str) -> Result<String, SaslFailure> {
+pub(crate) fn sasl_name(name: &str) -> Result<String, SaslFailure> {
     let mut parts = name.split('=');
     let mut decoded = parts.next().unwrap_or_default().to_owned();
     for part in parts {

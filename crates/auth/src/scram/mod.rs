@@ -3,6 +3,8 @@
 
 mod message;
 
+pub(crate) use message::sasl_name;
+
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use stentor_xmpp::BareJid;

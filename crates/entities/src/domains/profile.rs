@@ -14,6 +14,8 @@ pub struct Profile {
     pub registration: bool,
     /// True if people whom a user invites can create an account (XEP-0401).
     pub users_invite: bool,
+    /// True if a provider checks logins, so accounts have no password here.
+    pub has_provider: bool,
     /// True if the host accepts guests, who have no account (XEP-0175).
     pub has_guests: bool,
     /// True if the host has a room service.
@@ -35,6 +37,7 @@ impl Default for Profile {
             contacts: Vec::new(),
             registration: false,
             users_invite: false,
+            has_provider: false,
             has_guests: false,
             has_rooms: true,
             room_creators: RoomCreators::default(),

@@ -54,6 +54,7 @@ use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub(crate) use account::REMOVED;
 pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_id, invitation_probe, invitation_uri};
+pub use account::{EXTERNAL, External, is_suspension, removed_name};
 pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
 pub use feature::Feature;
 pub(crate) use features::FEATURES;

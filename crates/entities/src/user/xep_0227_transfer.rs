@@ -163,7 +163,14 @@ impl Importer for User {
         }
         let credentials =
             if let Some(Piece::Credentials(credentials)) = last { Some(credentials) } else { None };
-        self.create(now, usable_keys(credentials, notes).to_json().into(), effects);
+        // With a provider, a missing password is no news.
+        let has_provider = self.host.as_ref().is_some_and(|host| host.has_provider);
+        let keys = if has_provider {
+            usable_keys(credentials, &mut Vec::new())
+        } else {
+            usable_keys(credentials, notes)
+        };
+        self.create(now, keys.to_json().into(), effects);
         let limits = &self.hosts.limits;
         if self.roster.visible() > limits.roster_items_max {
             notes.push("it has more contacts than limits.roster_contacts_max, and can add none".to_owned());

@@ -99,6 +99,7 @@ impl Session {
             }
             Action::NeedCredentials { account } => self.look_up(account, actor),
             Action::Verify(check) => self.verify(check, actor),
+            Action::AskProvider(login) => self.ask_provider(*login, actor),
             Action::NeedClient { account, id } => self.find_client(account, &id, actor),
             Action::Client(login) => self.note_client(*login, actor),
             Action::Authenticated { account, mechanism } => {
@@ -161,13 +162,13 @@ impl Session {
 
     /// Ends the stream if the password under way may not be tried any more. Other connections of the address may have
     /// failed since its exchange began. Without this check, each open connection would be one more guess.
-    fn end_if_barred(&mut self) {
+    pub(super) fn end_if_barred(&mut self) {
         if self.unauthenticated.as_ref().is_some_and(|one| one.is_barred(Instant::now())) {
             self.postpone(Postponed::TooManyFailures);
         }
     }
 
-    fn postpone(&mut self, why: Postponed) {
+    pub(super) fn postpone(&mut self, why: Postponed) {
         if let Some(unauthenticated) = &mut self.unauthenticated {
             unauthenticated.end_attempt();
         }
@@ -179,6 +180,10 @@ impl Session {
     fn look_up(&mut self, account: stentor_xmpp::BareJid, actor: &mut Context<Self>) {
         let attempt = self.unauthenticated.as_mut().map(|one| one.begin_attempt(&account, Instant::now()));
         let Some(Attempt::After(wait)) = attempt else { return self.postpone(Postponed::TooManyFailures) };
+        if self.services.providers.has_provider(account.domain()) {
+            // The stream began before a reload named the provider. Stored passwords have ended with that.
+            return self.postpone(Postponed::Fault);
+        }
         let found = self.services.credentials.credential(&account);
         let found = async move {
             if wait > Duration::ZERO {

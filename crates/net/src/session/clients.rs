@@ -31,27 +31,38 @@ impl Session {
         }
         let credentials = &self.services.credentials;
         let (client, credential) = (credentials.client(&account, id), credentials.credential(&account));
+        let providers = Some(&self.services.providers).filter(|it| it.has_provider(account.domain()));
+        let provider = providers.map(|providers| (Arc::clone(providers), account.clone()));
+        let has_provider = provider.is_some();
         let found = async move {
             let (mut client, credential) = (client.await?, credential.await?);
-            if let (Some(client), Found::Disabled(_)) = (&mut client, &credential) {
-                // The records are read one after the other, so the account may have been disabled in between.
-                client.end_tokens();
+            if let Some(client) = &mut client {
+                let is_admitted = match (&credential, provider) {
+                    // The records are read one after the other, so the account may have been disabled in between.
+                    (Found::Disabled(_), _) => false,
+                    (_, Some((providers, account))) => providers.confirm(account, client.seen).await?,
+                    (_, None) => true,
+                };
+                if !is_admitted {
+                    client.end_tokens();
+                }
             }
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
             let credential = credential.into_account();
             Ok(client.zip(credential).map(|(client, credential)| FoundClient { client, credential, now }))
         };
-        let answer =
-            wrap_future::<_, Self>(found).map(|found: Result<Option<FoundClient>, Fault>, session, actor| {
-                if let (Some(login), Ok(Some(found))) = (&mut session.login, &found) {
-                    login.found = Some((account, Found::Account(found.credential.clone())));
-                }
-                if let Some(stream) = &mut session.stream {
-                    stream.client_found(found, &mut session.output);
-                }
-                session.answer_given(actor);
-            });
-        actor.spawn(answer);
+        let then = move |found: Result<Option<FoundClient>, Fault>, session: &mut Self| {
+            if let (Some(login), Ok(Some(found))) = (&mut session.login, &found) {
+                login.found = Some((account, Found::Account(found.credential.clone())));
+            }
+            if has_provider && found.is_err() {
+                session.excuse();
+            }
+            if let Some(stream) = &mut session.stream {
+                stream.client_found(found, &mut session.output);
+            }
+        };
+        self.await_answer(has_provider.then_some(Duration::ZERO), found, actor, then);
     }
 
     /// Asks the account to store the client's login and its token.

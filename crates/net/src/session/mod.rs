@@ -9,6 +9,7 @@ mod management;
 mod moving;
 mod password_reset;
 mod passwords;
+mod providers;
 mod pump;
 mod register;
 mod services;

@@ -127,6 +127,9 @@ pub(super) async fn make(
     password: String,
     invitation: Option<Box<str>>,
 ) -> Result<(), Condition> {
+    if services.providers.has_provider(account.domain()) {
+        return Err(Condition::NotAllowed);
+    }
     // Checked before the password is hashed, which costs most.
     let found = services.credentials.credential(&account).await;
     if found.is_ok_and(|found| found.into_account().is_some()) {

@@ -5,7 +5,7 @@ use crate::tls::Certificates;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_auth::Credentials;
+use stentor_auth::{Credentials, LoginProviders};
 use stentor_runtime::Administration;
 use stentor_stream::{RateLimit, Settings, limits as stream_limits};
 use tokio::sync::Semaphore;
@@ -18,6 +18,8 @@ pub struct Services {
     pub certificates: Certificates,
     /// Reads the credentials of accounts.
     pub credentials: Arc<dyn Credentials>,
+    /// Checks the logins of domains that have a provider.
+    pub providers: Arc<dyn LoginProviders>,
     /// The counts by address.
     pub addresses: Arc<Addresses>,
     /// The limits of a connection. They are always replaced as a whole. A session keeps the limits with which it
@@ -75,6 +77,7 @@ impl Services {
         settings: Settings,
         certificates: Certificates,
         credentials: Arc<dyn Credentials>,
+        providers: Arc<dyn LoginProviders>,
         addresses: Addresses,
         limits: SessionLimits,
         administration: Administration,
@@ -83,6 +86,7 @@ impl Services {
             settings: ArcSwap::from_pointee(settings),
             certificates,
             credentials,
+            providers,
             addresses: Arc::new(addresses),
             limits: ArcSwap::from_pointee(limits),
             administration,

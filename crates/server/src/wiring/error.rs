@@ -58,6 +58,9 @@ pub(crate) enum ServeError {
     /// The stored certificates cannot be read, or their secret is missing.
     #[error("certificates: {0}")]
     Keystore(String),
+    /// A login provider cannot be built from its settings.
+    #[error("{0}")]
+    Provider(String),
     /// The cluster has removed this member.
     #[error("cluster: {0}")]
     NoMember(Ending),
@@ -113,6 +116,7 @@ impl ServeError {
             | Self::Differs(..)
             | Self::Domains(_)
             | Self::Keystore(_)
+            | Self::Provider(_)
             | Self::Level(_)
             | Self::NoMember(_)
             | Self::Anew(_)

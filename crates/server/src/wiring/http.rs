@@ -71,6 +71,7 @@ fn open(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
 pub(crate) struct Running {
     pub(crate) services: Arc<Services>,
     pub(crate) keystore: Arc<Keystore>,
+    pub(crate) providers: Arc<stentor_admin::providers::Providers>,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) federation: Option<Arc<Federation>>,
     pub(crate) cluster: Option<ClusterHandle>,
@@ -126,6 +127,7 @@ impl Running {
             },
         ];
         metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
+        metrics.extend(self.providers.metrics());
         metrics.extend(super::uploads::metrics(administration));
         metrics.push(super::federation::metric(self.federation.as_deref()));
         metrics.extend(super::certificates::metrics(&self.services.certificates, &self.keystore));

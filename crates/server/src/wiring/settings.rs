@@ -10,8 +10,8 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use stentor_auth::{Credential, Family, Hash, Iterations, Salts, ServerSecret};
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{
-    CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, Mechanism, Registration, TlsVersion,
-    UploadConfig, in_order,
+    CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, Mechanism, ProviderKind, Registration,
+    TlsVersion, UploadConfig, in_order,
 };
 use stentor_entities::{
     Archive, CallServer, CallServers, Host, Hosts, NodeLimits, Profile, UploadLimits, UserLimits, Web,
@@ -100,6 +100,7 @@ fn profile(host: &HostConfig) -> Profile {
         contacts: contacts(&host.contact),
         registration: host.registration == Registration::Open,
         users_invite: host.users_invite && host.registration != Registration::Off,
+        has_provider: host.login.has_provider(),
         has_guests: host.anonymous,
         has_rooms: host.rooms,
         room_creators: host.room_creators,
@@ -154,11 +155,8 @@ pub(crate) fn stream_settings(
 pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::Host {
     let mut stream = stentor_stream::Host::new(host.domain.as_str());
     stream.authentication = stentor_auth::Settings {
-        families: host
-            .mechanisms_or(&config.auth)
-            .iter()
-            .filter_map(|mechanism| family(*mechanism, host))
-            .collect(),
+        families: families(config, host),
+        has_provider: host.login.has_provider(),
         iterations: iterations(config),
         ..stentor_auth::Settings::default()
     };
@@ -182,6 +180,17 @@ pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream:
         stream.features.push(stentor_entities::server_caps(&profile(host)));
     }
     stream
+}
+
+/// A provider needs the password itself. SCRAM would need keys, which only stored passwords have.
+fn families(config: &Config, host: &HostConfig) -> Vec<Family> {
+    match host.login.provider {
+        ProviderKind::Local => {
+            host.mechanisms_or(&config.auth).iter().filter_map(|it| family(*it, host)).collect()
+        }
+        ProviderKind::Jwt => vec![Family::Plain, Family::OAuthBearer],
+        ProviderKind::Ldap | ProviderKind::Http => vec![Family::Plain],
+    }
 }
 
 fn family(mechanism: Mechanism, host: &HostConfig) -> Option<Family> {

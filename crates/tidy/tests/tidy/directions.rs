@@ -21,7 +21,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It reads files, whatever their content.
     ("files", &[]),
     ("outbound", &["files"]),
-    ("logins", &["outbound"]),
+    ("logins", &["files", "outbound"]),
     ("store", &["engine", "files", "xmpp"]),
     ("mongodb", &["engine", "store"]),
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
@@ -29,7 +29,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It does not know the server's crates. Callers give it everything that it needs.
     ("http", &["transfer", "upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
-    ("config", &["cluster", "entities", "files", "http", "net", "store", "xmpp"]),
+    ("config", &["cluster", "entities", "files", "http", "logins", "net", "store", "xmpp"]),
     (
         "admin",
         &[

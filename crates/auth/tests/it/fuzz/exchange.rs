@@ -65,7 +65,7 @@ pub(crate) fn exchange(data: &[u8]) -> usize {
                 understood += 1;
             }
             // PBKDF2 is slow, and its only input from the client is the password.
-            Step::Verify(_) => return understood + 1,
+            Step::Verify(_) | Step::AskProvider(_) => return understood + 1,
             Step::Failure(_) => {
                 let again = exchange.response(message);
                 assert!(matches!(again, Step::Failure(SaslFailure::MalformedRequest)), "{again:?}");

@@ -1,14 +1,15 @@
-//! Accounts that an operator has disabled (RFC 6120 6.5.2). Their sessions and tokens end, and no login succeeds,
+//! Accounts that an operator or a login provider has disabled (RFC 6120 6.5.2). Their sessions and tokens end, and no login succeeds,
 //! with any mechanism. All data stays, and messages wait. A record stores this state, so it survives restarts and is
 //! part of backups.
 
+use super::external::External;
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply, Request};
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
-use stentor_engine::{Effects, Record};
+use stentor_engine::{Effects, Now, Record};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, StreamCondition, StreamError, ns};
 
@@ -22,12 +23,30 @@ pub(crate) struct Disabled {
     /// Milliseconds since 1970 UTC.
     since: u64,
     reason: Option<Box<str>>,
+    /// `None` for an operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) by: Option<Disabler>,
+}
+
+/// Who has disabled an account, if no operator has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Disabler {
+    /// The login provider no longer admits the person.
+    Provider,
+    /// The login provider has given the name to another person.
+    OtherPerson,
+}
+
+/// True if this record was written for a login provider, which can also lift it.
+pub fn is_suspension(value: &[u8]) -> bool {
+    Disabled::recover(value).by.is_some()
 }
 
 impl Disabled {
     /// Reads the record. The account is disabled even if the record cannot be read.
     pub(crate) fn recover(value: &[u8]) -> Self {
-        stored::read(value).unwrap_or(Self { v: 1, since: 0, reason: None })
+        stored::read(value).unwrap_or(Self { v: 1, since: 0, reason: None, by: None })
     }
 }
 
@@ -41,12 +60,24 @@ pub(super) fn disable(
     if user.account.is_none() {
         return Err(Condition::ItemNotFound.into());
     }
-    let reason = request.payload.attribute("reason");
-    let since = user.disabled.as_ref().map_or(request.now.unix, |disabled| disabled.since);
-    let disabled = Disabled { v: 1, since, reason: reason.map(Into::into) };
+    disable_by(user, request.now, None, request.payload.attribute("reason"), &records, effects);
+    Ok(Reply::Done)
+}
+
+/// The same for an operator or a provider. `records` are those of the account's installations.
+pub(super) fn disable_by(
+    user: &mut User,
+    now: Now,
+    by: Option<Disabler>,
+    reason: Option<&str>,
+    records: &[Record],
+    effects: &mut Effects,
+) {
+    let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
+    let disabled = Disabled { v: 1, since, reason: reason.map(Into::into), by };
     effects.put(STATE, DISABLED, serde_json::to_vec(&disabled).unwrap_or_default());
     user.disabled = Some(Box::new(disabled));
-    for record in &records {
+    for record in records {
         if let Some(mut client) = KnownClient::from_json(&record.value) {
             client.end_tokens();
             effects.put(CLIENTS, record.key.clone(), client.to_json());
@@ -55,18 +86,24 @@ pub(super) fn disable(
     let text =
         reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
     let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
-    user.end_all(request.now, None, &error, effects);
+    user.end_all(now, None, &error, effects);
     // Phones are no longer woken, because they could not fetch anything.
     user.stop_pushes(|_| true, effects);
+}
+
+/// An operator enables the account again. If its name has passed to another person, that person gets it.
+pub(super) fn enable(user: &mut User, effects: &mut Effects) -> Answer {
+    if user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(Disabler::OtherPerson)) {
+        External::default().put(effects);
+    }
+    lift(user, effects);
     Ok(Reply::Done)
 }
 
-/// Enables the account again.
-pub(super) fn enable(user: &mut User, effects: &mut Effects) -> Answer {
+pub(super) fn lift(user: &mut User, effects: &mut Effects) {
     if user.disabled.take().is_some() {
         effects.delete(STATE, DISABLED);
     }
-    Ok(Reply::Done)
 }
 
 /// The answer that says whether the account is disabled.

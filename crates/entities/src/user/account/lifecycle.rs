@@ -1,5 +1,6 @@
 //! The account itself, and commands of operators.
 
+use super::external;
 use crate::erasure;
 use crate::submission::Submission;
 use crate::transfer::{self, Importer};
@@ -26,6 +27,7 @@ impl User {
         let reply = match command {
             Command::Request(request) if erasure::is_request(&request) => self.erase(now, request, effects),
             Command::Request(it) if transfer::is_request(&it) => transfer::answer(self, now, &it, effects),
+            Command::Request(it) if external::is_creation(&it) => external::create(self, now, &it, effects),
             // The entity of a host has no account, but handles requests about its invitations.
             Command::Request(_) if self.is_vacant() => Reply::NotFound,
             Command::Request(request) if Submission::is_in(&request) => {

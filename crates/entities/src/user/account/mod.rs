@@ -3,6 +3,7 @@
 mod closing;
 mod devices;
 mod disabled;
+mod external;
 mod invitation_list;
 mod invitation_records;
 mod lifecycle;
@@ -16,13 +17,15 @@ mod xep_0401_invite_command;
 mod xep_0484_clients;
 
 pub(crate) use devices::{LIST, REMOVE};
-pub use disabled::DISABLED;
 pub(crate) use disabled::Disabled;
+pub use disabled::{DISABLED, is_suspension};
+pub use external::{EXTERNAL, External};
 pub(crate) use invitation_list::{list_invitations, revoke_invitations};
 pub use invitation_records::{invitation_id, invitation_probe};
 pub(crate) use lifecycle::Account;
 pub use lifecycle::CREDENTIALS;
 pub(crate) use removed_names::REMOVED;
+pub use removed_names::query as removed_name;
 pub(crate) use xep_0077_registration::{FEATURE as REGISTRATION, PasswordChange};
 pub use xep_0175_guests::GUEST;
 pub(crate) use xep_0175_guests::{FEATURE as GUESTS, LEFT};

@@ -29,7 +29,9 @@ struct Link {
 
 /// Answers `<make token ends/>`, `<check token/>`, and `<use token/>` with the new credentials as its text. They read the
 /// records first, so they are handled in turn.
-pub(super) fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
+pub(super) fn answer(user: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
+    // A link from the time before the provider has ended.
+    user.expect_no_provider().map_err(|_| Condition::ItemNotFound)?;
     Ok(Reply::InTurn(|_, _, _| {
         let credentials = Query::Record { collection: ACCOUNT, key: CREDENTIALS.into() };
         let link = Query::Record { collection: STATE, key: RESET.into() };

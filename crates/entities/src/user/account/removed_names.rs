@@ -14,7 +14,7 @@ use stentor_xmpp::{IqType, MessageType, Stanza, is_guest, ns};
 pub(crate) const REMOVED: Collection = Collection("removed");
 
 /// Asks for the record that exists if an account with this localpart was removed.
-pub(super) fn query(name: &str) -> Query {
+pub fn query(name: &str) -> Query {
     Query::Record { collection: REMOVED, key: name.into() }
 }
 

@@ -20,6 +20,7 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::OwnAccount, ns::REGISTER, User::registration),
         (Asked::Server, ns::REGISTER, User::registration),
         (Asked::Operator, ns::STENTOR_RESET, super::password_reset::answer),
+        (Asked::Operator, ns::STENTOR_LOGINS, super::external::answer),
     ],
     is_idle: |user| user.changes.is_empty(),
     ..Feature::named("XEP-0077", "In-Band Registration", "2.4")
@@ -60,6 +61,7 @@ impl User {
     /// Removes the account (3.2) or changes the password (3.3). Both handlers answer by themselves. The answer to a
     /// removal is the last stanza on the stream. The other one follows after the keys are derived.
     fn change_registration(&mut self, index: usize, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        self.expect_no_provider()?;
         let Request { stanza, payload, .. } = request;
         let is_removal = payload.child("remove", ns::REGISTER).is_some();
         if is_removal && payload.children().count() > 1 {

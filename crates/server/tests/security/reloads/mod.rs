@@ -174,7 +174,9 @@ fn each_live_setting_has_a_test() {
     let rows = TABLES.iter().copied().flatten().map(|(setting, ..)| *setting);
     let mut tested: Vec<_> = rows.chain(ELSEWHERE.iter().map(|(setting, _)| *setting)).collect();
     let settings = Config::settings().into_iter().filter(|setting| setting.reload == Reload::Live);
-    let mut live: Vec<_> = settings.map(|setting| setting.name).collect();
+    // A reload replaces a provider as a whole. Its settings need one, so providers/ changes them.
+    let names = settings.map(|setting| setting.name);
+    let mut live: Vec<_> = names.filter(|name| !name.starts_with("host.login.")).collect();
     tested.sort_unstable();
     live.sort_unstable();
     assert_eq!(tested, live);

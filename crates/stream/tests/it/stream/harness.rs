@@ -189,6 +189,7 @@ impl Session {
         let asked = match action {
             Action::StartTls { host } => format!("StartTls {host}"),
             Action::NeedCredentials { account } => format!("NeedCredentials {account}"),
+            Action::AskProvider(login) => format!("AskProvider {}", login.domain),
             Action::Verify(check) => {
                 self.check = Some(check);
                 "Verify".to_owned()

@@ -1,0 +1,145 @@
+//! Logins that a provider checks, such as a directory: PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628). OAuth with keys
+//! (OAUTH10A) is not implemented.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use stentor_xmpp::BareJid;
+use zeroize::Zeroizing;
+
+use crate::exchange::{State, Step};
+use crate::scram::sasl_name;
+use crate::{Fault, Mechanism, SaslFailure, plain};
+
+/// The separator of OAUTHBEARER's pairs (RFC 7628 3.1).
+const SEPARATOR: char = '\u{1}';
+
+/// The answer to a token that is refused (RFC 7628 3.2.2). It never says why.
+const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
+
+/// A login for the provider of a domain. Debug output does not show the secret.
+pub struct ProviderLogin {
+    /// The prepared domainpart.
+    pub domain: String,
+    /// The account that the client names. With OAUTHBEARER it need not name one.
+    pub account: Option<BareJid>,
+    /// The password or token as it was sent, because the provider has its own rules. It is not empty.
+    pub secret: Zeroizing<String>,
+}
+
+impl fmt::Debug for ProviderLogin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ProviderLogin").field("account", &self.account).finish_non_exhaustive()
+    }
+}
+
+/// The account that has logged in, and is on disk. An outage is `temporary-auth-failure`.
+pub type ProviderVerdict = Result<BareJid, SaslFailure>;
+
+/// The future answer of a provider.
+pub type Asked<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// The providers of all domains.
+pub trait LoginProviders: Send + Sync {
+    /// True if a provider checks the logins of this domain.
+    fn has_provider(&self, domain: &str) -> bool;
+
+    /// Checks a login. Pass the result to [`Exchange::provided`](crate::Exchange::provided).
+    fn verify(self: Arc<Self>, login: ProviderLogin) -> Asked<ProviderVerdict>;
+
+    /// Resolves to true if the account may still use a token of this server. `seen` is the last login of the token's
+    /// device, in milliseconds since 1970 UTC.
+    fn confirm(self: Arc<Self>, account: BareJid, seen: u64) -> Asked<Result<bool, Fault>>;
+}
+
+/// Handles the client's first message.
+pub(crate) fn message(
+    mechanism: Mechanism,
+    domain: String,
+    message: &[u8],
+) -> Result<(State, Step), SaslFailure> {
+    let (account, secret) = match mechanism {
+        Mechanism::OAuthBearer => bearer(message, &domain)?,
+        _ => plain::parse(message, &domain).map(|(account, password)| (Some(account), password))?,
+    };
+    if secret.is_empty() {
+        // RFC 7628 4.3: a client without a token asks so what it needs.
+        return verdict(mechanism, Err(SaslFailure::NotAuthorized));
+    }
+    let secret = Zeroizing::new(secret.to_owned());
+    Ok((State::ProviderAsked, Step::AskProvider(ProviderLogin { domain, account, secret })))
+}
+
+/// Handles the provider's answer.
+pub(crate) fn verdict(mechanism: Mechanism, verdict: ProviderVerdict) -> Result<(State, Step), SaslFailure> {
+    match verdict {
+        Ok(identity) => Ok((State::Done, Step::Success { identity, data: None })),
+        // RFC 7628 3.2.3: the failure follows the client's answer to this challenge.
+        Err(SaslFailure::NotAuthorized) if mechanism == Mechanism::OAuthBearer => {
+            Ok((State::BearerRefused, Step::Challenge(INVALID_TOKEN.to_vec())))
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+/// The account and the token in `client-resp` (RFC 7628 3.1).
+fn bearer<'a>(message: &'a [u8], domain: &str) -> Result<(Option<BareJid>, &'a str), SaslFailure> {
+    const MALFORMED: SaslFailure = SaslFailure::MalformedRequest;
+    let message = std::str::from_utf8(message).map_err(|_| MALFORMED)?;
+    let (header, pairs) = message.split_once(SEPARATOR).ok_or(MALFORMED)?;
+    // The mechanism has no channel binding.
+    let authzid = header.strip_prefix(['n', 'y']).and_then(|rest| rest.strip_prefix(',')?.strip_suffix(','));
+    let account = match authzid.ok_or(MALFORMED)? {
+        "" | "a=" => None,
+        named => Some(account(&sasl_name(named.strip_prefix("a=").ok_or(MALFORMED)?)?, domain)?),
+    };
+    let pairs = pairs.strip_suffix(SEPARATOR).and_then(|it| it.strip_suffix(SEPARATOR)).ok_or(MALFORMED)?;
+    let mut values = pairs.split(SEPARATOR).filter_map(|pair| pair.strip_prefix("auth="));
+    let (Some(value), None) = (values.next(), values.next()) else { return Err(MALFORMED) };
+    match value.split_once(' ') {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Ok((account, token.trim_start())),
+        None if value.is_empty() => Ok((account, "")),
+        _ => Err(MALFORMED),
+    }
+}
+
+/// Clients name the address, or only its localpart.
+fn account(authzid: &str, domain: &str) -> Result<BareJid, SaslFailure> {
+    let account =
+        if authzid.contains('@') { BareJid::parse(authzid) } else { BareJid::new(Some(authzid), domain) };
+    account.ok().filter(|account| account.domain() == domain).ok_or(SaslFailure::InvalidAuthzid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use SaslFailure::{InvalidAuthzid, MalformedRequest};
+
+    #[test]
+    fn bearer_messages_are_read_strictly() {
+        for (message, expected) in [
+            ("n,,^auth=Bearer t^^", Ok((None, "t"))),
+            (
+                "n,a=Juliet@a.example,^host=a.example^port=5222^auth=bearer t^^",
+                Ok((Some("juliet@a.example"), "t")),
+            ),
+            ("y,a=a=2Cb,^auth=Bearer t^^", Ok((Some("a,b@a.example"), "t"))),
+            ("n,,^auth=^^", Ok((None, ""))),
+            ("n,a=juliet@b.example,^auth=Bearer t^^", Err(InvalidAuthzid)),
+            ("p=tls-exporter,,^auth=Bearer t^^", Err(MalformedRequest)),
+            ("n,,^auth=Bearer t^", Err(MalformedRequest)),
+            ("n,,^auth=Basic t^^", Err(MalformedRequest)),
+            ("n,,^auth=Bearer t^auth=Bearer u^^", Err(MalformedRequest)),
+            ("n,,^^", Err(MalformedRequest)),
+            ("^", Err(MalformedRequest)),
+        ] {
+            let message = message.replace('^', "\u{1}");
+            let found = bearer(message.as_bytes(), "a.example");
+            let found =
+                found.as_ref().map(|(account, token)| (account.as_ref().map(BareJid::as_str), *token));
+            assert_eq!(found.map_err(|failure| *failure), expected, "{message:?}");
+        }
+    }
+}

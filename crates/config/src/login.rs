@@ -1,0 +1,199 @@
+//! `[host.login]`: the provider that checks the logins of a domain.
+
+use std::path::Path;
+
+use stentor_logins::{HttpProtocol, HttpSettings, JwtSettings, LoginSettings, Provider, ProviderKind};
+
+use super::certificate::{Check, Content};
+use super::mistake::{Mistake, Severity};
+use super::rule::{File, Integer, OneOf, Optional};
+use super::setting::{At, Component, Reader, Rule, Section, Setting, live};
+use super::tree::{Node, Table};
+use super::{Config, HostConfig, Registration};
+
+const PROVIDERS: &[(&str, ProviderKind)] =
+    &[("local", ProviderKind::Local), ("jwt", ProviderKind::Jwt), ("http", ProviderKind::Http)];
+
+const fn seconds(max: u64) -> Integer {
+    Integer { min: 1, max, unit: "seconds" }
+}
+
+impl Component for LoginSettings {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        live("provider", &At(|it: &mut Self| &mut it.provider, OneOf(PROVIDERS))),
+        live("authority", &At(|it: &mut Self| &mut it.authority, Optional(File))),
+        live("timeout_seconds", &At(|it: &mut Self| &mut it.timeout_seconds, seconds(120))),
+        live(
+            "calls_max",
+            &At(|it: &mut Self| &mut it.calls_max, Integer { min: 1, max: 1_024, unit: "calls" }),
+        ),
+        live("recheck_seconds", &At(|it: &mut Self| &mut it.recheck_seconds, seconds(24 * 3_600))),
+        live("jwt", &At(|it: &mut Self| &mut it.jwt, Section)),
+        live("http", &At(|it: &mut Self| &mut it.http, Section)),
+    ];
+}
+
+impl Component for JwtSettings {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        live("secret_file", &At(|it: &mut Self| &mut it.secret_file, Optional(File))),
+        live("key_file", &At(|it: &mut Self| &mut it.key_file, Optional(File))),
+        live("jwks_url", &At(|it: &mut Self| &mut it.jwks_url, Optional(ServiceUrl))),
+        live("issuer", &At(|it: &mut Self| &mut it.issuer, Optional(Claim))),
+        live("audience", &At(|it: &mut Self| &mut it.audience, Optional(Claim))),
+        live("user_claim", &At(|it: &mut Self| &mut it.user_claim, Claim)),
+        live("id_claim", &At(|it: &mut Self| &mut it.id_claim, Optional(Claim))),
+        live("session_seconds", &At(|it: &mut Self| &mut it.session_seconds, seconds(365 * 24 * 3_600))),
+    ];
+}
+
+const PROTOCOLS: &[(&str, HttpProtocol)] =
+    &[("json", HttpProtocol::Json), ("mongooseim", HttpProtocol::MongooseIm)];
+
+impl Component for HttpSettings {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        live("url", &At(|it: &mut Self| &mut it.url, Optional(ServiceUrl))),
+        live("protocol", &At(|it: &mut Self| &mut it.protocol, OneOf(PROTOCOLS))),
+        live("secret_file", &At(|it: &mut Self| &mut it.secret_file, Optional(File))),
+    ];
+}
+
+/// The name or the value of a token's claim.
+struct Claim;
+
+impl Rule<String> for Claim {
+    fn allowed(&self) -> String {
+        "a text that is not empty".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        if text.is_empty() {
+            reader.mistake(&node.place, "is \"\"".to_owned(), self.allowed());
+        }
+        (!text.is_empty()).then(|| text.to_owned())
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
+}
+
+/// The address of a provider. The log shows it, so it may have no password.
+struct ServiceUrl;
+
+impl Rule<String> for ServiceUrl {
+    fn allowed(&self) -> String {
+        "a URL that begins with https:// or http://, without a name or a password".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        let is_valid = stentor_logins::is_service_url(text);
+        if !is_valid {
+            reader.mistake(&node.place, "is no such URL".to_owned(), self.allowed());
+        }
+        is_valid.then(|| text.to_owned())
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
+}
+
+impl HostConfig {
+    /// With a provider, turns registration off. Reports the settings in `written` that would let people in past it.
+    pub(super) fn follow_provider(&mut self, written: &Node, reader: &mut Reader) {
+        if !self.login.has_provider() {
+            return;
+        }
+        let is_wrong = [
+            ("registration", self.registration != Registration::Off),
+            ("users_invite", self.users_invite),
+            ("client_authorities", self.client_authorities.is_some()),
+        ];
+        for (key, node) in
+            is_wrong.iter().filter(|(_, is)| *is).filter_map(|(key, _)| Some((key, written.get(key)?)))
+        {
+            let what = "would let people in whom login.provider does not know".to_owned();
+            reader.within(key, |reader| reader.mistake(&node.place, what, "no such line".to_owned()));
+        }
+        self.registration = Registration::Off;
+    }
+}
+
+/// Makes the paths independent of the current folder.
+pub(super) fn resolve(login: &mut LoginSettings, base: &Path) {
+    let paths = [
+        &mut login.authority,
+        &mut login.jwt.secret_file,
+        &mut login.jwt.key_file,
+        &mut login.http.secret_file,
+    ];
+    paths.into_iter().flatten().for_each(|path| *path = base.join(&path));
+}
+
+/// The mistakes that keep a provider from being built. `root` is the configuration as it is written.
+pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
+    let hosts = config.hosts.iter().enumerate().map(|(index, host)| ("host", index, host));
+    let profiles = config.profiles.iter().enumerate().map(|(index, it)| ("profile", index, &it.settings));
+    let mut mistakes = Vec::new();
+    for (list, index, host) in hosts.chain(profiles).filter(|(.., host)| host.login.has_provider()) {
+        let written = root.get(list).and_then(|list| list.item(index)?.get("login"));
+        mistakes.extend(check_provider(&host.login, &format!("{list}.{index}.login"), written));
+    }
+    mistakes
+}
+
+fn check_provider(login: &LoginSettings, name: &str, written: Option<&Node>) -> Vec<Mistake> {
+    let secret = match login.provider {
+        ProviderKind::Jwt => login.jwt.secret_file.as_ref().map(|path| ("jwt", path)),
+        ProviderKind::Http => login.http.secret_file.as_ref().map(|path| ("http", path)),
+        _ => None,
+    };
+    if let Some((table, path)) = secret {
+        let name = format!("{name}.{table}");
+        let mut check = Check::new(&name, written.and_then(|written| written.get(table)));
+        check.read("secret_file", path, Content::Private, "a file whose first line is the secret");
+        if !check.mistakes.is_empty() {
+            return check.mistakes;
+        }
+    }
+    let mut check = Check::new(name, written);
+    if let Err(why) = Provider::new(login) {
+        check.note(Severity::Error, "provider", format!("cannot be used: {why}"), "");
+    }
+    check.mistakes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_of_a_provider_are_named() {
+        let folder = tempfile::tempdir().expect("a folder");
+        for (host, login, expected) in [
+            ("", "'jwt'", "host.0.login.provider: cannot be used: login.jwt needs exactly one of"),
+            ("", "'jwt'\njwt.jwks_url = 'https://a.example/'", "jwks_url needs issuer and audience"),
+            (
+                "",
+                "'jwt'\njwt.secret_file = 'hunter2'",
+                "host.0.login.jwt.secret_file: names a file that cannot be read",
+            ),
+            ("", "'http'", "login.http.url is not set"),
+            (
+                "",
+                "'http'\nhttp.url = 'https://a:hunter2@a.example/'",
+                "host.0.login.http.url: is no such URL",
+            ),
+            ("registration = 'open'", "'http'", "host.0.registration: would let people in"),
+        ] {
+            let file = folder.path().join("stentor.toml");
+            let text =
+                format!("[[host]]\ndomain = 'example.org'\n{host}\n[host.login]\nprovider = {login}\n");
+            std::fs::write(&file, &text).expect("written");
+            let told = Config::load(&file, &[], std::time::SystemTime::now()).expect_err(&text).to_string();
+            assert!(told.contains(expected) && !told.contains("hunter2"), "{told}");
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! A web service that checks passwords. It speaks our own JSON, or `check_password` and `user_exists` of MongooseIM.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use stentor_outbound::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
+use stentor_outbound::{HttpClient, Request, StatusCode};
+
+use crate::limits::ANSWER_BYTES_MAX;
+use crate::steps::quoted;
+use crate::{Login, LoginSettings, Person, Refusal, Standing, Steps, Unavailable, files};
+
+/// `[host.login.http]`
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HttpSettings {
+    /// The service's address.
+    pub url: Option<String>,
+    /// The form of its requests and answers.
+    pub protocol: HttpProtocol,
+    /// The file with the secret by which the service knows this server.
+    pub secret_file: Option<PathBuf>,
+}
+
+/// The forms of requests and answers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HttpProtocol {
+    /// A POST with JSON. The secret is a bearer token.
+    #[default]
+    Json,
+    /// A GET with the password in its query. The secret is `name:password`, for basic authentication.
+    MongooseIm,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct WebService {
+    client: HttpClient,
+    url: String,
+    protocol: HttpProtocol,
+    /// It is marked as sensitive, so `Debug` hides it.
+    authorization: Option<HeaderValue>,
+    timeout: Duration,
+}
+
+/// An answer in our own form.
+#[derive(Deserialize)]
+struct Verdict {
+    allow: bool,
+    reason: Option<String>,
+    name: Option<String>,
+    /// A text or a number.
+    id: Option<Value>,
+}
+
+/// A status, and the body.
+type Answer = (StatusCode, Vec<u8>);
+
+impl WebService {
+    pub(crate) fn new(settings: &LoginSettings) -> Result<Self, String> {
+        let HttpSettings { url, protocol, secret_file } = &settings.http;
+        let authorization = |path: &PathBuf| {
+            let secret = files::secret(path)?;
+            let text = match protocol {
+                HttpProtocol::Json => format!("Bearer {}", *secret),
+                HttpProtocol::MongooseIm => format!("Basic {}", STANDARD.encode(&*secret)),
+            };
+            let invalid = |_| format!("{} has a character that no HTTP header may have", path.display());
+            let mut value = HeaderValue::try_from(text).map_err(invalid)?;
+            value.set_sensitive(true);
+            Ok::<_, String>(value)
+        };
+        let url = url.clone().ok_or("login.http.url is not set")?;
+        if *protocol == HttpProtocol::MongooseIm && url.contains('?') {
+            return Err(
+                "login.http.url has a query, but MongooseIM's methods are added to its end".to_owned()
+            );
+        }
+        Ok(Self {
+            authorization: secret_file.as_ref().map(authorization).transpose()?,
+            client: HttpClient::new(settings.authority.as_deref())?,
+            url,
+            protocol: *protocol,
+            timeout: settings.timeout(),
+        })
+    }
+
+    pub(crate) async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
+        let Login { user, domain, secret } = login;
+        let user = user.ok_or_else(|| Refusal::Denied("the client has named no user".to_owned()))?;
+        match self.ask(user, domain, Some(secret), steps).await? {
+            Ok(person) => Ok(person),
+            Err(reason) => Err(Refusal::Denied(reason)),
+        }
+    }
+
+    pub(crate) async fn standing(
+        &self,
+        user: &str,
+        domain: &str,
+        steps: &mut Steps,
+    ) -> Result<Standing, Unavailable> {
+        Ok(self.ask(user, domain, None, steps).await?.map_or_else(Standing::Disabled, Standing::Enabled))
+    }
+
+    /// The person, or the reason why the service says no.
+    async fn ask(
+        &self,
+        user: &str,
+        domain: &str,
+        password: Option<&str>,
+        steps: &mut Steps,
+    ) -> Result<Result<Person, String>, Unavailable> {
+        let verdict = match self.protocol {
+            HttpProtocol::Json => self.post(user, domain, password, steps).await?,
+            HttpProtocol::MongooseIm => {
+                let allow = self.ask_mongooseim(user, domain, password, steps).await?;
+                Verdict { allow, reason: None, name: None, id: None }
+            }
+        };
+        let Verdict { allow, reason, name, id } = verdict;
+        if !allow {
+            let reason = reason.map(|reason| format!(": {}", quoted(&reason))).unwrap_or_default();
+            return Ok(Err(format!("the service says no{reason}")));
+        }
+        let id = id.map(|id| id.as_str().map_or_else(|| id.to_string(), str::to_owned));
+        Ok(Ok(Person { user: user.to_owned(), name, id }))
+    }
+
+    async fn post(
+        &self,
+        user: &str,
+        domain: &str,
+        password: Option<&str>,
+        steps: &mut Steps,
+    ) -> Result<Verdict, Unavailable> {
+        let body = match password {
+            Some(password) => {
+                json!({ "action": "login", "user": user, "domain": domain, "password": password })
+            }
+            None => json!({ "action": "status", "user": user, "domain": domain }),
+        };
+        let request = Request::post(&self.url).header(CONTENT_TYPE, "application/json");
+        let request = request.body(body.to_string()).map_err(|error| self.unavailable(error))?;
+        let (status, body) = self.call(request, steps).await?;
+        if status != StatusCode::OK {
+            return Err(self.unavailable(format_args!("the status is {status}, but a yes or a no needs 200")));
+        }
+        // The parser's error could quote the answer, and that the password.
+        serde_json::from_slice(&body).map_err(|_| {
+            self.unavailable("the answer is no JSON object with \"allow\": true or false, and texts for \"name\" and \"reason\"")
+        })
+    }
+
+    async fn ask_mongooseim(
+        &self,
+        user: &str,
+        domain: &str,
+        password: Option<&str>,
+        steps: &mut Steps,
+    ) -> Result<bool, Unavailable> {
+        let Some(password) = password else {
+            return self.truth(self.get("user_exists", [user, domain, ""], steps).await?);
+        };
+        let answer = self.get("check_password", [user, domain, password], steps).await?;
+        if !matches!(answer.0.as_u16(), 400 | 401 | 403 | 404) {
+            return self.truth(answer);
+        }
+        // Some services refuse a password so. But so does a proxy whose service is gone, or one that refuses our secret.
+        self.truth(self.get("user_exists", [user, domain, ""], steps).await?).map(|_| false)
+    }
+
+    async fn get(&self, method: &str, values: [&str; 3], steps: &mut Steps) -> Result<Answer, Unavailable> {
+        let pairs = ["user", "server", "pass"].into_iter().zip(values);
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+        let request = Request::get(format!("{}/{method}?{query}", self.url.trim_end_matches('/')));
+        self.call(request.body(String::new()).map_err(|error| self.unavailable(error))?, steps).await
+    }
+
+    fn truth(&self, (status, body): Answer) -> Result<bool, Unavailable> {
+        match (status, body.trim_ascii()) {
+            (StatusCode::OK, b"true") => Ok(true),
+            (StatusCode::OK, b"false") => Ok(false),
+            (StatusCode::OK, _) => Err(self.unavailable("the answer is neither true nor false")),
+            _ => Err(self.unavailable(format_args!("the status is {status}"))),
+        }
+    }
+
+    async fn call(&self, mut request: Request<String>, steps: &mut Steps) -> Result<Answer, Unavailable> {
+        request.headers_mut().extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
+        // The query may have the password.
+        let asked = format!("{} {}", request.method(), request.uri().path());
+        let answer = self.client.call(request.map(Into::into), self.timeout, ANSWER_BYTES_MAX).await;
+        let answer = answer.map_err(|error| self.unavailable(error))?;
+        steps.note(format_args!("{asked} at {}: {}", self.url, answer.status()));
+        Ok((answer.status(), answer.into_body().into()))
+    }
+
+    fn unavailable(&self, why: impl std::fmt::Display) -> Unavailable {
+        Unavailable(format!("{}: {why}", self.url))
+    }
+}

@@ -1,0 +1,104 @@
+//! The keys that check signatures. A key decides which algorithms it is used with, and a token never does (RFC 8725 3.1).
+
+use std::path::Path;
+
+use jsonwebtoken::jwk::Jwk;
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header};
+use serde_json::Value;
+
+use crate::files;
+use crate::limits::{KEYS_MAX, SECRET_BYTES_MIN};
+
+#[derive(Clone, Debug)]
+pub(super) struct Key {
+    /// Its `kid`.
+    pub(super) id: Option<String>,
+    /// Its `alg`. Without one, all algorithms of its kind are allowed.
+    algorithm: Option<Algorithm>,
+    pub(super) decoding: DecodingKey,
+}
+
+impl Key {
+    fn unnamed(decoding: DecodingKey) -> Self {
+        Self { id: None, algorithm: None, decoding }
+    }
+
+    /// True if a token with this header may be signed by this key.
+    pub(super) fn fits(&self, header: &Header) -> bool {
+        self.id.as_ref().zip(header.kid.as_ref()).is_none_or(|(own, named)| own == named)
+            && self.decoding.family() == header.alg.family()
+            && self.algorithm.is_none_or(|own| own == header.alg)
+    }
+
+    pub(super) fn is_secret(&self) -> bool {
+        self.decoding.family() == AlgorithmFamily::Hmac
+    }
+
+    fn is_too_short(&self) -> bool {
+        self.is_secret() && self.decoding.try_get_as_bytes().is_ok_and(|it| it.len() < SECRET_BYTES_MIN)
+    }
+
+    /// `None` for a key that encrypts, or is of an unknown kind (RFC 7517 5).
+    fn of_jwk(jwk: &Value) -> Option<Self> {
+        let text = |name| jwk.get(name).and_then(Value::as_str);
+        let operations = jwk.get("key_ops").and_then(Value::as_array);
+        let verifies = operations.is_none_or(|operations| operations.iter().any(|it| it == "verify"));
+        if !verifies || text("use").is_some_and(|usage| usage != "sig") {
+            return None;
+        }
+        Some(Self {
+            id: text("kid").map(str::to_owned),
+            algorithm: text("alg").map(str::parse).transpose().ok()?,
+            decoding: DecodingKey::from_jwk(&serde_json::from_value::<Jwk>(jwk.clone()).ok()?).ok()?,
+        })
+    }
+}
+
+/// The keys for signatures in a JWK, or in a set of them (RFC 7517).
+pub(super) fn of_json(text: &[u8]) -> Result<Vec<Key>, String> {
+    let json: Value = serde_json::from_slice(text).map_err(|_| "is no JSON")?;
+    let all = json.get("keys").and_then(Value::as_array).map_or(std::slice::from_ref(&json), Vec::as_slice);
+    let keys: Vec<_> = all.iter().filter_map(Key::of_jwk).collect();
+    match keys.len() {
+        0 if json.get("jwks_uri").is_some() => {
+            Err("describes a provider; name the address in its jwks_uri".to_owned())
+        }
+        0 => Err("has no key for signatures".to_owned()),
+        1..=KEYS_MAX => Ok(keys),
+        _ => Err(format!("has more than {KEYS_MAX} keys")),
+    }
+}
+
+fn of_pem(text: &[u8]) -> Result<Vec<Key>, String> {
+    if String::from_utf8_lossy(text).contains("PRIVATE KEY") {
+        return Err("has a private key, but the public one is needed".to_owned());
+    }
+    let readers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
+    let key = readers.iter().find_map(|read| read(text).ok());
+    Ok(vec![Key::unnamed(key.ok_or("has neither a public key in PEM nor a JWK")?)])
+}
+
+/// The keys in a file: PEM or JSON.
+pub(super) fn of_key_file(path: &Path) -> Result<Vec<Key>, String> {
+    let text = files::text(path)?;
+    checked(path, if text.trim_ascii_start().starts_with(b"{") { of_json(&text) } else { of_pem(&text) })
+}
+
+/// The shared secret in a file.
+pub(super) fn of_secret_file(path: &Path) -> Result<Vec<Key>, String> {
+    let secret = files::secret(path)?;
+    // The first line of a key file is the same everywhere, and so no secret.
+    if secret.starts_with("-----BEGIN") {
+        return checked(path, Err("has a key in PEM; name it by key_file".to_owned()));
+    }
+    let key = DecodingKey::from_secret(secret.as_bytes()).map_err(|_| "is empty".to_owned());
+    checked(path, key.map(|key| vec![Key::unnamed(key)]))
+}
+
+fn checked(path: &Path, keys: Result<Vec<Key>, String>) -> Result<Vec<Key>, String> {
+    let keys = keys.map_err(|why| format!("{} {why}", path.display()))?;
+    if keys.iter().any(Key::is_too_short) {
+        return Err(format!("{} has a secret of less than {SECRET_BYTES_MIN} bytes", path.display()));
+    }
+    Ok(keys)
+}

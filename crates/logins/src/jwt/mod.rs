@@ -1,0 +1,231 @@
+//! Signed tokens (RFC 7519). Encrypted ones are not read, and keys or addresses in a token's header are never used.
+
+mod crypto;
+mod key_set;
+mod keys;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Header, Validation, dangerous, decode, decode_header, get_current_timestamp};
+use serde_json::Value;
+
+use crate::limits::LEEWAY_SECONDS;
+use crate::steps::quoted;
+use crate::{Login, LoginSettings, Person, Refusal, Steps, Unavailable};
+use key_set::KeySet;
+use keys::Key;
+
+/// Stands for the domain in the issuer and the audience.
+const DOMAIN: &str = "{domain}";
+
+/// `[host.login.jwt]`. Exactly one source of keys is set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JwtSettings {
+    /// The file with a secret that the issuer shares.
+    pub secret_file: Option<PathBuf>,
+    /// The file with the issuer's keys: PEM, a JWK or a set of them.
+    pub key_file: Option<PathBuf>,
+    /// Where the issuer publishes its keys.
+    pub jwks_url: Option<String>,
+    /// The value that `iss` must have.
+    pub issuer: Option<String>,
+    /// The value that `aud` must have or contain. Without it, a token must have none (RFC 7519 4.1.3).
+    pub audience: Option<String>,
+    /// The claim with the localpart or the address.
+    pub user_claim: String,
+    /// The claim with [`Person::id`].
+    pub id_claim: Option<String>,
+    /// How long an account keeps its sessions after it has last shown a token.
+    pub session_seconds: u64,
+    /// True in a profile. A token must then name its domain, or it would open accounts in all of them.
+    pub is_shared: bool,
+}
+
+impl Default for JwtSettings {
+    fn default() -> Self {
+        Self {
+            secret_file: None,
+            key_file: None,
+            jwks_url: None,
+            issuer: None,
+            audience: None,
+            user_claim: "sub".to_owned(),
+            id_claim: None,
+            session_seconds: 24 * 3_600,
+            is_shared: false,
+        }
+    }
+}
+
+/// Checks tokens.
+#[derive(Debug)]
+pub struct Jwt {
+    settings: JwtSettings,
+    source: Source,
+}
+
+#[derive(Debug)]
+enum Source {
+    File(Arc<[Key]>),
+    Published(Box<KeySet>),
+}
+
+impl Jwt {
+    pub(crate) fn new(settings: &LoginSettings) -> Result<Self, String> {
+        crypto::install();
+        let jwt = &settings.jwt;
+        let source = match (&jwt.secret_file, &jwt.key_file, &jwt.jwks_url) {
+            (Some(path), None, None) => Source::File(keys::of_secret_file(path)?.into()),
+            (None, Some(path), None) => Source::File(keys::of_key_file(path)?.into()),
+            // RFC 8725 3.8, 3.9: such keys also sign the tokens of other applications.
+            (None, None, Some(_)) if jwt.issuer.is_none() || jwt.audience.is_none() => {
+                return Err("login.jwt.jwks_url needs issuer and audience".to_owned());
+            }
+            (None, None, Some(url)) => Source::Published(Box::new(KeySet::new(url, settings)?)),
+            _ => return Err("login.jwt needs exactly one of secret_file, key_file and jwks_url".to_owned()),
+        };
+        Ok(Self { settings: jwt.clone(), source })
+    }
+
+    /// [`JwtSettings::session_seconds`] as a time.
+    pub fn session_time(&self) -> Duration {
+        Duration::from_secs(self.settings.session_seconds)
+    }
+
+    /// Gets the published keys again, if there are any. Those that the issuer has withdrawn end with this.
+    ///
+    /// # Errors
+    /// The issuer does not answer. The last keys stay.
+    pub async fn refresh(&self, steps: &mut Steps) -> Result<(), Unavailable> {
+        if let Source::Published(set) = &self.source {
+            set.refresh().await?;
+            steps.note(format_args!("{}: {} keys for signatures", set.url, set.keys().len()));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn inherit(&self, before: &Self) {
+        if let (Source::Published(set), Source::Published(before)) = (&self.source, &before.source) {
+            set.inherit(before);
+        }
+    }
+
+    fn keys(&self) -> Arc<[Key]> {
+        match &self.source {
+            Source::File(keys) => Arc::clone(keys),
+            Source::Published(set) => set.keys(),
+        }
+    }
+
+    pub(crate) async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
+        let header = decode_header(login.secret).map_err(|_| {
+            Refusal::Denied("this is no JWT, or none with a known kind of signature".to_owned())
+        })?;
+        let key = header.kid.as_deref().map(|id| format!(" and the key {}", quoted(id))).unwrap_or_default();
+        steps.note(format_args!("the token names the algorithm {:?}{key}", header.alg));
+        let mut claims = self.decode(login, &header);
+        let is_known = header.kid.is_some() && self.keys().iter().any(|key| key.id == header.kid);
+        if claims.is_none() && !is_known {
+            self.refresh(steps).await?;
+            claims = self.decode(login, &header);
+        }
+        let unsigned = || match self.keys().iter().any(|key| key.fits(&header)) {
+            true => "the token's signature is wrong".to_owned(),
+            false => format!("no key fits the token, which names the algorithm {:?}{key}", header.alg),
+        };
+        let claims = claims.unwrap_or_else(|| Err(unsigned())).map_err(Refusal::Denied)?;
+        steps.note("its signature is right, and so are its times, its issuer and its audience");
+        self.person(&claims, login.domain).map_err(Refusal::Denied)
+    }
+
+    /// The claims of a valid token, or why it is not valid. `None` if no key has signed it.
+    fn decode(&self, login: Login<'_>, header: &Header) -> Option<Result<Value, String>> {
+        let mut validation = Validation::new(header.alg);
+        (validation.leeway, validation.validate_nbf) = (LEEWAY_SECONDS, true);
+        let wanted = |setting: &Option<String>| setting.as_ref().map(|it| it.replace(DOMAIN, login.domain));
+        let (issuer, audience) = (wanted(&self.settings.issuer), wanted(&self.settings.audience));
+        let required = issuer.iter().map(|_| "iss").chain(audience.iter().map(|_| "aud"));
+        validation.required_spec_claims.extend(required.map(str::to_owned));
+        validation.iss = issuer.clone().map(|it| [it].into());
+        validation.aud = audience.clone().map(|it| [it].into());
+        self.keys().iter().filter(|key| key.fits(header)).find_map(|key| {
+            match decode::<Value>(login.secret, &key.decoding, &validation) {
+                Ok(token) => Some(Ok(token.claims)),
+                Err(error) if *error.kind() == ErrorKind::InvalidSignature => None,
+                Err(error) => {
+                    let claims = dangerous::insecure_decode_claims(login.secret).unwrap_or_default();
+                    Some(Err(explain(error.kind(), &claims, issuer.as_deref(), audience.as_deref())))
+                }
+            }
+        })
+    }
+
+    fn person(&self, claims: &Value, domain: &str) -> Result<Person, String> {
+        let JwtSettings { user_claim, id_claim, issuer, audience, is_shared, .. } = &self.settings;
+        let text = |name: &str| match claims.get(name) {
+            Some(Value::String(text)) if !text.is_empty() => Ok(text.clone()),
+            Some(Value::Number(number)) => Ok(number.to_string()),
+            _ => Err(format!("the token has no claim {name} with a text")),
+        };
+        let named = text(user_claim)?;
+        let is_for_domain = [issuer, audience].into_iter().flatten().any(|it| it.contains(DOMAIN));
+        let user = match named.split_once('@') {
+            Some((user, of)) if of.to_lowercase() == domain => user,
+            Some(_) => {
+                return Err(format!(
+                    "the token's {user_claim} is {}, which is not at {domain}",
+                    quoted(&named)
+                ));
+            }
+            None if *is_shared && !is_for_domain => {
+                return Err(format!(
+                    "the token would open accounts in all domains of the profile: write the whole address in \
+                     {user_claim}, or {DOMAIN} in login.jwt.audience"
+                ));
+            }
+            None => &named,
+        };
+        Ok(Person {
+            user: user.to_owned(),
+            name: text("name").ok(),
+            id: id_claim.as_deref().map(text).transpose()?,
+        })
+    }
+}
+
+/// Says why a token is not valid. `issuer` and `audience` are the values that it needs.
+fn explain(error: &ErrorKind, claims: &Value, issuer: Option<&str>, audience: Option<&str>) -> String {
+    let shown = |name| {
+        let claim = claims.get(name).unwrap_or(&Value::Null);
+        quoted(&claim.as_str().map_or_else(|| claim.to_string(), str::to_owned))
+    };
+    let seconds = |name| {
+        let time = claims.get(name).and_then(Value::as_f64).unwrap_or_default();
+        get_current_timestamp().abs_diff(time as u64)
+    };
+    match (error, audience) {
+        (ErrorKind::ExpiredSignature, _) => format!("the token expired {} seconds ago", seconds("exp")),
+        (ErrorKind::ImmatureSignature, _) => format!("the token is only valid in {} seconds", seconds("nbf")),
+        (ErrorKind::InvalidIssuer, _) => {
+            format!("the token's iss is {}, not {:?}", shown("iss"), issuer.unwrap_or_default())
+        }
+        (ErrorKind::InvalidAudience, Some(audience)) => {
+            format!("the token's aud is {}, not {audience:?}", shown("aud"))
+        }
+        (ErrorKind::InvalidAudience, None) => {
+            format!("the token's aud is {}, but login.jwt.audience is not set", shown("aud"))
+        }
+        (ErrorKind::MissingRequiredClaim(name), Some(audience)) if name == "aud" => {
+            format!(
+                "the token has no aud; its issuer must add {audience:?}, in Keycloak by an audience mapper"
+            )
+        }
+        (ErrorKind::MissingRequiredClaim(name) | ErrorKind::InvalidClaimFormat(name), _) => {
+            format!("the token has no valid {name}")
+        }
+        _ => "the token is malformed, or needs an unknown extension".to_owned(),
+    }
+}
