@@ -203,3 +203,85 @@ impl WebService {
         Unavailable(format!("{}: {why}", self.url))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mock_service::MockService;
+
+    fn client(service: &MockService, protocol: HttpProtocol) -> WebService {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "chat:hunter2\n").unwrap();
+        let http =
+            HttpSettings { url: Some(service.url.clone()), protocol, secret_file: Some(file.path().into()) };
+        WebService::new(&LoginSettings { http, timeout_seconds: 120, ..LoginSettings::default() }).unwrap()
+    }
+
+    async fn outcome(client: &WebService) -> String {
+        let login = Login { user: Some("a&b"), domain: "a.example", secret: "p&ss\"" };
+        let mut steps = Steps::recorded();
+        let verdict = client.verify(login, &mut steps).await;
+        let shown = format!("{verdict:?} {steps:?} {client:?}");
+        assert!(!["ss%22", "p&ss", "hunter2"].iter().any(|secret| shown.contains(secret)), "{shown}");
+        match verdict {
+            Ok(person) => format!("yes {}", person.id.unwrap_or_default()),
+            Err(Refusal::Denied(_)) => "no".to_owned(),
+            Err(Refusal::Unavailable(_)) => "down".to_owned(),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_clear_answer_counts() {
+        let service = MockService::start();
+        let client = client(&service, HttpProtocol::Json);
+        for (status, body, expected) in [
+            (200, r#"{"allow":true,"id":7,"more":1}"#, "yes 7"),
+            (200, r#"{"allow":false,"reason":"locked"}"#, "no"),
+            (200, r#"{"allow":"p&ss"}"#, "down"),
+            (200, "{}", "down"),
+            (200, "<html>", "down"),
+            (302, r#"{"allow":true}"#, "down"),
+            (401, "", "down"),
+            (0, "", "down"),
+        ] {
+            service.always(status, body);
+            assert_eq!(outcome(&client).await, expected, "{status} {body}");
+        }
+        let request = service.requests().remove(0);
+        let (head, body) = request.split_once("\n\n").unwrap();
+        assert!(
+            head.starts_with("POST /auth ") && head.contains("authorization: Bearer chat:hunter2"),
+            "{head}"
+        );
+        let expected =
+            json!({ "action": "login", "user": "a&b", "domain": "a.example", "password": "p&ss\"" });
+        assert_eq!(serde_json::from_str::<Value>(body).unwrap(), expected);
+    }
+
+    #[tokio::test]
+    async fn refusal_of_mongooseim_differs_from_an_outage() {
+        let service = MockService::start();
+        let client = client(&service, HttpProtocol::MongooseIm);
+        for (check_password, user_exists, expected) in [
+            ((200, "true\n"), (500, ""), "yes "),
+            ((200, "false"), (500, ""), "no"),
+            ((401, ""), (200, "true"), "no"),
+            ((401, ""), (401, ""), "down"),
+            ((500, "false"), (200, "true"), "down"),
+            ((200, ""), (200, "true"), "down"),
+        ] {
+            service.answers(move |request| {
+                let (status, body) =
+                    if request.contains("/user_exists?") { user_exists } else { check_password };
+                Some((status, body.to_owned()))
+            });
+            assert_eq!(outcome(&client).await, expected, "{check_password:?} {user_exists:?}");
+        }
+        let request = service.requests().remove(0);
+        assert!(
+            request.starts_with("GET /auth/check_password?user=a%26b&server=a.example&pass=p%26ss%22 "),
+            "{request}"
+        );
+        assert!(request.contains("authorization: Basic Y2hhdDpodW50ZXIy"), "{request}");
+    }
+}

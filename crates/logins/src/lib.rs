@@ -7,6 +7,8 @@ mod files;
 mod http;
 mod jwt;
 mod limits;
+#[cfg(test)]
+mod mock_service;
 mod provider;
 mod settings;
 mod steps;

@@ -3,6 +3,8 @@
 mod crypto;
 mod key_set;
 mod keys;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 use std::sync::Arc;

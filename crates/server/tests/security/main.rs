@@ -32,6 +32,7 @@ mod peers;
 mod process;
 #[path = "../../../xml/tests/support/programs.rs"]
 mod programs;
+mod providers;
 mod released;
 mod reloads;
 mod restored;

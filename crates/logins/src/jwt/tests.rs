@@ -1,0 +1,177 @@
+//! Tokens that are signed here. `rsa_samples.json` has a public key, and tokens that OpenSSL signed for it.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::hmac;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair};
+use serde_json::json;
+
+use super::*;
+use crate::mock_service::MockService;
+
+const SECRET: &str = "0123456789abcdef0123456789abcdef";
+
+fn encoded(bytes: impl AsRef<[u8]>) -> String {
+    URL_SAFE_NO_PAD.encode(bytes)
+}
+
+/// A valid token, with these changes to its claims. A null removes one.
+fn token(header: &Value, changes: &Value, sign: impl Fn(&[u8]) -> Vec<u8>) -> String {
+    let mut claims =
+        json!({ "sub": "juliet", "exp": get_current_timestamp() + 3_600, "iss": "app", "aud": "a.example" });
+    let fields = claims.as_object_mut().unwrap();
+    fields.extend(changes.as_object().unwrap().clone());
+    fields.retain(|_, value| !value.is_null());
+    let message = format!("{}.{}", encoded(header.to_string()), encoded(claims.to_string()));
+    format!("{message}.{}", encoded(sign(message.as_bytes())))
+}
+
+fn by_secret(secret: &str, header: &Value, changes: &Value) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+    token(header, changes, |message| hmac::sign(&key, message).as_ref().to_vec())
+}
+
+fn strict() -> JwtSettings {
+    JwtSettings { issuer: Some("app".into()), audience: Some(DOMAIN.into()), ..JwtSettings::default() }
+}
+
+fn build(jwt: JwtSettings) -> Result<Jwt, String> {
+    Jwt::new(&LoginSettings { jwt, timeout_seconds: 120, ..LoginSettings::default() })
+}
+
+fn with_file(text: &str, settings: impl FnOnce(Option<PathBuf>) -> JwtSettings) -> Result<Jwt, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+    build(settings(Some(file.path().into())))
+}
+
+async fn check(jwt: &Jwt, token: &str, expected: &str) {
+    let login = Login { user: None, domain: "a.example", secret: token };
+    let found = match jwt.verify(login, &mut Steps::default()).await {
+        Ok(person) => format!("yes: {}.", person.user),
+        Err(Refusal::Denied(why)) => format!("no: {why}"),
+        Err(Refusal::Unavailable(why)) => format!("down: {why}"),
+    };
+    assert!(found.starts_with(expected), "{token}: {found}, expected {expected}");
+}
+
+#[tokio::test]
+async fn each_claim_is_checked() {
+    let jwt = with_file(SECRET, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap();
+    let now = get_current_timestamp();
+    for (changes, expected) in [
+        (json!({}), "yes: juliet."),
+        (json!({ "sub": "juliet@A.example", "aud": ["other", "a.example"] }), "yes: juliet."),
+        (json!({ "sub": 7, "nbf": now }), "yes: 7."),
+        (json!({ "sub": "juliet@b.example" }), "no: the token's sub is \"juliet@b.example\""),
+        (json!({ "sub": "" }), "no: the token has no claim sub"),
+        (json!({ "sub": null }), "no: the token has no claim sub"),
+        (json!({ "exp": now - 600 }), "no: the token expired"),
+        (json!({ "exp": null }), "no: the token has no valid exp"),
+        (json!({ "exp": "never" }), "no: the token has no valid exp"),
+        (json!({ "nbf": now + 3_000 }), "no: the token is only valid in"),
+        (json!({ "iss": "other" }), "no: the token's iss is \"other\""),
+        (json!({ "iss": null }), "no: the token has no valid iss"),
+        (json!({ "aud": "b.example" }), "no: the token's aud is \"b.example\""),
+        (json!({ "aud": [] }), "no: the token's aud"),
+        (json!({ "aud": null }), "no: the token has no aud"),
+    ] {
+        check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256" }), &changes), expected).await;
+    }
+}
+
+#[tokio::test]
+async fn forged_and_malformed_tokens_are_refused() {
+    let jwt = with_file(SECRET, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap();
+    let (plain, same) = (json!({ "alg": "HS256" }), json!({}));
+    let own_key = json!({ "alg": "HS256", "jwk": { "kty": "oct", "k": encoded("other") } });
+    for (token, expected) in [
+        (token(&json!({ "alg": "none" }), &same, |_| Vec::new()), "no: this is no JWT"),
+        (token(&plain, &same, |_| Vec::new()), "no: the token's signature is wrong"),
+        (by_secret("other", &own_key, &same), "no: the token's signature is wrong"),
+        (by_secret(SECRET, &json!({ "alg": "RS256" }), &same), "no: no key fits"),
+        (by_secret(SECRET, &json!({ "alg": "HS256", "crit": ["x"] }), &same), "no: the token is malformed"),
+        (by_secret(SECRET, &plain, &same) + ".x", "no: this is no JWT"),
+        ("a password".to_owned(), "no: this is no JWT"),
+    ] {
+        check(&jwt, &token, expected).await;
+    }
+}
+
+#[tokio::test]
+async fn token_for_a_profile_must_name_its_domain() {
+    let shared = |secret_file| JwtSettings { secret_file, is_shared: true, ..JwtSettings::default() };
+    let jwt = with_file(SECRET, shared).unwrap();
+    for (sub, expected) in [("juliet", "no: the token would open"), ("juliet@a.example", "yes: juliet.")] {
+        check(
+            &jwt,
+            &by_secret(SECRET, &json!({ "alg": "HS256" }), &json!({ "sub": sub, "aud": null })),
+            expected,
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn public_key_is_never_a_secret() {
+    let samples: Value = serde_json::from_str(include_str!("rsa_samples.json")).unwrap();
+    let sample = |name: &str| samples[name].as_str().unwrap();
+    let jwk = json!({ "kty": "RSA", "alg": "RS256", "n": sample("n"), "e": "AQAB" }).to_string();
+    for (key, by_pss) in [(sample("pem"), "yes: juliet."), (&jwk, "no: no key fits")] {
+        let jwt = with_file(key, |key_file| JwtSettings { key_file, ..JwtSettings::default() }).unwrap();
+        check(&jwt, sample("RS256"), "yes: juliet.").await;
+        check(&jwt, sample("PS256"), by_pss).await;
+        check(&jwt, &by_secret(key, &json!({ "alg": "HS256" }), &json!({ "aud": null })), "no: no key fits")
+            .await;
+    }
+    for (text, expected) in [(sample("pem"), "name it by key_file"), ("short", "less than 32 bytes")] {
+        let refused = with_file(text, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap_err();
+        assert!(refused.contains(expected), "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn published_keys_rotate_and_outlast_an_outage() {
+    let (random, curve) = (SystemRandom::new(), &ECDSA_P256_SHA256_FIXED_SIGNING);
+    let old = EcdsaKeyPair::from_pkcs8(
+        curve,
+        EcdsaKeyPair::generate_pkcs8(curve, &random).unwrap().as_ref(),
+        &random,
+    )
+    .unwrap();
+    let new = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
+    let (x, y) = old.public_key().as_ref()[1..].split_at(32);
+    let old_key = json!({ "kty": "EC", "crv": "P-256", "kid": "old", "x": encoded(x), "y": encoded(y) });
+    let new_key = |usage| json!({ "kty": "OKP", "crv": "Ed25519", "kid": "new", "use": usage, "x": encoded(new.public_key()) });
+    let secret_key = json!({ "kty": "oct", "kid": "old", "k": encoded(SECRET) });
+    let by_old = token(&json!({ "alg": "ES256", "kid": "old" }), &json!({}), |it| {
+        old.sign(&random, it).unwrap().as_ref().to_vec()
+    });
+    let by_new =
+        token(&json!({ "alg": "EdDSA", "kid": "new" }), &json!({}), |it| new.sign(it).as_ref().to_vec());
+    let service = MockService::start();
+    let build = || build(JwtSettings { jwks_url: Some(service.url.clone()), ..strict() }).unwrap();
+    let jwt = build();
+
+    service.always(
+        200,
+        &json!({ "keys": [{ "kty": "new kind" }, new_key("enc"), old_key, secret_key] }).to_string(),
+    );
+    check(&jwt, &by_old, "yes").await;
+    check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256", "kid": "old" }), &json!({})), "no: no key fits")
+        .await;
+    assert_eq!(service.requests().len(), 1);
+    futures_util::future::join_all((0..50).map(|_| check(&jwt, &by_new, "no: no key fits"))).await;
+    assert!(service.requests().len() <= 3, "those who wait share a request");
+
+    service.always(200, r#"{"keys":[]}"#);
+    let reloaded = build();
+    reloaded.inherit(&jwt);
+    check(&reloaded, &by_new, "down").await;
+    check(&reloaded, &by_old, "yes").await;
+
+    service.always(200, &json!({ "keys": [new_key("sig")] }).to_string());
+    check(&reloaded, &by_new, "yes").await;
+    check(&reloaded, &by_old, "no: no key fits").await;
+}

@@ -1,0 +1,67 @@
+//! A web service on loopback, for tests. Those of the program use this file too.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+
+/// Gets a request with its head, and returns a status and a body. With `None`, the service hangs.
+type Answer = Box<dyn Fn(&str) -> Option<(u16, String)> + Send>;
+
+/// It runs until the process ends.
+pub(crate) struct MockService {
+    pub(crate) url: String,
+    state: Arc<Mutex<(Answer, Vec<String>)>>,
+}
+
+impl MockService {
+    /// It hangs until it is told how to answer.
+    pub(crate) fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let url = format!("http://{}/auth", listener.local_addr().expect("an address"));
+        let state = Arc::new(Mutex::new((Box::new(|_: &str| None) as Answer, Vec::new())));
+        let shared = Arc::clone(&state);
+        std::thread::spawn(move || {
+            for socket in listener.incoming().map_while(Result::ok) {
+                let state = Arc::clone(&shared);
+                std::thread::spawn(move || serve(&socket, &state));
+            }
+        });
+        Self { url, state }
+    }
+
+    pub(crate) fn answers(&self, answer: impl Fn(&str) -> Option<(u16, String)> + Send + 'static) {
+        self.state.lock().expect("no panic").0 = Box::new(answer);
+    }
+
+    pub(crate) fn always(&self, status: u16, body: &str) {
+        let body = body.to_owned();
+        self.answers(move |_| Some((status, body.clone())));
+    }
+
+    /// The requests so far.
+    pub(crate) fn requests(&self) -> Vec<String> {
+        self.state.lock().expect("no panic").1.clone()
+    }
+}
+
+/// The status zero closes the connection without an answer.
+fn serve(mut socket: &TcpStream, state: &Mutex<(Answer, Vec<String>)>) -> Option<()> {
+    let mut reader = BufReader::new(socket);
+    let head: Vec<_> =
+        reader.by_ref().lines().map_while(Result::ok).take_while(|it| !it.is_empty()).collect();
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut request = format!("{}\n\n", head.first().and(Some(head.join("\n")))?);
+    reader.by_ref().take(length.unwrap_or(0)).read_to_string(&mut request).ok()?;
+    let mut state = state.lock().expect("no panic");
+    let answer = state.0(&request);
+    state.1.push(request);
+    drop(state);
+    match answer {
+        None => reader.read_to_end(&mut Vec::new()).ok().map(drop),
+        Some((0, _)) => None,
+        Some((status, body)) => {
+            let head = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}", body.len());
+            socket.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).ok()
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Logins by signed tokens.
+
+use std::path::Path;
+
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::{Value, json};
+
+use super::mock_service::MockService;
+use super::*;
+use crate::server::{PASSWORD, write_certificate};
+
+const BY_SECRET: &str = "provider = 'jwt'\njwt.secret_file = 'login.secret'\n";
+
+fn token(mut claims: Value) -> String {
+    claims["exp"] = json!(32_503_680_000_u64);
+    let [header, claims] =
+        [json!({ "alg": "HS256" }), claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string()));
+    let message = format!("{header}.{claims}");
+    format!("{message}.{}", URL_SAFE_NO_PAD.encode(mac(SECRET.as_bytes(), message.as_bytes())))
+}
+
+fn of(name: &str) -> String {
+    token(json!({ "sub": name }))
+}
+
+fn bearer(authzid: &str, token: &str) -> String {
+    format!("n,{authzid},\u{1}auth=Bearer {token}\u{1}\u{1}")
+}
+
+#[test]
+fn first_token_creates_the_account() {
+    let server = Server::start(&[]);
+    configure(&server, BY_SECRET, "");
+    let features = Client::starttls(&server, address("providers"), "example.net").1;
+    has(&features, "<mechanism>PLAIN</mechanism><mechanism>OAUTHBEARER</mechanism></mechanisms>");
+    assert!(!features.contains("SCRAM") && !features.contains("<register"), "{features}");
+
+    let check = |token: &str| run(&server, &format!("check login {JULIET} --password {token}"));
+    has(&check(&of("juliet")).unwrap(), "the first login creates it");
+    has(&check(&of("romeo")).unwrap_err(), "failed  this is the login of romeo@example.net");
+    assert_eq!(server.accounts(), 0);
+    has(&plain(&server, JULIET, &of("romeo")).1, "<not-authorized/></failure>");
+
+    // RFC 7628 3.2.3
+    let mut client = connect(&server, "example.net");
+    auth(&mut client, "OAUTHBEARER", &bearer("a=juliet@example.net", "wrong"));
+    has(&answer(&mut client), &BASE64.encode(r#"{"status":"invalid_token"}"#));
+    client.send("<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>AQ==</response>");
+    has(&answer(&mut client), "<not-authorized/></failure>");
+    auth(
+        &mut client,
+        "OAUTHBEARER",
+        &bearer("", &token(json!({ "sub": "Juliet", "groups": "g".repeat(11_000) }))),
+    );
+    has(&answer(&mut client), "<success");
+    wait_for("the reason", || server.log().concat().contains("this is no JWT"));
+
+    let server = server.kill_and_restart();
+    has(&run(&server, "user list").unwrap(), JULIET);
+    let device = device_token(&server, "OAUTHBEARER", &bearer("a=juliet", &of("juliet")));
+    has(&by_device_token(&server, &device), "<success");
+    stop(server);
+}
+
+#[test]
+fn existing_account_keeps_its_data_not_its_password() {
+    let server = Server::start(&[]);
+    [JULIET, "romeo@example.org"].into_iter().for_each(|jid| server.account(jid));
+    let old_device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    let mut early = connect(&server, "example.net");
+    configure(&server, BY_SECRET, "");
+    auth(&mut early, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    has(&answer(&mut early), TRY_LATER);
+    has(&plain(&server, JULIET, PASSWORD).1, "not-authorized");
+    has(&by_device_token(&server, &old_device), "credentials-expired");
+
+    has(&run(&server, "user add new@example.org --no-password").unwrap_err(), "the password is missing");
+    run(&server, "user add new@example.net --no-password").unwrap();
+    let mut romeo = Client::online(&server, address("providers"), "romeo@example.org/a");
+    for jid in [JULIET, "new@example.net"] {
+        romeo.send(&format!("<message to='{jid}' type='chat'><body>waited</body></message>"));
+        romeo.settle();
+        online(&server, jid, &of(jid)).until("<body>waited</body>");
+    }
+    has(
+        &run(&server, &format!("check login romeo@example.org --password {PASSWORD}")).unwrap(),
+        "password is right",
+    );
+    has(&run(&server, "check login romeo@example.org --password x").unwrap_err(), "password is wrong");
+
+    let mut juliet = online(&server, JULIET, &of("juliet"));
+    for change in ["<username>juliet</username><password>x</password>", "<remove/>"] {
+        juliet
+            .send(&format!("<iq type='set' id='1'><query xmlns='jabber:iq:register'>{change}</query></iq>"));
+        has(&juliet.until("</error>"), "Another service has the accounts");
+    }
+    for command in [
+        "user passwd J --password x",
+        "user reset J",
+        "user add x@example.net --password x",
+        "invite --host example.net",
+    ] {
+        has(&run(&server, &command.replace('J', JULIET)).unwrap_err(), "a provider");
+    }
+    drop((romeo, juliet, early));
+    stop(server);
+}
+
+#[test]
+fn token_opens_no_account_of_another_person() {
+    let server = Server::start(&[]);
+    configure(&server, &format!("{BY_SECRET}jwt.id_claim = 'id'"), "");
+    let [first, second] = [1, 2].map(|id| token(json!({ "sub": "juliet", "id": id })));
+    let mut juliet = online(&server, JULIET, &first);
+    juliet.settle();
+    has(&plain(&server, JULIET, &second).1, "account-disabled");
+    has(&juliet.until("</stream:error>"), "another person");
+    run(&server, &format!("user enable {JULIET}")).unwrap();
+    has(&plain(&server, JULIET, &second).1, "<success");
+
+    run(&server, &format!("user disable {JULIET}")).unwrap();
+    for token in [&first, &second] {
+        has(&plain(&server, JULIET, token).1, "account-disabled");
+    }
+    run(&server, &format!("user remove {JULIET}")).unwrap();
+    wait_for("the name is reserved", || run(&server, &format!("check login {JULIET}")).is_err());
+    has(&plain(&server, JULIET, &second).1, "account-disabled");
+    run(&server, &format!("user add {JULIET} --no-password")).unwrap();
+    has(&plain(&server, JULIET, &first).1, "<success");
+    drop(juliet);
+    stop(server);
+}
+
+#[test]
+fn sessions_lapse_unless_the_issuer_is_down() {
+    let server = Server::start(&[]);
+    configure(&server, BY_SECRET, "");
+    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{}", of("juliet")));
+    let mut juliet = online(&server, JULIET, &of("juliet"));
+    let issuer = MockService::start();
+    issuer.always(503, "");
+    let keys =
+        format!("jwt = {{ jwks_url = '{}', issuer = 'a', audience = 'b', session_seconds = 1 }}", issuer.url);
+    configure(&server, &format!("provider = 'jwt'\nrecheck_seconds = 1\n{keys}"), "");
+    rechecked(&server, "failed");
+    has(&plain(&server, JULIET, &of("juliet")).1, TRY_LATER);
+    juliet.settle();
+
+    issuer.always(
+        200,
+        &json!({ "kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode([1; 32]) }).to_string(),
+    );
+    has(&juliet.until("</stream:error>"), "<reset");
+    has(&by_device_token(&server, &device), "credentials-expired");
+    drop(juliet);
+    stop(server);
+}
+
+#[test]
+fn domains_of_a_profile_share_no_tokens() {
+    let server = Server::start(&[]);
+    let files = "certificate = '{domain}.crt'\nkey = '{domain}.key'";
+    configure(&server, "", &format!("[[profile]]\n{files}\n[profile.login]\n{BY_SECRET}"));
+    for domain in ["a.example", "b.example"] {
+        write_certificate(server.folder(), domain);
+        run(&server, &format!("domain add {domain}")).unwrap();
+    }
+    online(&server, "juliet@a.example", &of("juliet@a.example")).settle();
+    for token in [of("juliet@a.example"), of("juliet")] {
+        has(&plain(&server, "juliet@b.example", &token).1, "not-authorized");
+    }
+    stop(server);
+}
+
+#[test]
+fn provider_waits_for_the_format_level() {
+    let old = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden/2da2d77/fjall.tar.gz");
+    let server = Server::start(&[]).kill_and_unpack(&old);
+    configure(&server, BY_SECRET, "");
+    has(&plain(&server, "new@example.net", &of("new")).1, TRY_LATER);
+    has(&run(&server, "check login new@example.net").unwrap_err(), "cluster upgrade finish");
+    run(&server, "cluster upgrade finish").unwrap();
+    has(&plain(&server, "new@example.net", &of("new")).1, "<success");
+    stop(server);
+}

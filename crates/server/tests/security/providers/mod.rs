@@ -1,0 +1,125 @@
+//! Domains whose logins a provider checks. `example.net` gets one by a reload, and `example.org` keeps its passwords.
+
+mod jwt;
+#[path = "../../../../logins/src/mock_service.rs"]
+mod mock_service;
+mod web_service;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use rustix::process::Signal;
+
+use crate::client::{Client, attribute};
+use crate::scram::mac;
+use crate::server::{Server, address, wait_for};
+use crate::told::figures;
+
+const SECRET: &str = "0123456789abcdef0123456789abcdef";
+const JULIET: &str = "juliet@example.net";
+const ASK_TOKEN: &str = "<request-token xmlns='urn:xmpp:fast:0' mechanism='HT-SHA-256-NONE'/>";
+/// The stream ends, because apps take `temporary-auth-failure` for a wrong password.
+const TRY_LATER: &str = "internal-server-error";
+
+/// Gives `example.net` these lines as its `[host.login]`, and appends `more` to the file. It may name `login.secret`.
+fn configure(server: &Server, login: &str, more: &str) {
+    let secret = server.folder().join("login.secret");
+    fs::write(&secret, SECRET).unwrap();
+    fs::set_permissions(secret, fs::Permissions::from_mode(0o600)).unwrap();
+    let text =
+        include_str!("../stentor.toml").replace("registration = \"open\"", &format!("[host.login]\n{login}"));
+    fs::write(server.folder().join("stentor.toml"), text + more).unwrap();
+    run(server, "reload").unwrap();
+}
+
+/// All that a command prints, as the error if it fails.
+fn run(server: &Server, command: &str) -> Result<String, String> {
+    let output = server.command(&command.split(' ').collect::<Vec<_>>());
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+#[track_caller]
+fn has(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in {text}");
+}
+
+fn connect(server: &Server, domain: &str) -> Client {
+    Client::starttls(server, address("providers"), domain).0
+}
+
+fn auth(client: &mut Client, mechanism: &str, message: &str) {
+    let message = BASE64.encode(message);
+    client.send(&format!(
+        "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='{mechanism}'>{message}</auth>"
+    ));
+}
+
+/// The server's next element in an exchange.
+fn answer(client: &mut Client) -> String {
+    let tag = client.until(">");
+    let name = tag.trim_start_matches('<').split([' ', '>']).next().unwrap();
+    let rest = client.until(&format!("</{name}>"));
+    tag + &rest
+}
+
+fn plain(server: &Server, jid: &str, password: &str) -> (Client, String) {
+    let (name, domain) = jid.split_once('@').unwrap();
+    let mut client = connect(server, domain);
+    auth(&mut client, "PLAIN", &format!("\0{name}\0{password}"));
+    let answer = answer(&mut client);
+    (client, answer)
+}
+
+#[track_caller]
+fn online(server: &Server, jid: &str, password: &str) -> Client {
+    let (mut client, answer) = plain(server, jid, password);
+    has(&answer, "<success");
+    client.open();
+    client.until("</stream:features>");
+    has(&client.bind("a"), jid);
+    client.send("<presence/>");
+    client
+}
+
+/// Logs in at `example.net` by SASL2, and returns the answer.
+fn sasl2(server: &Server, mechanism: &str, message: &[u8], more: &str) -> String {
+    let mut client = connect(server, "example.net");
+    client.send(&format!(
+        "<authenticate xmlns='urn:xmpp:sasl:2' mechanism='{mechanism}'><initial-response>{}</initial-response>\
+         <user-agent id='phone'/>{more}</authenticate>",
+        BASE64.encode(message)
+    ));
+    answer(&mut client)
+}
+
+/// Logs in, and returns the device's token.
+fn device_token(server: &Server, mechanism: &str, message: &str) -> String {
+    let answer = sasl2(server, mechanism, message.as_bytes(), ASK_TOKEN);
+    attribute(answer.trim_end_matches("</success>"), "token").unwrap_or_else(|| panic!("no token: {answer}"))
+}
+
+fn by_device_token(server: &Server, token: &str) -> String {
+    let message = [b"juliet\0".as_slice(), &mac(token.as_bytes(), b"Initiator")].concat();
+    sasl2(server, "HT-SHA-256-NONE", &message, "<fast xmlns='urn:xmpp:fast:0'/>")
+}
+
+fn figure(server: &Server, name: &str) -> f64 {
+    figures(server.http.unwrap())[&format!("stentor_provider_{name}")]
+}
+
+/// Waits for a round that begins after this call, and has this outcome.
+fn rechecked(server: &Server, outcome: &str) {
+    let name = format!("rechecks_total{{outcome=\"{outcome}\"}}");
+    let before = figure(server, &name);
+    wait_for("two rounds", || figure(server, &name) >= before + 2.0);
+}
+
+/// The usual check of a server's resources knows nothing of accounts that logins create.
+fn stop(mut server: Server) {
+    server.signal(Signal::TERM);
+    assert_eq!(server.ended(), Some(0));
+    assert!(!server.log().concat().contains(SECRET));
+}

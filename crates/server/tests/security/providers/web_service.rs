@@ -1,0 +1,119 @@
+//! Logins that a web service checks, and its outages.
+
+use serde_json::{Value, json};
+
+use super::mock_service::MockService;
+use super::*;
+use crate::server::PASSWORD;
+
+fn start(settings: &str, limits: &str) -> (Server, MockService) {
+    let (server, service) = (Server::start(&[]), MockService::start());
+    knows_all_but(&service, &[]);
+    let login =
+        format!("provider = 'http'\nhttp.url = '{}'\nhttp.secret_file = 'login.secret'\n", service.url);
+    configure(&server, &(login + settings), limits);
+    (server, service)
+}
+
+fn knows_all_but(service: &MockService, disabled: &'static [&str]) {
+    service.answers(move |request| {
+        let asked: Value = serde_json::from_str(request.split_once("\n\n")?.1).ok()?;
+        let is_right = asked["action"] == "status" || asked["password"] == PASSWORD;
+        let allow = is_right && !disabled.iter().any(|name| asked["user"] == *name);
+        Some((200, json!({ "allow": allow }).to_string()))
+    });
+}
+
+#[test]
+fn disabled_person_loses_sessions_and_tokens() {
+    let (server, service) = start("recheck_seconds = 1\ntimeout_seconds = 120", "");
+    has(&plain(&server, JULIET, "wrong").1, "not-authorized");
+    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    let [mut juliet, mut romeo] = [JULIET, "romeo@example.net"].map(|jid| online(&server, jid, PASSWORD));
+    juliet.settle();
+
+    service.always(503, "");
+    rechecked(&server, "failed");
+    has(&by_device_token(&server, &device), "<success");
+    juliet.settle();
+
+    knows_all_but(&service, &["juliet"]);
+    has(&juliet.until("</stream:error>"), "the account is disabled");
+    romeo.settle();
+    has(&run(&server, &format!("check login {JULIET}")).unwrap_err(), "failed  the service says no");
+
+    knows_all_but(&service, &[]);
+    has(&by_device_token(&server, &device), "credentials-expired");
+    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    has(&by_device_token(&server, &device), "<success");
+    // She has no session now, so no round asks about her.
+    knows_all_but(&service, &["juliet"]);
+    has(&by_device_token(&server, &device), "credentials-expired");
+    drop((juliet, romeo));
+    stop(server);
+}
+
+#[test]
+fn service_without_data_disables_nobody() {
+    let (server, service) = start("timeout_seconds = 120", "");
+    let mut clients: Vec<_> =
+        (0..10).map(|n| online(&server, &format!("u{n}@example.net"), PASSWORD)).collect();
+    service.always(200, r#"{"allow":false}"#);
+    // A reload begins a round, and no earlier one is under way then.
+    run(&server, "reload").unwrap();
+    wait_for("the round", || server.log().concat().contains("knows none of 10 people"));
+    clients.iter_mut().for_each(|client| drop(client.settle()));
+    drop(clients);
+    stop(server);
+}
+
+#[test]
+fn outage_is_no_wrong_password() {
+    let (server, service) = start("timeout_seconds = 120", "fruitless_per_minute_max = 10\n");
+    service.always(0, "");
+    // More than would bar the account and the address.
+    for _ in 0..12 {
+        has(&plain(&server, JULIET, PASSWORD).1, TRY_LATER);
+    }
+    has(&run(&server, &format!("check login {JULIET}")).unwrap_err(), "the provider gave no answer");
+    knows_all_but(&service, &[]);
+    has(&plain(&server, JULIET, PASSWORD).1, "<success");
+    assert_eq!(figure(&server, "logins_total{outcome=\"unavailable\"}"), 12.0);
+
+    let mut client = connect(&server, "example.net");
+    let asked = service.requests().len();
+    auth(&mut client, "PLAIN", "\0juliet\0");
+    has(&answer(&mut client), "<failure");
+    assert_eq!(service.requests().len(), asked, "an empty password is not passed on");
+    drop(client);
+    stop(server);
+}
+
+#[test]
+fn hanging_service_holds_up_nobody_else() {
+    let (server, service) =
+        start("timeout_seconds = 120\ncalls_max = 1", "unauthenticated_per_address_max = 2\n");
+    server.account("romeo@example.org");
+    let mut juliet = online(&server, JULIET, PASSWORD);
+    service.answers(|_| None);
+    let waiting = ["a", "b"].map(|name| {
+        let mut client = connect(&server, "example.net");
+        auth(&mut client, "PLAIN", &format!("\0{name}\0{PASSWORD}"));
+        client
+    });
+    let calls =
+        || service.requests().iter().filter(|it| it.contains("\"login\"") && !it.contains("juliet")).count();
+    wait_for("both wait", || figure(&server, "calls") >= 2.0);
+
+    // He has the same address, whose places they have taken.
+    let mut romeo = Client::online(&server, address("providers"), "romeo@example.org/a");
+    romeo.send(&format!("<message to='{JULIET}' type='chat'><body>through</body></message>"));
+    juliet.until("<body>through</body>");
+    assert!(calls() <= 1);
+
+    let login = format!("provider = 'http'\nhttp.url = '{}'\ntimeout_seconds = 1", service.url);
+    configure(&server, &login, "");
+    has(&plain(&server, "c@example.net", PASSWORD).1, TRY_LATER);
+    drop((waiting, juliet, romeo));
+    stop(server);
+}
