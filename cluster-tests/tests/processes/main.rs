@@ -19,6 +19,7 @@ mod load_balancer;
 mod mongodb;
 mod nodes;
 mod pictures;
+mod providers;
 mod proxies;
 mod rfc_6121;
 mod rooms;

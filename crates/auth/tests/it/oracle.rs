@@ -69,6 +69,7 @@ fn log_in_to(
             Step::Challenge(data) => exchange.response(&client.response(&data).unwrap()),
             Step::NeedCredentials { .. } => exchange.credentials(Ok(Found::Account(credential.clone()))),
             Step::Verify(check) => exchange.verified(check.run()),
+            Step::AskProvider(_) => panic!("the offer has no provider"),
             Step::Failure(failure) => return Err(failure),
             Step::Success { identity, data } => {
                 // The client checks the server's signature.

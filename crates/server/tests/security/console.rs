@@ -8,6 +8,7 @@ use serde_json::Value;
 use stentor_admin::{Caller, Effect, Identity, OPERATIONS, Role};
 
 use crate::client::Client;
+use crate::providers::{self, mock_service::MockService};
 use crate::server::{DEADLINE, PASSWORD, Server, address, wait_for};
 
 const JULIET: &str = "juliet@example.org";
@@ -274,6 +275,26 @@ fn login_ends_with_its_token_or_role() {
         assert!(!console.is_in(&login), "{end}");
     }
     console.stop(&[&link, &token]);
+}
+
+#[test]
+fn provider_checks_logins_to_the_console() {
+    let (console, service) = (Console::start(), MockService::start());
+    let login = format!("provider = 'http'\nhttp.url = '{}'\ntimeout_seconds = 120", service.url);
+    console.server.account("boss@example.net");
+    console.run("admin grant boss@example.net --role read", "");
+    providers::configure(&console.server, &login, "");
+    let by_password = |password: &str| {
+        console.log_in("/console/login", &format!("address=boss@example.net&password={password}"))
+    };
+    service.answers(|request| Some((200, format!("{{\"allow\":{}}}", !request.contains(PASSWORD)))));
+    assert!(by_password(PASSWORD).is_none() && by_password("").is_none());
+    let login = by_password("theirs").expect("a login");
+    service.always(503, "");
+    assert!(console.is_in(&login));
+    service.always(200, r#"{"allow":false}"#);
+    assert!(!console.is_in(&login));
+    console.stop(&["theirs"]);
 }
 
 #[test]

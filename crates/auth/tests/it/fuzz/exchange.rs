@@ -32,6 +32,33 @@ static OFFER: LazyLock<Offer> = LazyLock::new(|| {
     Offer::new(&settings, "example.org", Security::Tls { bindings, client: None })
 });
 
+/// A message for a provider never logs in by itself, and passes on no empty secret and no account of another domain.
+fn for_provider(message: &[u8]) {
+    let settings = Settings {
+        families: vec![Family::Plain, Family::OAuthBearer],
+        has_provider: true,
+        ..Settings::default()
+    };
+    let offer = Offer::new(
+        &settings,
+        "example.org",
+        Security::Tls { bindings: ChannelBindings::default(), client: None },
+    );
+    let as_header = [b"n,a=", message, b",\x01auth=Bearer t\x01\x01"].concat();
+    for (mechanism, message) in [("PLAIN", message), ("OAUTHBEARER", message), ("OAUTHBEARER", &as_header)] {
+        let nonce = ServerNonce::from_random([0; limits::NONCE_RANDOM_BYTES]);
+        let mut exchange =
+            Exchange::start(&offer, mechanism, nonce, &ServerSecret::new([0; 32])).expect("it is offered");
+        match exchange.response(message) {
+            Step::AskProvider(login) => {
+                assert!(!login.secret.is_empty());
+                assert!(login.account.is_none_or(|it| it.local().is_some() && it.domain() == "example.org"));
+            }
+            step => assert!(matches!(step, Step::Challenge(_) | Step::Failure(_)), "{step:?}"),
+        }
+    }
+}
+
 /// The first byte chooses the mechanism, and whether the account exists. The rest are messages, separated by
 /// newlines. Returns the number of messages that were understood.
 pub(crate) fn exchange(data: &[u8]) -> usize {
@@ -44,6 +71,7 @@ pub(crate) fn exchange(data: &[u8]) -> usize {
     }
 
     let Some((choice, rest)) = data.split_first() else { return 0 };
+    for_provider(rest);
     let mechanism = MECHANISMS[usize::from(choice % 8)];
     let nonce = ServerNonce::from_random([0; limits::NONCE_RANDOM_BYTES]);
     let Ok(mut exchange) = Exchange::start(&OFFER, mechanism, nonce, &ServerSecret::new([5; 32])) else {

@@ -2,7 +2,7 @@
 
 mod jwt;
 #[path = "../../../../logins/src/mock_service.rs"]
-mod mock_service;
+pub(crate) mod mock_service;
 mod web_service;
 
 use std::fs;
@@ -24,7 +24,7 @@ const ASK_TOKEN: &str = "<request-token xmlns='urn:xmpp:fast:0' mechanism='HT-SH
 const TRY_LATER: &str = "internal-server-error";
 
 /// Gives `example.net` these lines as its `[host.login]`, and appends `more` to the file. It may name `login.secret`.
-fn configure(server: &Server, login: &str, more: &str) {
+pub(crate) fn configure(server: &Server, login: &str, more: &str) {
     let secret = server.folder().join("login.secret");
     fs::write(&secret, SECRET).unwrap();
     fs::set_permissions(secret, fs::Permissions::from_mode(0o600)).unwrap();

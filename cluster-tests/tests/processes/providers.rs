@@ -1,0 +1,39 @@
+//! A web service checks the logins of a cluster. Any member creates accounts, and ends the sessions of disabled people.
+
+#[path = "../../../crates/logins/src/mock_service.rs"]
+#[allow(dead_code, reason = "other tests use the rest")]
+mod mock_service;
+
+use mock_service::MockService;
+use stentor_cluster_tests::client::Client;
+use stentor_cluster_tests::server::{self, Server, Tls};
+
+const MEMBERS: [&str; 2] = ["a", "b"];
+/// So both members serve some of them.
+const PEOPLE: usize = 6;
+
+#[test]
+fn survivor_ends_the_sessions_of_disabled_people() -> Result<(), String> {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    let service = MockService::start();
+    service.always(200, r#"{"allow":true}"#);
+    for member in MEMBERS {
+        cluster.set(member, "HOST__0__LOGIN__PROVIDER", "http");
+        cluster.set(member, "HOST__0__LOGIN__RECHECK_SECONDS", "1");
+        cluster.set(member, "HOST__0__LOGIN__HTTP__URL", &service.url);
+    }
+    cluster.start(&MEMBERS)?;
+    let address = cluster.address_of("b", Tls::Direct);
+    let log_in = |number| Client::log_in(address, cluster.authority(), &format!("u{number}"), "any", "desk");
+    let clients = (0..PEOPLE).map(log_in).collect::<Result<Vec<_>, _>>()?;
+
+    cluster.kill("a");
+    cluster.settled(&["b"])?;
+    assert_eq!(cluster.ask("b", &["user", "list"])?.as_array().map(Vec::len), Some(PEOPLE));
+    cluster.until("all sessions are there", |it| Ok(it.metric("b", "stentor_sessions")? == PEOPLE as u64))?;
+    service.always(200, r#"{"allow":false}"#);
+    cluster.until("no session is left", |cluster| Ok(cluster.metric("b", "stentor_sessions")? == 0))?;
+    drop(clients);
+    Ok(())
+}
