@@ -170,9 +170,10 @@ async def steps(keycloak):
 
     last = token("juliet")
     stop(keycloak)
+    logged = len(Path("stentor.log").read_text())
     juliet = await Client("juliet", last).log_in()
     await asyncio.sleep(30)
-    assert juliet.ended_by is None and "could not find out" in Path("stentor.log").read_text()
+    assert juliet.ended_by is None and "could not find out" in Path("stentor.log").read_text()[logged:]
     yield "without Keycloak, a token still works, and no session ends"
 
 

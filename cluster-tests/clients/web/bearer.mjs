@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { within } from "../common.mjs";
 import { Strophe, logIn, xmppJs } from "./libraries.mjs";
-import "./xhr.mjs";
+import { lossy } from "./xhr.mjs";
 
 const [url, domain, name, token] = process.argv.slice(2);
+globalThis.XMLHttpRequest = lossy(Infinity);
 
 for (const service of [`${url.replace("https:", "wss:")}/ws`, `${url}/bosh`]) {
   const status = (secret) => within(`Strophe at ${service}`, (done) => {
