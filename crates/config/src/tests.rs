@@ -41,10 +41,20 @@ fn default_with_hosts_of(config: &Config) -> Config {
             see_other_host: given.see_other_host,
             rooms_domain: given.rooms_domain,
             pubsub_domain: given.pubsub_domain,
+            login: with_examples_of(given.login),
             ..HostConfig::default()
         };
     }
     expected
+}
+
+/// The default settings of a provider, with those of `given` that have no default.
+fn with_examples_of(given: LoginSettings) -> LoginSettings {
+    let mut login = LoginSettings { authority: given.authority, ..LoginSettings::default() };
+    let (user_claim, session_seconds) = (login.jwt.user_claim, login.jwt.session_seconds);
+    login.jwt = stentor_logins::JwtSettings { user_claim, session_seconds, ..given.jwt };
+    login.http = stentor_logins::HttpSettings { protocol: login.http.protocol, ..given.http };
+    login
 }
 
 #[test]
@@ -146,7 +156,7 @@ fn each_mistake_names_place_and_allowed_values() {
             "/etc/s.toml:5:1: host.0.keeep: is no setting; did you mean keep?; allowed: domain, certificate, key, acme, \
          client_authorities, client_crls, keep, archive, archive_days, registration, users_invite, anonymous, \
          refuse_lookalikes, see_other_host, rooms, rooms_domain, room_creators, pubsub, \
-         pubsub_domain, mechanisms, contact, upload",
+         pubsub_domain, mechanisms, login, contact, upload",
             "/etc/s.toml:7:10: log.filter: is \"==\": invalid filter directive; allowed: error, warn, info, debug or \
          trace, and exceptions such as \"info,stentor_net=debug\"",
             "/etc/s.toml:8:10: log.format: is \"jsn\"; did you mean \"json\"?; allowed: \"auto\", \"pretty\", \"json\"",
