@@ -30,7 +30,7 @@ class Watch:
         (folder / "schedule").write_text(SCHEDULE)
         self.chaos = trial.start(
             "chaos", ROOT / "scripts/chaos", "--minutes=0.7", "--clients=12", "--rate=20",
-            "--traffic=chats,sleep,logins", f"--schedule={folder}/schedule",
+            "--traffic=chats,sleep,logins,webhooks", f"--schedule={folder}/schedule",
             env={**os.environ, "TMPDIR": str(folder)}, ending=signal.SIGINT,
         )
         self.targets = wait_for("the members' settings", lambda: self.members(folder))

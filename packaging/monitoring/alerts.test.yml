@@ -276,6 +276,28 @@ tests:
             exp_annotations: { summary: "a has left something out because of a limit." }
       - { alertname: StentorLimitReached, eval_time: 15m, exp_alerts: [] }
 
+  - name: a webhook falls behind, drops events, and recovers
+    interval: 1m
+    input_series:
+      - { series: 'stentor_webhook_backlog_age_seconds{job="stentor", instance="a", webhook="w"}', values: 0+60x9 0x20 }
+      - { series: 'stentor_webhook_backlog_age_seconds{job="stentor", instance="b", webhook="w"}', values: 0+50x9 0x20 }
+      - { series: 'stentor_webhook_dropped_total{job="stentor", instance="a", webhook="w"}', values: 0x7 9x22 }
+    alert_rule_test:
+      - { alertname: StentorWebhookBehind, eval_time: 5m, exp_alerts: [] }
+      - alertname: StentorWebhookBehind
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: stentor, webhook: w }
+            exp_annotations: { summary: "Events have waited for the webhook w for more than 5 minutes." }
+      - { alertname: StentorWebhookBehind, eval_time: 10m, exp_alerts: [] }
+      - { alertname: StentorWebhookDropping, eval_time: 7m, exp_alerts: [] }
+      - alertname: StentorWebhookDropping
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: stentor, webhook: w }
+            exp_annotations: { summary: "The backlog of the webhook w is full, and events are dropped." }
+      - { alertname: StentorWebhookDropping, eval_time: 20m, exp_alerts: [] }
+
   - name: files are refused now, and not before a restart
     interval: 1m
     input_series:

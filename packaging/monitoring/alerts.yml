@@ -99,6 +99,14 @@ groups:
         expr: increase(stentor_limits_reached_total[10m]) > 0
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has left something out because of a limit." }
+      - alert: StentorWebhookBehind
+        expr: max by (job, webhook) (stentor_webhook_backlog_age_seconds) > 300
+        labels: { severity: warning }
+        annotations: { summary: "Events have waited for the webhook {{ $labels.webhook }} for more than 5 minutes." }
+      - alert: StentorWebhookDropping
+        expr: sum by (job, webhook) (increase(stentor_webhook_dropped_total[10m])) > 0
+        labels: { severity: critical }
+        annotations: { summary: "The backlog of the webhook {{ $labels.webhook }} is full, and events are dropped." }
       - alert: StentorUploadsRefused
         expr: increase(stentor_uploads_refused_total[10m]) > 0
         labels: { severity: warning }

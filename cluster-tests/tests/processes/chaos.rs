@@ -52,6 +52,8 @@ fn short_run_keeps_the_promise() -> Result {
     assert!(output.status.success(), "{:#}\n{}\n{said}", verdict["checks"], verdict["repeat"]);
     assert_eq!(verdict["passed"], true);
     assert!(verdict["faults"][0]["fault"].as_str().is_some_and(|fault| fault.starts_with("kill of member")));
+    let events = verdict["checks"].as_array().into_iter().flatten().find(|it| it["check"] == "events");
+    assert!(events.is_some_and(|events| events["checked"].as_u64() > Some(0)), "the run has no webhook");
     let page = fs::read_to_string(report.path().join("report.html")).map_err(|e| e.to_string())?;
     assert!(page.contains(&format!("Passed: {} deliveries", verdict["deliveries"])), "{page}");
     assert_eq!(left_in(folder.path()), [""; 0]);

@@ -54,6 +54,8 @@ pub struct Context {
     pub files: Option<stentor_http::Files>,
     /// The stored certificates.
     pub keystore: Arc<Keystore>,
+    /// Sends events to their receivers.
+    pub webhooks: Arc<crate::webhooks::Webhooks>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
     /// Records the last minutes, for the overview.

@@ -36,6 +36,7 @@ mod target;
 mod tokens;
 pub mod upgrade;
 mod walk;
+pub mod webhooks;
 
 pub use audit::{Deed, Outcome};
 pub use caller::{Caller, Identity, Role};

@@ -46,6 +46,7 @@ mod tls;
 mod tree;
 mod upload;
 mod web;
+mod webhook;
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -83,6 +84,7 @@ pub use tls::{TlsConfig, TlsVersion};
 pub use tree::ENVIRONMENT_PREFIX;
 pub use upload::UploadConfig;
 pub use web::WebConfig;
+pub use webhook::{WebhookConfig, WebhookUrl, read_webhook_secrets};
 
 use crate::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
 use rule::File;
@@ -128,6 +130,8 @@ pub struct Config {
     pub federation: FederationConfig,
     /// Components.
     pub components: ComponentsConfig,
+    /// The receivers of events.
+    pub webhooks: Vec<WebhookConfig>,
     /// Servers for calls.
     pub calls: CallsConfig,
     /// The domains served, at least one.
@@ -157,6 +161,7 @@ impl Default for Config {
             s3: S3Config::default(),
             federation: FederationConfig::default(),
             components: ComponentsConfig::default(),
+            webhooks: Vec::new(),
             calls: CallsConfig::default(),
             hosts: Vec::new(),
             profiles: Vec::new(),
@@ -184,6 +189,7 @@ impl Component for Config {
         live("s3", &At(|config: &mut Self| &mut config.s3, Section)),
         live("federation", &At(|config: &mut Self| &mut config.federation, Section)),
         live("components", &At(|config: &mut Self| &mut config.components, Section)),
+        live("webhook", &At(|config: &mut Self| &mut config.webhooks, webhook::Webhooks)),
         live("calls", &At(|config: &mut Self| &mut config.calls, Section)),
         live("host", &At(|config: &mut Self| &mut config.hosts, host::Hosts)),
         live("profile", &At(|config: &mut Self| &mut config.profiles, profile::Profiles)),
@@ -238,6 +244,7 @@ impl Config {
             mistakes.extend(certificate::check(&profile.settings, &config.tls, &name, node, now));
         }
         mistakes.extend(cluster::check_files(&config, &root, now));
+        mistakes.extend(webhook::check_files(&config, &root));
         mistakes.extend(secrets::check(&config, &root));
         mistakes.extend(s3::check_key(&config.s3, root.get("s3")));
         finish(path, config, mistakes)
@@ -347,6 +354,7 @@ impl Config {
         if let Some(cluster) = &mut self.cluster {
             cluster.resolve(base);
         }
+        self.webhooks.iter_mut().for_each(|webhook| webhook.resolve(base));
         self.components.secrets.values_mut().for_each(|path| *path = base.join(&path));
         self.federation.authorities.iter_mut().for_each(|path| *path = base.join(&path));
         for host in self.host_settings() {
@@ -386,6 +394,7 @@ fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, V
         listeners::check_proxied(&config, &root, &mut reader);
         listen::check(&config, &root, &mut reader);
         components::check(&config, &root, &mut reader);
+        webhook::check(&config, &root, &mut reader);
         store::check(&config, &root, &mut reader);
         s3::check(&config, &root, &mut reader);
         acme::check(&config, &root, &mut reader);

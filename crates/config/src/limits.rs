@@ -15,6 +15,12 @@ pub const HOSTS_MAX: usize = 1_000;
 /// Profiles in the file. They are kinds of domains, such as the plans that a provider offers.
 pub const PROFILES_MAX: usize = 100;
 
+/// Webhooks in the file. An event is stored once for each that wants it.
+pub const WEBHOOKS_MAX: usize = 32;
+
+/// Secrets of one webhook. Each signs every request, and a change of the secret needs two.
+pub const WEBHOOK_SECRETS_MAX: usize = 4;
+
 /// Domains in each list of the configuration about other servers.
 pub const DOMAIN_RULES_MAX: usize = 10_000;
 

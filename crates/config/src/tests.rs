@@ -31,6 +31,15 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.acme.terms_agreed = config.acme.terms_agreed;
     expected.acme.authority.clone_from(&config.acme.authority);
     expected.s3.clone_from(&config.s3);
+    let given = config.webhooks.iter().cloned();
+    let named = given.map(|WebhookConfig { name, url, secret_file, authority, .. }| WebhookConfig {
+        name,
+        url,
+        secret_file,
+        authority,
+        ..Default::default()
+    });
+    expected.webhooks = named.collect();
     for host in &mut expected.hosts {
         let given = host.clone();
         *host = HostConfig {
@@ -135,8 +144,8 @@ fn each_mistake_names_place_and_allowed_values() {
         "HOST\n[listn]\nc2s = []\n",
         &[
             "/etc/s.toml:5:2: listn: is no setting; did you mean listen?; allowed: data, listen, tls, acme, auth, store, \
-         cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, calls, \
-         host, profile",
+         cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, \
+         webhook, calls, host, profile",
         ],
     );
     check("log = 3\nHOST\n", &["/etc/s.toml:1:7: log: is a number; allowed: a table"]);

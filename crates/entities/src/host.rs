@@ -2,6 +2,7 @@
 
 use crate::pubsub::node::People;
 use crate::user::KnownHashes;
+use crate::webhooks::Webhook;
 use crate::{ByHost, CallServers, Component, Delegations, Domains, Host, Profile, Role};
 use std::sync::Arc;
 use stentor_engine::{FormatLevel, Planted};
@@ -128,6 +129,8 @@ pub struct Hosts {
     pub delegations: Delegations,
     /// The servers for calls (XEP-0215).
     pub calls: CallServers,
+    /// The receivers of events.
+    pub webhooks: Arc<[Webhook]>,
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
     /// takes over.
     pub is_clustered: bool,
@@ -159,6 +162,7 @@ impl Hosts {
             components: ByHost::default(),
             delegations: Delegations::default(),
             calls: CallServers::default(),
+            webhooks: Arc::default(),
             is_clustered: false,
             level: FormatLevel::NEWEST,
             known_hashes: Arc::default(),

@@ -5,6 +5,7 @@ use crate::catalog::{self, Catalog};
 use crate::keystore::{self, Keystore};
 use crate::ledger::Ledger;
 use crate::registry::{self, Registry};
+use crate::webhooks::{Queue, webhook_of};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
         Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Ledger<Catalog>>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == registry::ADDRESS => of::<Registry>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == keystore::ADDRESS => of::<Ledger<Keystore>>(key, epoch, hosts),
+        Key::Service(ref it) if webhook_of(it).is_some() => of::<Queue>(key, epoch, hosts),
         Key::Service(ref domain) if hosts.has_nodes(domain.domain()) => of::<NodeService>(key, epoch, hosts),
         Key::Service(_) => of::<RoomService>(key, epoch, hosts),
         Key::Domain(_) => of::<RemoteDomain>(key, epoch, hosts),

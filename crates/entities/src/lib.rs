@@ -33,6 +33,7 @@ mod stored;
 pub mod submission;
 pub mod transfer;
 pub mod user;
+pub mod webhooks;
 mod xep_0115_caps;
 
 pub use address_book::Responsible;

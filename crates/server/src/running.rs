@@ -7,6 +7,7 @@ use std::time::Duration;
 use stentor_admin::certificates::{Keystore, Settings};
 use stentor_admin::domains::{Keeper, check_configuration};
 use stentor_admin::operations::server::ReloadReport;
+use stentor_admin::webhooks::{Endpoints, Webhooks};
 use stentor_admin::{Answer, ControlError, ControlErrorKind, Phase, Process};
 use stentor_config::{Config, Diff, settings_digest};
 use stentor_entities::Hosts;
@@ -36,6 +37,8 @@ pub(crate) struct Server {
 pub(crate) struct Connections {
     /// For connections of clients.
     pub(crate) services: Arc<Services>,
+    /// For requests to the receivers of events.
+    pub(crate) webhooks: Arc<Webhooks>,
     /// For connections with other servers.
     pub(crate) federation: Option<Arc<Federation>>,
     /// The stored certificates.
@@ -109,6 +112,7 @@ impl Server {
         let hosts = wiring::hosts(&next, &slots).map_err(|error| refused(error.to_string()))?;
         check_configuration(&hosts, &hosts.domains.clone().instead_of(&self.hosts().domains))
             .map_err(refused)?;
+        let endpoints = Endpoints::new(&next).map_err(refused)?;
         let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
         let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
         if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
@@ -116,7 +120,8 @@ impl Server {
         }
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
-        let Connections { services, federation, keystore } = &self.connections;
+        let Connections { services, webhooks, federation, keystore } = &self.connections;
+        webhooks.reconfigure(endpoints);
         keystore.reconfigure(key_settings);
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {

@@ -10,6 +10,7 @@ use stentor_admin::certificates::Keystore;
 use stentor_admin::domains::{Keeper, Member};
 use stentor_admin::monitor::Monitor;
 use stentor_admin::socket::{ControlServer, Desk};
+use stentor_admin::webhooks::{Endpoints, Webhooks};
 use stentor_admin::{Context, Phase, Process, ad_hoc, members};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
@@ -104,7 +105,11 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let _challenges = wiring::answer_challenges(challenge_ports, &keystore)?;
     accepting.push(tokio::task::spawn_local(Arc::clone(&keystore).run(keeper.applied.subscribe())));
     accepting.push(tokio::spawn(Arc::clone(&keeper).run()));
+    let endpoints = Endpoints::new(&config).map_err(ServeError::Webhook)?;
+    let webhooks = Webhooks::new(runtime.administration(), endpoints);
+    accepting.push(tokio::spawn(Arc::clone(&webhooks).run()));
     let connections = Connections {
+        webhooks: Arc::clone(&webhooks),
         services: Arc::clone(&services),
         federation: federation.clone(),
         keystore: Arc::clone(&keystore),
@@ -120,6 +125,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         keeper,
         files,
         keystore: Arc::clone(&keystore),
+        webhooks: Arc::clone(&webhooks),
         process: Arc::clone(&server) as _,
         monitor,
         phase: sender,
@@ -131,7 +137,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, keystore, phase, federation, cluster, somebody });
+        http.tell(Running { services, keystore, webhooks, phase, federation, cluster, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));

@@ -32,7 +32,8 @@ impl Keeper {
     /// of a message for a remote one.
     pub(crate) async fn add(&self, addition: Addition<'_>) -> Result<(), ControlError> {
         if !self.is_agreed(self.catch_up().await?) {
-            let message = "the members have different hosts or profiles: reload them all with the same ones";
+            let message =
+                "the members have different hosts, profiles or webhooks: reload them all with the same ones";
             return Err(error(ControlErrorKind::Unavailable, message.to_owned()));
         }
         let standings =

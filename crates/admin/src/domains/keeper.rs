@@ -86,9 +86,11 @@ impl Keeper {
         });
         domains.iter().for_each(|record| drop(self.applied.send(record.clone())));
         match (was_agreed, is_agreed) {
-            (false, true) => tracing::info!("all members have the same hosts and profiles again"),
+            (false, true) => tracing::info!("all members have the same hosts, profiles and webhooks again"),
             (true, false) => {
-                tracing::error!("the other members have changed their hosts or profiles; reload this one")
+                tracing::error!(
+                    "the other members have changed their hosts, profiles or webhooks; reload this one"
+                )
             }
             _ => {}
         }
@@ -110,7 +112,10 @@ impl Keeper {
         drop(known);
         let waits = self.agree().await.err()?;
         self.work.notify_one();
-        Some(format!("added and dropped hosts and profiles take effect when all members have them: {waits}"))
+        Some(format!(
+            "the members differ in their hosts, profiles or webhooks, and added and dropped hosts and profiles take \
+             effect when all members have them: {waits}"
+        ))
     }
 }
 

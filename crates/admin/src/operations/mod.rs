@@ -36,6 +36,7 @@ pub mod transfer;
 pub mod upgrade;
 pub mod user_list;
 pub mod users;
+pub mod webhooks;
 pub mod whoami;
 
 use crate::Entry;
@@ -96,6 +97,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<sending::Post>(),
     Entry::of::<sending::Send>(),
     Entry::of::<sending::Publish>(),
+    Entry::of::<webhooks::List>(),
+    Entry::of::<webhooks::Test>(),
     Entry::of::<s2s::List>(),
     Entry::of::<s2s::Check>(),
     Entry::of::<s2s::Show>(),
@@ -146,6 +149,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("room", "Create, change and list rooms"),
     ("message", "Send messages without a client"),
     ("node", "Publish items without a client"),
+    ("webhook", "Show the state of the webhooks, and try one"),
     ("token", "Create, list and revoke the tokens of the HTTP API"),
     ("admin", "Give accounts the rights of an administrator"),
     ("s2s", "Show and control the connections with other servers"),

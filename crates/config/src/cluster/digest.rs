@@ -11,9 +11,10 @@ use crate::{Config, DEFAULT_PROFILE};
 /// cluster ID
 /// host DOMAIN keep true
 /// profile NAME keep true
+/// webhook NAME events KIND,KIND domains DOMAIN,DOMAIN text false
 /// ```
 ///
-/// There is a line for each host and each profile, sorted by their bytes. It has `false` if `keep` is off. The default
+/// There is a line for each host, profile and webhook, sorted by their bytes. It has `false` if `keep` is off. The default
 /// profile has a line only then. The number is the same on every platform. A member whose number differs from that
 /// of the running members is refused.
 ///
@@ -42,7 +43,15 @@ pub fn difference(config: &Config, theirs: u64) -> String {
             );
         }
     }
-    "the others have a host that this member does not have, or profiles or several settings differ".to_owned()
+    for (at, webhook) in config.webhooks.iter().enumerate() {
+        let mut changed = config.clone();
+        changed.webhooks.remove(at);
+        if digest(&changed, &hosts) == theirs {
+            return format!("this member has the webhook {}, and the others do not", webhook.name);
+        }
+    }
+    "the others have a host that this member does not have, or profiles, webhooks or several settings differ"
+        .to_owned()
 }
 
 /// Domains, and whether messages are kept.
@@ -56,6 +65,7 @@ fn digest(config: &Config, hosts: &[(&str, bool)]) -> u64 {
         hosts.iter().map(|(domain, keep)| format!("host {domain} keep {keep}\n")).collect();
     let profiles = config.profiles.iter().filter(|it| it.name != DEFAULT_PROFILE || !it.settings.keep);
     lines.extend(profiles.map(|it| format!("profile {} keep {}\n", it.name, it.settings.keep)));
+    lines.extend(config.webhooks.iter().map(|webhook| format!("webhook {}\n", webhook.selection())));
     lines.sort();
     let text = format!("stentor settings 1\ncluster {id}\n{}", lines.concat());
     let digest: [u8; 32] = Sha256::digest(text).into();

@@ -10,6 +10,7 @@
 //! - `archive='1'`: the entry stays after it is settled, and clients may ask for it.
 //! - `same='…'`: the entry with this number has the same message, for another client.
 //! - `alias='…'`: the id that an imported message had at its old server, percent-encoded.
+//! - `watch='1'`: a webhook gets an event if no client acknowledges the message.
 
 use super::Mark;
 use bytes::Bytes;
@@ -62,6 +63,8 @@ pub(crate) struct Entry {
     pub same: Option<LogId>,
     /// The id that clients get for an imported message.
     pub alias: Option<Box<str>>,
+    /// True if a webhook gets an event in case no client acknowledges the message.
+    pub is_watched: bool,
     /// The stanza, with the `from` that the server has set.
     pub stanza: Stanza,
 }
@@ -96,6 +99,7 @@ struct Head<'a> {
     answers: Option<&'a str>,
     same: Option<&'a str>,
     alias: Option<&'a str>,
+    watch: Option<&'a str>,
 }
 
 impl<'a> Head<'a> {
@@ -114,6 +118,7 @@ impl<'a> Head<'a> {
                 b"answers" => &mut head.answers,
                 b"same" => &mut head.same,
                 b"alias" => &mut head.alias,
+                b"watch" => &mut head.watch,
                 _ => continue,
             };
             *field = str::from_utf8(value).ok();
@@ -125,7 +130,8 @@ impl<'a> Head<'a> {
 impl Entry {
     /// An entry with the current time.
     pub(crate) fn new(now: Now, way: Way, stanza: Stanza) -> Self {
-        Self { at: now.unix, way, answers: None, is_archived: false, same: None, alias: None, stanza }
+        let (is_archived, is_watched) = (false, false);
+        Self { at: now.unix, way, answers: None, is_archived, same: None, alias: None, is_watched, stanza }
     }
 
     /// The error for the message with this mark. It goes to the client that sent the message.
@@ -173,8 +179,11 @@ impl Entry {
         let same = self.same.map(|id| format!(" same='{}'", id.0)).unwrap_or_default();
         let alias = self.alias.as_deref().map(|it| format!(" alias='{}'", escaped(it))).unwrap_or_default();
         let archive = if self.is_archived { " archive='1'" } else { "" };
-        let meta =
-            format!("way='{way}'{archive}{whom}{by}{}{answers}{same}{alias}", counted.unwrap_or_default());
+        let watch = if self.is_watched { " watch='1'" } else { "" };
+        let meta = format!(
+            "way='{way}'{archive}{whom}{by}{}{answers}{same}{alias}{watch}",
+            counted.unwrap_or_default()
+        );
         out.extend_from_slice(
             format!("<log:entry xmlns:log='{NS}' xmlns='{}' v='1' at='{}' {meta}>", ns::CLIENT, self.at)
                 .as_bytes(),
@@ -236,6 +245,7 @@ impl Entry {
             is_archived,
             same,
             alias: head.alias.and_then(unescaped),
+            is_watched: head.watch == Some("1"),
             stanza: Stanza::parse(inner).map_err(|_| Unreadable)?,
         })
     }

@@ -288,13 +288,15 @@ impl Room {
             self.stage = Stage::Open;
             self.put_founded(effects);
             self.list(now, effects);
+            self.announce_created(now, effects);
         }
     }
 
     /// Ends the room, and deletes everything but the mail that it still has to deliver. There must be no occupants left.
     pub(super) fn end(&mut self, now: Now, effects: &mut Effects) {
         self.erase(now, effects);
-        self.stage = Stage::Vacant;
+        let before = std::mem::take(&mut self.stage);
+        self.announce_destroyed(now, &before, effects);
         self.list(now, effects);
     }
 
@@ -310,7 +312,8 @@ impl Room {
         self.erase(now, effects);
         let tombstone = Tombstone { v: 1, at: now.unix, venue, reason, owners };
         put("destroyed", &tombstone, effects);
-        self.stage = Stage::Destroyed(tombstone);
+        let before = std::mem::replace(&mut self.stage, Stage::Destroyed(tombstone));
+        self.announce_destroyed(now, &before, effects);
         self.list(now, effects);
     }
 

@@ -76,6 +76,10 @@ impl Room {
         self.untold.push(id);
         self.reads.note(&said);
         self.send_said(&said, effects);
+        if !self.hosts.webhooks.is_empty() && said.is_history() {
+            let archive_id = entry.is_archived.then(|| self.ids.text(id));
+            self.announce_said(now, by, &said.stanza, archive_id.as_deref(), effects);
+        }
         let stanza = said.stanza.clone();
         self.keep(said, effects);
         stanza

@@ -51,6 +51,7 @@ mod submitted;
 mod transfer;
 mod unconfirmed;
 mod voice;
+mod webhooks;
 mod xep_0313_archive;
 mod xep_0317_hats;
 mod xep_0421_occupant_ids;

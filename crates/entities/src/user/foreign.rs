@@ -135,7 +135,7 @@ impl User {
         }
         self.mail.record_refusal(now, error, effects);
         let short = (!self.has_room_for_error(error.size())).then(|| shortened(error)).flatten();
-        self.take_in(Entry::answering(now, short.unwrap_or_else(|| error.clone()), None), effects);
+        self.take_in(now, Entry::answering(now, short.unwrap_or_else(|| error.clone()), None), effects);
         Step::TAKEN
     }
 

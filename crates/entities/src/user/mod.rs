@@ -26,6 +26,7 @@ mod sent;
 mod services;
 mod sessions;
 mod timer;
+mod webhooks;
 mod xep_0227_transfer;
 
 use crate::archive::{Expiry, Ids};
@@ -61,6 +62,7 @@ pub use foreign::Arrival;
 pub(crate) use foreign::changes_subscription;
 pub(crate) use messages::{add_stanza_id, strip_own};
 pub(crate) use pep::KnownHashes;
+pub(crate) use push::notable_message;
 pub(crate) use services::server_info;
 pub use services::{CallServer, CallServers, OPERATION_NODES, ROLE, STANDARD_NODES, Uploads};
 pub use sessions::RESTING;
@@ -231,6 +233,7 @@ impl Entity for User {
         self.end_overrun(now, effects);
         self.watch_sleepers(now, effects);
         self.watch_pushes(now.unix, effects);
+        self.watch_absence(now, effects);
         self.settle_along(now, effects);
         self.keep_pace(now, effects);
         self.tend_journal(now, effects);
@@ -283,6 +286,7 @@ impl Entity for User {
             && self.chores.is_idle()
             && self.settled.is_empty()
             && self.inbox.unrecorded() == 0
+            && !self.inbox.absence.is_watching
             && self.mail.settled() == 0
             && FEATURES.iter().all(|feature| (feature.is_idle)(self))
     }
@@ -311,6 +315,7 @@ impl User {
     fn rows(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
         match token {
             messages::EXPIRED => return self.remove_expired(&rows, effects),
+            webhooks::UNACKNOWLEDGED => return self.announce_unacknowledged(now, &rows, effects),
             _ if token & messages::EXPIRED != 0 => {
                 return self.considered(now, token, &rows, effects);
             }

@@ -196,7 +196,7 @@ impl User {
             // The mark is stored at once, because entries of the inbox are settled without one.
             self.mail.accept(now, mark, effects);
         }
-        self.take_in(Entry::new(now, Way::Own(whom, counted), stanza), effects);
+        self.take_in(now, Entry::new(now, Way::Own(whom, counted), stanza), effects);
     }
 
     fn received_message(
@@ -226,7 +226,7 @@ impl User {
                 return Outcome::Refused(self.inbox_full());
             }
             let whom = if delivery == Delivery::Named { For::Named } else { For::Any };
-            self.take_in(Entry::new(now, Way::In(whom), stanza.clone()), effects);
+            self.take_in(now, Entry::new(now, Way::In(whom), stanza.clone()), effects);
             return Outcome::Accepted;
         }
         let bytes = stanza.to_bytes();
@@ -247,6 +247,7 @@ impl User {
             self.copy_passing(Passing::Received, stanza, effects);
         }
         self.wake_for(now.unix, stanza, effects);
+        self.announce_unstored(now, stanza, effects);
         Outcome::Accepted
     }
 

@@ -8,7 +8,7 @@ use super::sessions::Source;
 use crate::mail::entry::Entry;
 use crate::mail::{Letter, Mark};
 use crate::stanza::xep_0334_hints;
-use crate::{Responsible, internal};
+use crate::{Responsible, internal, webhooks};
 use stentor_engine::{Effects, Event, Key, Now, ToSession};
 use stentor_xmpp::{
     Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, StreamCondition,
@@ -201,6 +201,8 @@ impl User {
         let counted = self.resources.get_mut(index).and_then(|resource| resource.logged());
         let letter = Letter { stanza: stanza.clone(), counted, mark, is_archived: decision.is_archived };
         let id = self.mail.send(now, target, letter, effects);
+        let archived = Some(id).filter(|_| decision.is_archived);
+        self.announce_message(now, webhooks::Kind::MessageSent, &stanza, archived, effects);
         if decision.is_copied && self.resources.len() > 1 {
             let stamped = self.stamped(id, &stanza, decision.is_archived);
             self.copy_entry(Passing::Sent, id, &stamped, effects);
@@ -248,7 +250,7 @@ impl User {
             if self.has_room_for_error(reply.size()) {
                 let mark = Mark::of(stanza);
                 mark.into_iter().for_each(|mark| self.mail.recover_mark(now.unix, mark));
-                self.take_in(Entry::answering(now, reply, mark), effects);
+                self.take_in(now, Entry::answering(now, reply, mark), effects);
             } else if let Some(index) = client.filter(is_managed) {
                 return self.hold_back(index, effects);
             } else {

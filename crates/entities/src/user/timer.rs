@@ -49,6 +49,8 @@ pub(crate) enum Timer {
     RoomCatchUp,
     /// Ends the wait for clients of contacts whose server was lost.
     DoubtedClients,
+    /// Looks for messages that no client has acknowledged, for webhooks.
+    Absence,
     /// Ends the watch of traced messages.
     Watch,
     /// Ends the time in which the client with this push registration has to acknowledge its messages.
@@ -89,6 +91,7 @@ impl Timer {
             Self::Delegation => 9,
             Self::RoomCatchUp => 10,
             Self::DoubtedClients => 11,
+            Self::Absence => 38,
             Self::Watch => 40,
             Self::PushAwaited(number) => PUSH_AWAITED + number as u64,
             Self::PushAgain(number) => PUSH_AGAIN + number as u64,
@@ -116,6 +119,7 @@ impl Timer {
             9 => Self::Delegation,
             10 => Self::RoomCatchUp,
             11 => Self::DoubtedClients,
+            38 => Self::Absence,
             40 => Self::Watch,
             ARRIVAL.. => Self::Arrival(token - ARRIVAL),
             SILENCE.. => Self::Silence(token - SILENCE),
@@ -139,6 +143,7 @@ impl User {
             Timer::Gathered => self.stop_expecting(now, effects),
             Timer::Online => self.remove_online(now, effects),
             Timer::ResyncAll => self.exchange_if_due(effects),
+            Timer::Absence => self.look_at_absence(),
             Timer::Resync => self.resend_next(effects),
             Timer::ReadAgain(attachment) => self.page(attachment, None, effects),
             Timer::Resumption(attachment) => self.expired(now, attachment, effects),

@@ -65,6 +65,7 @@ mod subscriptions;
 mod superseded;
 mod taking_over;
 mod uploads;
+mod webhooks;
 mod whispers;
 
 use scene::{Scene, error};

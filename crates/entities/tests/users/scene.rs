@@ -10,8 +10,10 @@ mod orders;
 mod others;
 mod resting;
 mod stored;
+mod webhooks;
 
 pub(crate) use answers::{error, error_saying};
+pub(crate) use webhooks::webhook;
 
 use crate::client::{Client, matches};
 use std::collections::{BTreeMap, VecDeque};

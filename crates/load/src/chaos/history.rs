@@ -233,6 +233,19 @@ pub(crate) struct Archive {
     pub(crate) entries: Vec<(usize, String)>,
 }
 
+/// An event that the receiver of the webhook has accepted.
+#[derive(Clone, Debug)]
+pub(crate) struct Event {
+    pub(crate) at: Millis,
+    pub(crate) id: String,
+    pub(crate) kind: String,
+    /// The address of its account, if it has one.
+    pub(crate) account: Option<String>,
+    pub(crate) message: Option<usize>,
+    /// True if its request had the right signature.
+    pub(crate) is_signed: bool,
+}
+
 /// A time in which a client waited for a login or an acknowledgement.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wait {
@@ -260,6 +273,8 @@ pub(crate) struct History {
     pub(crate) stays: Vec<Stay>,
     pub(crate) views: Vec<View>,
     pub(crate) archives: Vec<Archive>,
+    /// In the order of their arrival. `None` without a webhook.
+    pub(crate) events: Option<Vec<Event>>,
     pub(crate) waits: Vec<Wait>,
     /// Devices that were not served when all was healed, and what they waited for.
     pub(crate) unserved: Vec<(usize, String)>,

@@ -25,7 +25,7 @@ pub(crate) use self::options::Options;
 use self::report::Report;
 pub(crate) use self::testbed::Partitions;
 use self::testbed::{Design, Testbed};
-use self::traffic::{Kind, Plan, Servers, Traffic};
+use self::traffic::{Kind, Plan, Receiver, Servers, Traffic};
 use self::upgrade::Upgrade;
 use self::verdict::Demands;
 
@@ -98,13 +98,16 @@ impl Run<'_> {
                 "Seed {}. Cause your faults once the traffic runs, and heal them before it ends.",
                 self.seed
             );
-            return Ok((self.play(servers, None).await?, Vec::new()));
+            return Ok((self.play(servers, None, None).await?, Vec::new()));
         }
-        let design = self.design()?;
+        // The program before an upgrade may not know webhooks, and its format level has none.
+        let has_webhook = self.options.traffic().contains(&Kind::Webhooks) && self.upgrade.is_none();
+        let receiver = if has_webhook { Some(Receiver::new().await?) } else { None };
+        let design = self.design(receiver.as_ref())?;
         eprintln!("Seed {}. Starting the cluster and its database.", self.seed);
         let (testbed, servers) = Testbed::start(&design, self.clock).await?;
         let testbed = Rc::new(testbed);
-        let result = tokio::select! { result = self.play(servers, Some(&testbed)) => result, error = testbed.supervise() => Err(error) };
+        let result = tokio::select! { result = self.play(servers, Some(&testbed), receiver) => result, error = testbed.supervise() => Err(error) };
         if let Some(folder) = &self.options.report {
             testbed.save_logs(folder)?;
         }
@@ -112,7 +115,7 @@ impl Run<'_> {
         Ok((history, testbed.remarks()))
     }
 
-    fn design(&self) -> Result<Design, String> {
+    fn design(&self, receiver: Option<&Receiver>) -> Result<Design, String> {
         let kinds = self.options.traffic();
         Ok(Design {
             program: self.upgrade.as_ref().map_or_else(|| self.options.program(), |it| Ok(it.old.clone()))?,
@@ -122,13 +125,19 @@ impl Run<'_> {
             accounts: self.accounts,
             has_other_server: kinds.contains(&Kind::Federation),
             has_component: kinds.contains(&Kind::Component),
+            webhook: receiver.map(|receiver| (receiver.address, receiver.secret())),
             has_standby: self.schedule.find(faults::Kind::needs_standby).is_some(),
             shifts_clocks: self.schedule.find(faults::Kind::needs_faketime).is_some(),
         })
     }
 
     /// Runs the traffic through all its phases. With a testbed, the faults happen meanwhile.
-    async fn play(&self, servers: Servers, testbed: Option<&Rc<Testbed>>) -> Result<History, String> {
+    async fn play(
+        &self,
+        servers: Servers,
+        testbed: Option<&Rc<Testbed>>,
+        receiver: Option<Receiver>,
+    ) -> Result<History, String> {
         let plan = Plan {
             servers,
             tag: format!("chaos{:06x}", random::fresh()? >> 40),
@@ -139,7 +148,7 @@ impl Run<'_> {
                 .clamp(1, 1 << 32),
         };
         let traffic = Traffic::new(plan, self.clock);
-        let mut clients = traffic.start()?;
+        let mut clients = traffic.start(receiver)?;
         let faults = async |times| faults::carry_out(&self.schedule, testbed, &traffic, times).await;
         let upgrade = async |times| match self.upgrade.as_ref().zip(testbed) {
             Some((upgrade, testbed)) => upgrade.carry_out(testbed, &traffic, times).await,

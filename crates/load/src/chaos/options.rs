@@ -243,6 +243,9 @@ impl Options {
     /// The user's own cluster, if the options name one.
     pub(super) fn own_cluster(&self) -> Result<Option<Servers>, String> {
         let (own, kinds) = (&self.own, self.traffic());
+        if own.domain.is_some() && self.traffic.contains(&traffic::Kind::Webhooks) {
+            return Err("the traffic webhooks needs a cluster that this tool starts".to_owned());
+        }
         let Some(domain) = &own.domain else { return Ok(None) };
         for (kind, flag, is_given) in [
             (traffic::Kind::Web, "--web", !own.web.is_empty()),

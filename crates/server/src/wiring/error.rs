@@ -55,6 +55,9 @@ pub(crate) enum ServeError {
     /// The stored domains cannot be read, or the configuration does not fit them.
     #[error("domains: {0}")]
     Domains(String),
+    /// A webhook cannot be used. The text names it.
+    #[error("{0}")]
+    Webhook(String),
     /// The stored certificates cannot be read, or their secret is missing.
     #[error("certificates: {0}")]
     Keystore(String),
@@ -112,6 +115,7 @@ impl ServeError {
             Self::Join(_)
             | Self::Differs(..)
             | Self::Domains(_)
+            | Self::Webhook(_)
             | Self::Keystore(_)
             | Self::Level(_)
             | Self::NoMember(_)

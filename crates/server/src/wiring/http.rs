@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use stentor_admin::Phase;
 use stentor_admin::certificates::Keystore;
+use stentor_admin::webhooks::Webhooks;
 use stentor_config::Config;
 use stentor_http::limits::BACKLOG;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
@@ -71,6 +72,7 @@ fn open(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
 pub(crate) struct Running {
     pub(crate) services: Arc<Services>,
     pub(crate) keystore: Arc<Keystore>,
+    pub(crate) webhooks: Arc<Webhooks>,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) federation: Option<Arc<Federation>>,
     pub(crate) cluster: Option<ClusterHandle>,
@@ -127,6 +129,7 @@ impl Running {
         ];
         metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
         metrics.extend(super::uploads::metrics(administration));
+        metrics.extend(super::webhooks::metrics(&self.webhooks));
         metrics.push(super::federation::metric(self.federation.as_deref()));
         metrics.extend(super::certificates::metrics(&self.services.certificates, &self.keystore));
         if let Some(cluster) = &self.cluster

@@ -25,6 +25,7 @@ mod settings;
 mod tests;
 mod uploads;
 mod web;
+mod webhooks;
 
 pub(crate) use acme::{answer_challenges, bind_challenge_ports};
 pub(crate) use admin::{accept_admin, bind_admin_ports};

@@ -65,6 +65,7 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
     });
     hosts.components = super::components::known(config).into_iter().collect();
     hosts.delegations = super::components::delegations(config);
+    hosts.webhooks = config.webhooks.iter().map(super::webhooks::for_entities).collect();
     hosts.calls = call_servers(config)?;
     Ok(hosts)
 }

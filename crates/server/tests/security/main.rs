@@ -59,6 +59,7 @@ mod told;
 mod unoffered;
 mod upgrade;
 mod web;
+mod webhooks;
 mod xml;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

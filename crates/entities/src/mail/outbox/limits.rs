@@ -52,7 +52,7 @@ impl Mail {
                 (REMOTE_MAX, "of your messages wait for this domain")
             }
             Key::Domain(_) => return None,
-            _ if outbox.unsettled.len() - outbox.remote >= limits.outbox_max => {
+            _ if outbox.letters() - outbox.remote >= limits.outbox_max => {
                 (limits.outbox_max, "of your messages are under way")
             }
             _ if outbox.bytes >= limits.outbox_bytes_max => {
@@ -68,10 +68,11 @@ impl Mail {
     pub(crate) fn is_crowded(&self, limits: &UserLimits) -> bool {
         let outbox = &self.outbox;
         let most = (limits.outbox_max.min(REMOTE_MAX) / 4).max(INBOUND_STANZAS_MAX);
-        let is_moving =
-            |entry: &Unsettled| !entry.waits && entry.refused.is_none() && !self.is_refusal(entry);
+        let is_moving = |entry: &Unsettled| {
+            !entry.waits && entry.refused.is_none() && !self.is_refusal(entry) && !entry.is_event()
+        };
         let mut moving = outbox.unsettled.values().filter(|entry| is_moving(entry));
-        outbox.unsettled.len() >= most && moving.nth(most - 1).is_some()
+        outbox.letters() >= most && moving.nth(most - 1).is_some()
             || outbox.refused == 0 && outbox.bytes > limits.outbox_bytes_max / 2
     }
 }

@@ -1,12 +1,15 @@
 //! Messages that the entity sent and nobody has confirmed: the log entries with `way='out'`, and their forwards.
 
+mod events;
 mod limits;
 mod sending;
+
+pub(crate) use events::EVENTS_MAX;
 
 use super::entry::{Entry, Way};
 use super::resent::{exchange, refusal};
 use super::{Mail, Mark};
-use crate::{Hosts, Responsible};
+use crate::{Hosts, Responsible, webhooks};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{
@@ -30,8 +33,11 @@ const GAP_PAUSE: u64 = 1_000;
 pub(super) struct Outbox {
     /// In boxes, because an empty map keeps room for eleven values.
     unsettled: BTreeMap<LogId, Box<Unsettled>>,
-    /// The size of their stanzas in bytes, without those for other servers.
+    /// The size of their stanzas in bytes, without events and those for other servers.
     bytes: usize,
+    /// How many of them are events for webhooks, and their size in bytes.
+    events: u16,
+    event_bytes: u32,
     /// How many of them are for other servers.
     remote: usize,
     /// How many of them were refused.
@@ -97,6 +103,10 @@ impl Outbox {
     fn insert(&mut self, id: LogId, entry: Unsettled) {
         match entry.target {
             Key::Domain(_) => self.remote += 1,
+            _ if entry.is_event() => {
+                self.events = self.events.saturating_add(1);
+                self.event_bytes = self.event_bytes.saturating_add(entry.event_bytes());
+            }
             _ => self.bytes += entry.letter.stanza.size(),
         }
         self.unsettled.insert(id, Box::new(entry));
@@ -106,6 +116,10 @@ impl Outbox {
         let entry = *self.unsettled.remove(&id)?;
         match entry.target {
             Key::Domain(_) => self.remote -= 1,
+            _ if entry.is_event() => {
+                self.events = self.events.saturating_sub(1);
+                self.event_bytes = self.event_bytes.saturating_sub(entry.event_bytes());
+            }
             _ => self.bytes -= entry.letter.stanza.size(),
         }
         self.refused -= usize::from(entry.refused.is_some());
@@ -140,6 +154,9 @@ impl Mail {
     /// Restores a log entry with `way='out'`. If the recipient's domain has left the settings, the message counts as
     /// refused, so that its sender gets one error.
     pub(crate) fn recover_sent(&mut self, id: LogId, at: u64, letter: Letter, hosts: &Hosts) {
+        if let Some(queue) = webhooks::addressed_queue(&letter.stanza) {
+            return self.outbox.insert(id, Unsettled::new(queue, at, letter));
+        }
         let Some(to) = letter.stanza.to() else { return };
         let entry = match hosts.responsible(to) {
             Responsible::Entity(target) => Unsettled::new(hosts.named_in(&letter.stanza, target), at, letter),

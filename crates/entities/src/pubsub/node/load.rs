@@ -5,7 +5,7 @@ use super::items::{Head, Items};
 use super::subscribers::{SUBSCRIBERS_MAX, Subscribers};
 use super::{NODE, SUBSCRIBERS, ServiceNode};
 use crate::mail::entry::{Entry, Way};
-use crate::mail::{Letter, SEEN};
+use crate::mail::{EVENTS_MAX, Letter, SEEN};
 use crate::pubsub::model::item::{self, ITEMS, Item};
 use crate::pubsub::model::options::ITEMS_MAX;
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
@@ -19,7 +19,7 @@ use stentor_xmpp::{BareJid, Jid};
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
 /// Log entries that are read. One publication may exceed the limit.
-const LOG_READ: u32 = OUTBOX_MAX as u32 + 2 * SUBSCRIBERS_MAX as u32;
+const LOG_READ: u32 = OUTBOX_MAX as u32 + 2 * SUBSCRIBERS_MAX as u32 + EVENTS_MAX as u32;
 /// Senders whose mail is remembered.
 const SEEN_READ: u32 = 20_000;
 

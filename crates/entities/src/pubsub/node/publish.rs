@@ -8,6 +8,8 @@ use crate::mail::Mark;
 use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
 use crate::pubsub::model::{Affiliation, BYTES_MAX, Home, Refusal, event};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
+use crate::webhooks::{Change, Kind, Text};
+use serde_json::json;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, Node as Xml};
 use stentor_xmpp::ns;
@@ -37,6 +39,7 @@ impl ServiceNode {
         self.check_outbox()?;
         let Some((id, xml)) = given else {
             stamp.into_iter().for_each(|stamp| self.signals.add(mark, stamp.round));
+            self.announce(now, None, Some(who.as_str()), effects);
             if self.node.config.notifies() {
                 self.notify(now, &event::happened(&self.name), effects);
             }
@@ -130,6 +133,7 @@ impl ServiceNode {
         effects.put(ITEMS, item::key(&self.name, id), item.to_json());
         self.items.insert(place.position, Head::of(id, &item));
         self.settle(now, effects);
+        self.announce(now, Some((id, &item.xml)), item.by.as_deref(), effects);
         if self.node.config.notifies() {
             let event = event::published(&self.name, id, &item, &self.node.config, self.first_owner());
             self.notify(now, &event, effects);
@@ -139,6 +143,17 @@ impl ServiceNode {
         }
         self.expire(now, effects);
         Ok(())
+    }
+
+    /// Makes the event for webhooks. A publication has an item's id and payload, unless its node takes no items.
+    fn announce(&mut self, now: Now, item: Option<(&str, &str)>, by: Option<&str>, effects: &mut Effects) {
+        if self.hosts.has_webhook(Kind::ItemPublished, self.service.domain()) {
+            let (service, (id, xml)) = (self.service.as_str(), item.unzip());
+            let data = json!({ "service": service, "node": self.name, "item_id": id, "publisher": by });
+            let text = xml.map(|xml| Text::Field("xml", xml));
+            let change = Change { text, ..Change::new(Kind::ItemPublished, data) };
+            self.mail.announce(now, &self.hosts, change, effects);
+        }
     }
 
     /// Removes the oldest item, and returns its id.

@@ -6,9 +6,10 @@ use crate::stored;
 use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::webhooks::Kind;
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
-use stentor_engine::{Effects, Record};
+use stentor_engine::{Effects, Now, Record};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, StreamCondition, StreamError, ns};
 
@@ -45,7 +46,9 @@ pub(super) fn disable(
     let since = user.disabled.as_ref().map_or(request.now.unix, |disabled| disabled.since);
     let disabled = Disabled { v: 1, since, reason: reason.map(Into::into) };
     effects.put(STATE, DISABLED, serde_json::to_vec(&disabled).unwrap_or_default());
-    user.disabled = Some(Box::new(disabled));
+    if user.disabled.replace(Box::new(disabled)).is_none() {
+        user.announce_account(request.now, Kind::AccountDisabled, effects);
+    }
     for record in &records {
         if let Some(mut client) = KnownClient::from_json(&record.value) {
             client.end_tokens();
@@ -62,9 +65,10 @@ pub(super) fn disable(
 }
 
 /// Enables the account again.
-pub(super) fn enable(user: &mut User, effects: &mut Effects) -> Answer {
+pub(super) fn enable(user: &mut User, now: Now, effects: &mut Effects) -> Answer {
     if user.disabled.take().is_some() {
         effects.delete(STATE, DISABLED);
+        user.announce_account(now, Kind::AccountEnabled, effects);
     }
     Ok(Reply::Done)
 }

@@ -6,6 +6,7 @@ use crate::transfer::{self, Importer};
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::{Item, State};
+use crate::webhooks::Kind;
 use bytes::Bytes;
 use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
@@ -77,6 +78,9 @@ impl User {
         self.mail.begin_at(now.unix);
         self.roster.version = now.unix;
         self.put_roster_version(effects);
+        if self.imported.is_none() {
+            self.announce_account(now, Kind::AccountCreated, effects);
+        }
         Reply::Done
     }
 

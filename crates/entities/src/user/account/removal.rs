@@ -7,6 +7,7 @@ use crate::user::contacts::Roster;
 use crate::user::iq::{self, Answer, Request};
 use crate::user::messages::Inbox;
 use crate::user::{FEATURES, User};
+use crate::webhooks::Kind;
 use stentor_engine::{Ask, Effects, Key, LogId, LogRow, Now, Query, Reply, Rows, Write};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{
@@ -133,6 +134,7 @@ impl User {
         self.online.clear();
         self.streams.clear();
         FEATURES.iter().for_each(|feature| (feature.on_removed)(self, now, effects));
+        self.announce_account(now, Kind::AccountRemoved, effects);
         Reply::Done
     }
 }

@@ -31,7 +31,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
         "bound" => Ok(Reply::InTurn(|_, _, _| with_all(bound))),
         "remove" => Ok(Reply::InTurn(|_, _, _| with_all(remove))),
         "disable" => Ok(Reply::InTurn(|_, _, _| with_all(disabled::disable))),
-        "enable" => disabled::enable(user, effects),
+        "enable" => disabled::enable(user, request.now, effects),
         "begin" => sessions::begin_session(user, request, effects),
         "state" => disabled::state(user),
         _ => with_all(|_, _, records, _| list(&records)),

@@ -216,6 +216,8 @@ impl User {
         let letter =
             Letter { stanza: said.clone(), counted: None, mark: None, is_archived: decision.is_archived };
         let id = self.mail.send(now, target, letter, effects);
+        let archived = Some(id).filter(|_| decision.is_archived);
+        self.announce_message(now, crate::webhooks::Kind::MessageSent, &said, archived, effects);
         if decision.is_copied {
             let stamped = self.stamped(id, &said, decision.is_archived);
             self.copy_entry(Passing::Sent, id, &stamped, effects);

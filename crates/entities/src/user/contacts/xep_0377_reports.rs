@@ -45,6 +45,7 @@ impl User {
                 self.write_to_operator(request.now, contact, &written(&read), effects);
             }
             self.file_report(request.now, &read, effects);
+            self.announce_report(request.now, &read, effects);
             let reason = match report.attribute("reason") {
                 Some(ns::REPORTING_SPAM) => AbuseReason::Spam,
                 Some(ns::REPORTING_ABUSE) => AbuseReason::Abuse,

@@ -17,6 +17,7 @@ use crate::user::User;
 use crate::user::feature::Passing;
 use crate::user::sessions::{Reading, Resource, Source};
 use crate::user::timer::Timer;
+use crate::webhooks::Kind;
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use stentor_engine::{Effects, LogId, LogRow, Now, Query, ToSession};
@@ -41,11 +42,12 @@ impl Resource {
 
 impl User {
     /// Appends a message to the log, and sends it to the resources that get live messages. Others may get copies.
-    pub(crate) fn take_in(&mut self, mut entry: Entry, effects: &mut Effects) {
+    pub(crate) fn take_in(&mut self, now: Now, mut entry: Entry, effects: &mut Effects) {
         let passing = Passing::of(&entry.way);
         let decision = self.decide(passing, &entry.stanza);
         entry.is_archived = decision.is_archived;
         self.note_repeated(&mut entry);
+        let is_absent = self.decide_absence(&mut entry);
         let id = self.append_in(&entry, effects);
         self.note_whispered(&entry, id);
         let stamped = self.stamped_entry(id, &entry);
@@ -71,6 +73,11 @@ impl User {
         }
         self.settle_one(id);
         self.wake_for(entry.at, &entry.stanza, effects);
+        self.announce_stored(now, id, &entry, effects);
+        if is_absent {
+            let archived = Some(id).filter(|_| entry.is_archived);
+            self.announce_message(now, Kind::MessageOffline, &entry.stanza, archived, effects);
+        }
     }
 
     /// True if an entry that waits is for this resource.

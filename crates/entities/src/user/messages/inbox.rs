@@ -7,6 +7,7 @@ use crate::mail::entry::{Entry, For, Way};
 use crate::mail::{Mark, Settled};
 use crate::stored;
 use crate::user::User;
+use crate::user::webhooks::Absence;
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,8 @@ pub(crate) struct Inbox {
     pub(super) bytes: usize,
     /// The last private message from a room.
     pub(super) whispered: Option<Box<Whispered>>,
+    /// The watch for messages that no client acknowledges.
+    pub(crate) absence: Absence,
 }
 
 #[derive(Debug)]
@@ -56,6 +59,8 @@ pub(crate) struct Waiting {
     pub(super) is_archived: bool,
     /// True if the entry is only a read marker or a receipt.
     pub(super) is_marker: bool,
+    /// See [`Entry::is_watched`].
+    has_watch: bool,
     /// For a message to oneself: the stream that brought it, and its number there.
     counted: Option<(StreamId, u64)>,
     /// For an error: the mark of the message that it answers.
@@ -66,6 +71,11 @@ impl Waiting {
     /// True if no client has the message, and none may still acknowledge it.
     pub(super) fn is_free(&self) -> bool {
         self.holders == 0 && !self.is_taken
+    }
+
+    /// True if no client has the message, and a webhook may still get an event for that.
+    pub(crate) fn is_watched(&self) -> bool {
+        self.has_watch && !self.is_taken
     }
 
     /// Counts a resource that was sent the entry, and may still acknowledge it.
@@ -109,11 +119,20 @@ impl Inbox {
             is_error,
             is_archived,
             is_marker: is_marker(&entry.stanza),
+            has_watch: entry.is_watched,
             counted,
             answers,
         };
         self.waiting.insert(id, waiting);
         self.bytes += bytes;
+        self.absence.is_watching |= entry.is_watched;
+    }
+
+    /// The event for a watched entry is made.
+    pub(crate) fn end_watch(&mut self, id: LogId) {
+        if let Some(waiting) = self.waiting.get_mut(&id) {
+            waiting.has_watch = false;
+        }
     }
 
     /// Restores from the record which entries a client has. Returns the marks of messages whose errors are among
@@ -282,7 +301,7 @@ impl User {
             let mark = settled.mark;
             self.settled.push(settled);
             match reply {
-                Some(reply) => self.take_in(Entry::answering(now, reply, mark), effects),
+                Some(reply) => self.take_in(now, Entry::answering(now, reply, mark), effects),
                 None => mark.into_iter().for_each(|mark| self.mail.forget_mark(mark)),
             }
         }

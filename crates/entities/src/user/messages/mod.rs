@@ -15,7 +15,8 @@ mod xep_0359_stanza_ids;
 mod xep_0441_preferences;
 
 pub(crate) use copies::Missed;
-pub(crate) use inbox::{Inbox, TAKEN};
+pub(crate) use inbox::{Inbox, TAKEN, Waiting};
+pub(crate) use overflow::is_marker;
 pub(crate) use rfc_6121_delivery::{Addressed, Available, Delivery, of_message};
 pub(crate) use stranded::Stranded;
 pub(crate) use xep_0280_carbons::{FEATURE as CARBONS, Uncopied};

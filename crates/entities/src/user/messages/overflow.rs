@@ -13,7 +13,7 @@ use stentor_xmpp::{Condition, Stanza, StanzaError, ns};
 const WAITING_MIN: usize = 100;
 
 /// True if a message is only a read marker (XEP-0333) or a receipt (XEP-0184).
-pub(super) fn is_marker(stanza: &Stanza) -> bool {
+pub(crate) fn is_marker(stanza: &Stanza) -> bool {
     let mut has_marker = false;
     let has_no_more = stanza.children().all(|child| match (child.namespace, child.name) {
         (ns::MARKERS, "received" | "displayed" | "acknowledged") | (ns::RECEIPTS, "received") => {

@@ -37,7 +37,8 @@ impl User {
     /// Removes settled entries together with another write, or soon. If no client is connected and nothing is to be
     /// sent, the store is informed. Then this user need not be loaded at start.
     pub(crate) fn settle_along(&mut self, now: Now, effects: &mut Effects) {
-        if self.resources.is_empty() && self.account.is_some() && self.mail.is_quiet() {
+        let is_quiet = self.mail.is_quiet() && !self.inbox.absence.is_watching;
+        if self.resources.is_empty() && self.account.is_some() && is_quiet {
             self.mail.note_quiet(true, effects);
         }
         if self.mail.settled() >= SETTLED_SENT_MAX || self.mail.has_left() {

@@ -40,7 +40,7 @@ impl User {
         if to.is_bare() {
             return Step::Continue;
         }
-        self.take_in(Entry::new(now, Way::In(For::Device), stanza.clone()), effects);
+        self.take_in(now, Entry::new(now, Way::In(For::Device), stanza.clone()), effects);
         Step::TAKEN
     }
 

@@ -156,6 +156,7 @@ impl User {
         }
         effects.put(ITEMS, item::key(&name, &id), item.to_json());
         self.put_node(&name, before, &node, effects);
+        self.announce_item(request.now, &name, &id, &item.xml, effects);
         if node.config.notifies() {
             let event = event::published(&name, &id, &item, &node.config, self.jid.as_str());
             self.notify(request.now, &name, &node, &event, effects);
@@ -215,7 +216,10 @@ impl User {
                 None => event::retracted(name, [&*id]),
             };
             match item {
-                Some(item) => effects.put(ITEMS, item::key(name, &id), item.to_json()),
+                Some(item) => {
+                    effects.put(ITEMS, item::key(name, &id), item.to_json());
+                    self.announce_item(request.now, name, &id, &item.xml, effects);
+                }
                 None => effects.delete(ITEMS, item::key(name, &id)),
             }
             self.notify(request.now, name, &node, &event, effects);

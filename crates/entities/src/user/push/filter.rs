@@ -33,7 +33,7 @@ pub(crate) fn notable(own: &BareJid, stanza: &Stanza) -> Option<Notable> {
         return None;
     }
     match stanza.kind() {
-        Kind::Message => of_message(stanza),
+        Kind::Message => notable_message(stanza),
         Kind::Presence => (stanza.presence_type() == PresenceType::Subscribe).then_some(Notable::Contact),
         Kind::Iq if stanza.iq_type() != IqType::Set => None,
         Kind::Iq => {
@@ -43,7 +43,8 @@ pub(crate) fn notable(own: &BareJid, stanza: &Stanza) -> Option<Notable> {
     }
 }
 
-fn of_message(stanza: &Stanza) -> Option<Notable> {
+/// Why a person wants to see a message from somebody else. `None` if that is not so.
+pub(crate) fn notable_message(stanza: &Stanza) -> Option<Notable> {
     let is_history = || stanza.has_child("delay", ns::DELAY);
     match stanza.message_type() {
         MessageType::Error | MessageType::Headline => return None,

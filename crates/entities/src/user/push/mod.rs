@@ -11,6 +11,7 @@ use crate::seldom::Empty;
 use schedule::Considered;
 use xep_0357_push::Registration;
 
+pub(crate) use filter::{notable, notable_message};
 pub(crate) use xep_0357_push::{FEATURE as PUSH, exported};
 
 /// The clients of an account that can be woken.

@@ -128,6 +128,7 @@ impl User {
             let mut live = plain(message);
             live.remove(|child| child.is("delay", ns::DELAY));
             self.wake_for(now.unix, &live, effects);
+            self.announce_unstored(now, &live, effects);
         }
     }
 

@@ -31,7 +31,7 @@ impl Resource {
     }
 
     /// Its address in this room. `None` if it has left.
-    pub(super) fn address_in(&self, room: &str) -> Option<&Jid> {
+    pub(crate) fn address_in(&self, room: &str) -> Option<&Jid> {
         self.directed.as_ref()?.iter().find(|to| to.bare() == room)
     }
 

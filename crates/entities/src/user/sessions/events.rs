@@ -256,6 +256,9 @@ impl User {
         let index = self.resources.iter().position(|resource| resource.session == Some(session));
         let Some(index) = index else { return };
         self.stops_asking(index, !resumable, effects);
+        if resumable {
+            self.announce_lost_in_rooms(now, index, effects);
+        }
         if !resumable && self.resources.get(index).is_some_and(|it| it.is_unheard && it.management.is_none())
         {
             // A client that only listens has closed its stream, so its connection worked.

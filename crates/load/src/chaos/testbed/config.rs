@@ -10,6 +10,7 @@ pub(super) const DOMAIN: &str = "chaos.test";
 pub(super) const OTHER_DOMAIN: &str = "other.test";
 pub(super) const COMPONENT: &str = "bot.chaos.test";
 pub(super) const COMPONENT_SECRET_FILE: &str = "component.secret";
+pub(super) const WEBHOOK_SECRET_FILE: &str = "webhook.secret";
 /// Several threads in each member, also on a small machine. Older programs do not know the setting.
 pub(super) const THREADS: &str = "[runtime]\nthreads = 3\n";
 
@@ -108,6 +109,20 @@ authority = "keys/authority.crt"
 certificate = "keys/{name}.crt"
 key = "keys/{name}.key"
 gossip_keys = "keys/gossip.keys"
+
+"#
+    )
+}
+
+/// The webhook of the cluster. The text of an event names its message.
+pub(super) fn webhook(receiver: SocketAddr) -> String {
+    format!(
+        r#"[[webhook]]
+name = "chaos"
+url = "http://{receiver}/"
+secret_file = "{WEBHOOK_SECRET_FILE}"
+events = ["message.sent", "message.received", "message.offline", "room.message", "item.published"]
+text = true
 
 "#
     )

@@ -50,6 +50,8 @@ pub(crate) struct Design {
     pub(crate) accounts: usize,
     pub(crate) has_other_server: bool,
     pub(crate) has_component: bool,
+    /// The address and the secret of a webhook.
+    pub(crate) webhook: Option<(SocketAddr, String)>,
     pub(crate) has_standby: bool,
     pub(crate) shifts_clocks: bool,
 }
@@ -101,7 +103,7 @@ impl Testbed {
                 Database::Single(Box::new(postgres.await?))
             }
         };
-        let mut members = configure(&program, &layout, &servers, (design.store, &database)).await?;
+        let mut members = configure(&program, &layout, &servers, (design, &database)).await?;
         let (other, spare) = members.pop().zip(members.pop()).ok_or("there are no members")?;
         let pid_files = members.iter().chain([&spare]).map(|member| member.file("pid")).collect();
         let network = layout
@@ -268,7 +270,7 @@ async fn configure(
     program: &Rc<Program>,
     layout: &Layout,
     servers: &Servers,
-    (store, database): (Store, &Database),
+    (design, database): (&Design, &Database),
 ) -> Result<Vec<Server>, String> {
     let folder = &program.guard.folder;
     let names: Vec<String> = (1..=layout.members.len()).map(|number| format!("member{number}")).collect();
@@ -284,6 +286,11 @@ async fn configure(
         .await?;
     let secret = servers.component.as_ref().map_or_else(secret, |component| Ok(component.secret.clone()))?;
     write(&folder.join(config::COMPONENT_SECRET_FILE), &secret)?;
+    let mut webhook = String::new();
+    if let Some((receiver, secret)) = &design.webhook {
+        write(&folder.join(config::WEBHOOK_SECRET_FILE), secret)?;
+        webhook = config::webhook(*receiver);
+    }
 
     let single = config::server("other", OTHER_DOMAIN, &layout.other, (DOMAIN, layout.to_cluster));
     write(&folder.join("probe.toml"), &format!("{single}{}", config::THREADS))?;
@@ -292,8 +299,8 @@ async fn configure(
 
     let members = names.into_iter().zip(&layout.members).map(|(name, at)| {
         let settings = config::server(&name, DOMAIN, at, (OTHER_DOMAIN, layout.to_other))
-            + &config::member(&name, at, store.engine(), &database.url(&at.database));
-        (name, at, settings + threads)
+            + &config::member(&name, at, design.store.engine(), &database.url(&at.database));
+        (name, at, settings + &webhook + threads)
     });
     let mut all = Vec::new();
     for (name, at, settings) in members.chain([("other".to_owned(), &layout.other, single)]) {

@@ -8,6 +8,7 @@ mod connection;
 mod inbox;
 mod pacing;
 mod plan;
+mod receiver;
 mod requests;
 mod seat;
 mod stanzas;
@@ -20,6 +21,7 @@ use tokio::task::JoinSet;
 use self::pacing::Pacing;
 use self::plan::Role;
 pub(crate) use self::plan::{Component, Kind, Plan, Server, Servers};
+pub(crate) use self::receiver::Receiver;
 use super::history::{Cast, Clock, History, Millis};
 
 /// The steps of a run, in their order.
@@ -90,9 +92,13 @@ impl Traffic {
         })
     }
 
-    /// Starts all clients. They run until the set is dropped.
-    pub(crate) fn start(self: &Rc<Self>) -> Result<JoinSet<()>, String> {
+    /// Starts all clients, and the receiver of the webhook if there is one. They run until the set is dropped.
+    pub(crate) fn start(self: &Rc<Self>, receiver: Option<Receiver>) -> Result<JoinSet<()>, String> {
         let mut clients = JoinSet::new();
+        if let Some(receiver) = receiver {
+            self.history.borrow_mut().events = Some(Vec::new());
+            clients.spawn_local(receiver.live(self.clone()));
+        }
         for role in &self.roles {
             clients.spawn_local(client::Client::new(self.clone(), role.clone())?.live());
         }

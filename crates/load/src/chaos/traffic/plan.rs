@@ -38,6 +38,8 @@ pub(crate) enum Kind {
     Web,
     /// A quarter of the people, and some rooms, are at a second server
     Federation,
+    /// A webhook gets the events of all messages and publications
+    Webhooks,
 }
 
 /// The addresses of a cluster or of a single server.

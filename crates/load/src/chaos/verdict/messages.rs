@@ -175,7 +175,7 @@ fn has_reached(history: &History, message: &Message, recipient: Recipient) -> bo
 }
 
 /// Returns whether a recipient got the message. A chat for a device that is away may go to another one of its account.
-fn is_delivered(history: &History, message: &Message) -> bool {
+pub(super) fn is_delivered(history: &History, message: &Message) -> bool {
     let account = match message.to {
         Address::Chat(to) => to.account,
         Address::Occupant { device, .. } => history.cast.account_of(device),

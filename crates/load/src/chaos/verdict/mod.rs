@@ -2,6 +2,7 @@
 //! manual leaves open. Each rule names what it permits.
 
 mod archives;
+mod events;
 mod life;
 mod messages;
 mod recovery;
@@ -31,12 +32,13 @@ pub(crate) enum Check {
     Archive,
     Ghosts,
     ThrownOut,
+    Events,
     Recovery,
     Evidence,
 }
 
 impl Check {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Lost,
         Self::Doubled,
         Self::OutOfOrder,
@@ -45,6 +47,7 @@ impl Check {
         Self::Archive,
         Self::Ghosts,
         Self::ThrownOut,
+        Self::Events,
         Self::Recovery,
         Self::Evidence,
     ];
@@ -60,6 +63,7 @@ impl Check {
             Self::Archive => ("archive differs", "comparisons with live messages"),
             Self::Ghosts => ("ghosts", "entries of occupant lists"),
             Self::ThrownOut => ("thrown out", "stays in rooms"),
+            Self::Events => ("wrong events", "checks of the webhook's events"),
             Self::Recovery => ("not served again", "clients and recoveries"),
             Self::Evidence => ("too little traffic", "minimums"),
         }
@@ -128,6 +132,8 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
     rooms::check_occupants(history, &mut findings);
     rooms::check_removals(history, &mut findings);
     archives::check(history, &mut findings);
+    events::check_due(history, &mut findings);
+    events::check_arrivals(history, &mut findings);
     let faults = recovery::check(history, demands, &mut findings);
     let messages = count(history);
     check_evidence(&messages, demands, &mut findings);
@@ -146,11 +152,12 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
     }
 }
 
-/// The number of deliveries that are due and have not happened yet.
+/// The number of deliveries and events that are due and have not happened yet.
 pub(crate) fn missing_deliveries(history: &History) -> usize {
     let mut findings = Findings::default();
     messages::check_due(history, &mut findings);
     rooms::check_due(history, &mut findings);
+    events::check_due(history, &mut findings);
     findings.violations.len()
 }
 

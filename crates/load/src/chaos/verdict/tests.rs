@@ -124,6 +124,46 @@ fn good_history_passes() {
     assert_eq!((missing_deliveries(&good()), wrong_occupants(&good())), (0, 0));
 }
 
+/// Checks the good history with all its events, after `plant` has changed them.
+#[track_caller]
+fn check_events(expected: &[Check], plant: impl FnOnce(&mut Vec<Event>)) {
+    let due = [
+        (CHAT, "message.sent", Some("ann")),
+        (CHAT, "message.received", Some("bob")),
+        (INCOMING, "message.received", Some("bob")),
+        (OUTGOING, "message.sent", Some("ann")),
+        (SAID, "room.message", None),
+        (ITEM, "item.published", None),
+    ];
+    let events = due.into_iter().flat_map(|(first, kind, account)| {
+        (first..first + 3).map(move |message| Event {
+            at: 30,
+            id: format!("{kind} {message}"),
+            kind: kind.to_owned(),
+            account: account.map(str::to_owned),
+            message: Some(message),
+            is_signed: true,
+        })
+    });
+    check(expected, |history| plant(history.events.insert(events.collect())));
+}
+
+#[test]
+fn wrong_events_are_found() {
+    check_events(&[], |_| {});
+    check_events(&[], |events| events.extend(events.clone()));
+    check_events(&[Check::Events, Check::Evidence], Vec::clear);
+    for at in (0..18).step_by(3) {
+        check_events(&[Check::Events], |events| drop(events.remove(at)));
+        check_events(&[Check::Events], |events| events.swap(at, at + 1));
+        check_events(&[Check::Events], |events| events[at].is_signed = false);
+        check_events(&[Check::Events], |events| events[at].id = events[at + 1].id.clone());
+        check_events(&[Check::Events], |events| {
+            events.push(Event { id: "new".to_owned(), ..events[at].clone() })
+        });
+    }
+}
+
 #[test]
 fn losses_are_found() {
     for message in [CHAT, OUTGOING, SAID, ITEM] {

@@ -1,0 +1,117 @@
+//! What the couriers of this member have seen. The metrics come from memory, so they do not wait for the store.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use stentor_entities::webhooks::backlog::Head;
+use stentor_runtime::limits::SAID_AGAIN;
+
+/// The figures of each webhook, by name.
+#[derive(Default)]
+pub(super) struct Figures(Mutex<BTreeMap<String, OfWebhook>>);
+
+#[derive(Default)]
+struct OfWebhook {
+    /// The queues that this member sends, and that are not empty.
+    queues: BTreeMap<u16, Backlog>,
+    delivered: u64,
+    failures: u64,
+    dropped: u64,
+    /// When the log last had a failure, and a drop.
+    logged: [Option<Instant>; 2],
+    /// True if the log has a failure, and no success after it.
+    is_failing: bool,
+}
+
+struct Backlog {
+    events: u64,
+    bytes: u64,
+    /// When its oldest event came, in milliseconds since 1970 UTC.
+    since: Option<u64>,
+}
+
+/// The figures of one webhook at this member.
+#[derive(Clone, Copy, Debug)]
+pub struct Counts {
+    /// The events that wait in the queues that this member sends.
+    pub events: u64,
+    /// Their size.
+    pub bytes: u64,
+    /// When the oldest of them came, in milliseconds since 1970 UTC.
+    pub since: Option<u64>,
+    /// The events that the receiver has accepted.
+    pub delivered: u64,
+    /// The requests that it has not accepted.
+    pub failures: u64,
+    /// The events that were dropped.
+    pub dropped: u64,
+}
+
+/// Returns true if the log has been silent about something for long enough, and notes that it speaks now.
+fn take_turn(logged: &mut Option<Instant>) -> bool {
+    let is_due = logged.is_none_or(|at| at.elapsed() >= SAID_AGAIN);
+    if is_due {
+        *logged = Some(Instant::now());
+    }
+    is_due
+}
+
+impl Figures {
+    fn with<T>(&self, name: &str, change: impl FnOnce(&mut OfWebhook) -> T) -> T {
+        change(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_default())
+    }
+
+    /// Forgets all other webhooks.
+    pub(super) fn retain(&self, names: &[String]) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|name, _| names.contains(name));
+    }
+
+    /// Notes the beginning of a queue. `None` if it is empty, or another member's.
+    pub(super) fn note_backlog(&self, name: &str, number: u16, head: Option<&Head>) {
+        let backlog =
+            head.map(|it| Backlog { events: it.events(), bytes: it.bytes(), since: it.oldest_at() });
+        self.with(name, |it| match backlog {
+            Some(backlog) => it.queues.insert(number, backlog),
+            None => it.queues.remove(&number),
+        });
+    }
+
+    /// Counts accepted events. Returns true if the log should say that the receiver is back.
+    pub(super) fn note_delivered(&self, name: &str, events: u64) -> bool {
+        self.with(name, |it| {
+            it.delivered += events;
+            std::mem::take(&mut it.is_failing)
+        })
+    }
+
+    /// Counts a failed request. Returns true if the log should have it.
+    pub(super) fn note_failure(&self, name: &str) -> bool {
+        self.with(name, |it| {
+            it.failures += 1;
+            let is_logged = take_turn(&mut it.logged[0]);
+            it.is_failing |= is_logged;
+            is_logged
+        })
+    }
+
+    /// Counts dropped events. Returns true if the log should have them.
+    pub(super) fn note_dropped(&self, name: &str, events: u64) -> bool {
+        self.with(name, |it| {
+            it.dropped += events;
+            take_turn(&mut it.logged[1])
+        })
+    }
+
+    /// The figures of one webhook.
+    pub(super) fn counts(&self, name: &str) -> Counts {
+        self.with(name, |it| Counts {
+            events: it.queues.values().map(|queue| queue.events).sum(),
+            bytes: it.queues.values().map(|queue| queue.bytes).sum(),
+            since: it.queues.values().filter_map(|queue| queue.since).min(),
+            delivered: it.delivered,
+            failures: it.failures,
+            dropped: it.dropped,
+        })
+    }
+}

@@ -1,0 +1,29 @@
+//! The limits of webhooks, with their reasons.
+
+use std::time::Duration;
+
+/// The stored size of the events in one request. With its envelope, a body stays below the 100 kB that many web
+/// frameworks accept.
+pub(super) const BATCH_BYTES_MAX: u64 = 80 * 1024;
+
+/// The body of an answer. It is only read so that the connection can be used again.
+pub(super) const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// The pause after the first failure. It doubles with each further one.
+pub(super) const PAUSE_MIN: Duration = Duration::from_millis(500);
+
+/// The longest such pause. A receiver that returns waits no longer for its events.
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The longest pause that a receiver can ask for with `Retry-After`.
+pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
+
+/// The time between two looks at whether this member owns a queue, and the pause after a failure of the store.
+pub(super) const OWNER_CHECK: Duration = Duration::from_secs(1);
+
+/// The time between two looks at a queue that waits after a failure, for its metrics.
+pub(super) const FIGURES_REFRESH: Duration = Duration::from_secs(5);
+
+/// The time for a queue's answer. An empty one answers after five seconds. No answer comes if the queue has moved to
+/// a member that then died.
+pub(super) const QUEUE_ANSWER_TIME: Duration = Duration::from_secs(8);

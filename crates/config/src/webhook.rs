@@ -1,0 +1,394 @@
+//! `[[webhook]]`: the receivers of events.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use stentor_entities::webhooks::Kind;
+use zeroize::Zeroizing;
+
+use super::Config;
+use super::certificate::{Check, Content};
+use super::cluster::is_label;
+use super::host::change;
+use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX, WEBHOOKS_MAX};
+use super::mistake::{Mistake, Severity};
+use super::rule::{DomainName, File, Flag, Integer, OneOf, Optional, Several, host_and_port};
+use super::setting::{At, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, join, live};
+use super::tree::{Node, Table, Value};
+
+const SECRETS: &str = "a file with a secret in each line: whsec_ and 24 to 64 random bytes in base64";
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WebhookConfig {
+    /// The name of its backlog, and in metrics and commands.
+    pub name: String,
+    /// Where its events are posted.
+    pub url: WebhookUrl,
+    /// The file with the secrets that sign them.
+    pub secret_file: PathBuf,
+    /// The kinds of events that it gets.
+    pub events: Vec<Kind>,
+    /// The hosts whose events it gets. If it is empty, all.
+    pub domains: Vec<String>,
+    /// True if its events have what people wrote.
+    pub text: bool,
+    /// PEM file of the authorities for the receiver's certificate. `None`: those of the system.
+    pub authority: Option<PathBuf>,
+    /// The time for one request.
+    pub answer_seconds_max: u64,
+    /// The events in one request.
+    pub batch_events_max: u64,
+    /// The size of the events that may wait.
+    pub backlog_bytes_max: u64,
+}
+
+impl Default for WebhookConfig {
+    fn default() -> Self {
+        Self {
+            name: String::new(),
+            url: WebhookUrl(String::new()),
+            secret_file: PathBuf::new(),
+            events: Kind::NAMED.iter().map(|(_, kind)| *kind).filter(|kind| kind.is_default()).collect(),
+            domains: Vec::new(),
+            text: false,
+            authority: None,
+            answer_seconds_max: 15,
+            batch_events_max: 100,
+            backlog_bytes_max: 1 << 30,
+        }
+    }
+}
+
+const EVENTS: Several<OneOf<Kind>> = Several { item: OneOf(Kind::NAMED), min: 1, max: Kind::NAMED.len() };
+const DOMAINS: Several<DomainName> = Several { item: DomainName, min: 0, max: HOSTS_MAX };
+const ANSWER: Integer = Integer { min: 1, max: 120, unit: "seconds" };
+const BATCH: Integer = Integer { min: 1, max: 1_000, unit: "events" };
+const BACKLOG: Integer = Integer { min: 64 << 10, max: 1 << 40, unit: "bytes" };
+
+impl Component for WebhookConfig {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        live("name", &At(|it: &mut Self| &mut it.name, Name)),
+        live("url", &At(|it: &mut Self| &mut it.url, Url)),
+        live("secret_file", &At(|it: &mut Self| &mut it.secret_file, File)),
+        live("events", &At(|it: &mut Self| &mut it.events, EVENTS)),
+        live("domains", &At(|it: &mut Self| &mut it.domains, DOMAINS)),
+        live("text", &At(|it: &mut Self| &mut it.text, Flag)),
+        live("authority", &At(|it: &mut Self| &mut it.authority, Optional(File))),
+        live("answer_seconds_max", &At(|it: &mut Self| &mut it.answer_seconds_max, ANSWER)),
+        live("batch_events_max", &At(|it: &mut Self| &mut it.batch_events_max, BATCH)),
+        live("backlog_bytes_max", &At(|it: &mut Self| &mut it.backlog_bytes_max, BACKLOG)),
+    ];
+    const REQUIRED: &'static [&'static str] = &["name", "url", "secret_file"];
+}
+
+impl WebhookConfig {
+    /// Makes its paths relative to the folder of the configuration's file.
+    pub(super) fn resolve(&mut self, base: &Path) {
+        // An empty path was reported already. It must not become the folder.
+        if !self.secret_file.as_os_str().is_empty() {
+            self.secret_file = base.join(&self.secret_file);
+        }
+        self.authority = self.authority.as_ref().map(|path| base.join(path));
+    }
+
+    /// The settings that decide which events are made, in a form that does not depend on the order of lists.
+    pub(super) fn selection(&self) -> String {
+        let mut events: Vec<_> = self.events.iter().map(|kind| kind.name()).collect();
+        let mut domains = self.domains.clone();
+        events.sort_unstable();
+        domains.sort_unstable();
+        format!("{} events {} domains {} text {}", self.name, events.join(","), domains.join(","), self.text)
+    }
+}
+
+/// The address of a receiver. Its path and query may hold a token, so only [`WebhookUrl::whole`] has them.
+#[derive(Clone, PartialEq, Eq)]
+pub struct WebhookUrl(String);
+
+impl WebhookUrl {
+    /// The address, for the request.
+    pub fn whole(&self) -> &str {
+        &self.0
+    }
+
+    /// The scheme, the host and the port.
+    pub fn origin(&self) -> &str {
+        let start = self.0.find("://").map_or(0, |at| at + 3);
+        let end = self.0.get(start..).and_then(|rest| rest.find(['/', '?'])).map(|end| start + end);
+        end.and_then(|end| self.0.get(..end)).unwrap_or(&self.0)
+    }
+
+    /// The error says what is wrong, and quotes nothing.
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        let url = Self(text.to_owned());
+        let origin = url.origin();
+        let host = origin.strip_prefix("https://").or_else(|| origin.strip_prefix("http://"));
+        let host = host.ok_or("does not begin with https:// or http://")?;
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?[]@!$&'()*+,;=%".contains(&byte);
+        let is_name = |name: &str| name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
+        let is_host = |host: &str| match host.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
+            Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
+            None => !host.is_empty() && is_name(host),
+        };
+        if host.contains('@') {
+            Err("has a user name or a password")
+        } else if text.len() > 2_000 {
+            Err("is too long")
+        } else if !text.bytes().all(is_allowed) {
+            Err("has a character that must be percent-encoded")
+        } else if !host_and_port(host).is_some_and(|(host, _)| is_host(host)) {
+            Err("has no valid host and port")
+        } else {
+            Ok(url)
+        }
+    }
+}
+
+impl std::fmt::Debug for WebhookUrl {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.origin())
+    }
+}
+
+struct Url;
+
+impl Rule<WebhookUrl> for Url {
+    fn allowed(&self) -> String {
+        "a URL that begins with https:// or http://, of at most 2000 bytes".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<WebhookUrl> {
+        let url = WebhookUrl::parse(reader.text(node, || self.allowed())?);
+        url.map_err(|what| reader.mistake(&node.place, what.to_owned(), self.allowed())).ok()
+    }
+
+    fn show(&self, value: &WebhookUrl) -> String {
+        format!("{}/…", value.origin())
+    }
+
+    fn compare(&self, path: &str, _: Reload, old: &mut WebhookUrl, new: &mut WebhookUrl, diff: &mut Diff) {
+        if old != new {
+            diff.applied.push(change(path.to_owned(), &self.show(old), &self.show(new)));
+        }
+    }
+}
+
+struct Name;
+
+impl Rule<String> for Name {
+    fn allowed(&self) -> String {
+        "1 to 63 lower-case letters, digits and -".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        if !is_label(text) {
+            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+        }
+        is_label(text).then(|| text.to_owned())
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
+}
+
+/// The list of webhooks. Each name occurs once.
+pub(super) struct Webhooks;
+
+impl Rule<Vec<WebhookConfig>> for Webhooks {
+    fn allowed(&self) -> String {
+        format!("up to {WEBHOOKS_MAX} tables, each headed [[webhook]]")
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Vec<WebhookConfig>> {
+        let Value::List(items) = &node.value else {
+            reader.wrong_type(node, self.allowed());
+            return None;
+        };
+        if items.len() > WEBHOOKS_MAX {
+            reader.mistake(&node.place, format!("has {} entries", items.len()), self.allowed());
+            return None;
+        }
+        let mut webhooks: Vec<WebhookConfig> = Vec::with_capacity(items.len());
+        for (index, item) in items.iter().enumerate() {
+            reader.within(&index.to_string(), |reader| {
+                let Some(webhook): Option<WebhookConfig> = Section.read(item, reader) else { return };
+                if !webhook.name.is_empty() && webhooks.iter().any(|other| other.name == webhook.name) {
+                    let what = format!("has the name {}, which is there twice", webhook.name);
+                    reader.mistake(&item.place, what, "each name once".to_owned());
+                }
+                webhooks.push(webhook);
+            });
+        }
+        (webhooks.len() == items.len()).then_some(webhooks)
+    }
+
+    fn show(&self, value: &Vec<WebhookConfig>) -> String {
+        let names: Vec<_> = value.iter().map(|webhook| webhook.name.as_str()).collect();
+        format!("[{}]", names.join(", "))
+    }
+
+    fn compare(
+        &self,
+        path: &str,
+        _: Reload,
+        old: &mut Vec<WebhookConfig>,
+        new: &mut Vec<WebhookConfig>,
+        diff: &mut Diff,
+    ) {
+        for webhook in old.iter_mut() {
+            let name = join(path, &webhook.name);
+            match new.iter_mut().find(|other| other.name == webhook.name) {
+                Some(other) => Section.compare(&name, Reload::Live, webhook, other, diff),
+                None => diff.applied.push(change(name, "defined", "not defined")),
+            }
+        }
+        let added = new.iter().filter(|webhook| !old.iter().any(|other| other.name == webhook.name));
+        diff.applied.extend(added.map(|webhook| change(join(path, &webhook.name), "not defined", "defined")));
+    }
+
+    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
+        Rule::<WebhookConfig>::list(&Section, path, reload, list);
+    }
+}
+
+/// The keys in the text of a `secret_file`, in the format of Standard Webhooks. The prefix may be missing, as its
+/// libraries allow.
+///
+/// # Errors
+/// The reason, as the rest of a sentence about the file. It quotes nothing.
+pub fn read_webhook_secrets(text: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, String> {
+    let mut keys = Vec::new();
+    for (index, line) in text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).enumerate() {
+        if line.is_empty() || line.starts_with(b"#") {
+            continue;
+        }
+        let (number, line) = (index + 1, stentor_files::unquoted(line));
+        let key = STANDARD.decode(line.strip_prefix(b"whsec_").unwrap_or(line)).map(Zeroizing::new);
+        let key = key.map_err(|_| format!("has no base64 in line {number}"))?;
+        if !(24..=64).contains(&key.len()) {
+            return Err(format!("has a secret of {} bytes in line {number}", key.len()));
+        }
+        keys.push(key);
+    }
+    match keys.len() {
+        0 => Err("has no secret".to_owned()),
+        1..=WEBHOOK_SECRETS_MAX => Ok(keys),
+        _ => Err(format!("has more than {WEBHOOK_SECRETS_MAX} secrets")),
+    }
+}
+
+/// The mistakes in the files that webhooks name.
+pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
+    let mut mistakes = Vec::new();
+    for (index, webhook) in config.webhooks.iter().enumerate() {
+        let (name, path) = (format!("webhook.{index}"), &webhook.secret_file);
+        let mut check = Check::new(&name, root.get("webhook").and_then(|webhooks| webhooks.item(index)));
+        if !path.as_os_str().is_empty()
+            && let Some(text) = check.read("secret_file", path, Content::Secret, SECRETS)
+            && let Err(why) = read_webhook_secrets(&text)
+        {
+            check.note(Severity::Error, "secret_file", format!("{} {why}", path.display()), SECRETS);
+        }
+        if webhook.authority.is_some() {
+            check.authorities("authority", webhook.authority.as_slice());
+        }
+        mistakes.extend(check.mistakes);
+    }
+    mistakes
+}
+
+/// Reports a domain of a filter that no event has: events name the host, and not its services.
+pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+    for (index, webhook) in config.webhooks.iter().enumerate() {
+        let node = root.get("webhook").and_then(|webhooks| webhooks.item(index));
+        let Some(node) = node else { continue };
+        for host in &config.hosts {
+            let services = [host.rooms_at(), host.pubsub_at()].into_iter().flatten();
+            for service in services.filter(|service| webhook.domains.contains(service)) {
+                let what = format!("has {service}, which is a service of {}", host.domain);
+                let allowed = "domains of hosts; each covers its rooms and nodes".to_owned();
+                reader
+                    .within(&format!("webhook.{index}.domains"), |it| it.mistake(&node.place, what, allowed));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings_digest;
+
+    const WEBHOOK: &str =
+        "[[webhook]]\nname = 'a'\nurl = 'https://b.example/in?token=hidden'\nsecret_file = 's'\n";
+
+    fn parse(text: &str) -> Result<Config, String> {
+        let text = format!("[[host]]\ndomain = 'example.org'\n{text}");
+        Config::parse(Path::new("/etc/s.toml"), &text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn mistakes_of_webhooks_are_named() {
+        let url = |url: &str| WEBHOOK.replace("https://b.example", url);
+        for (text, expected) in [
+            ("[[webhook]]\nname = 'a'".to_owned(), "3:1: webhook.0: lacks url"),
+            (WEBHOOK.replace("'a'", "'A.b'"), "4:8: webhook.0.name: is \"A.b\""),
+            (WEBHOOK.repeat(2), "webhook.1: has the name a, which is there twice"),
+            (format!("{WEBHOOK}events = ['message.ofline']"), "did you mean \"message.offline\""),
+            (format!("{WEBHOOK}events = []"), "webhook.0.events: has 0 entries"),
+            (format!("{WEBHOOK}domains = ['rooms.example.org']"), "which is a service of example.org"),
+            (url("ftp://b.example"), "does not begin with https://"),
+            (url("https://me:hidden@b.example"), "has a user name or a password"),
+            (url("https://b.example:99999"), "has no valid host and port"),
+            (url("https://"), "has no valid host and port"),
+            (url("https://b.example/a b"), "must be percent-encoded"),
+        ] {
+            let told = parse(&text).expect_err(&text);
+            assert!(told.contains(expected) && !told.contains("hidden"), "{told}");
+        }
+        assert!(parse(&url("http://[::1]:8000")).is_ok());
+    }
+
+    #[test]
+    fn changed_url_is_reported_without_its_path() {
+        let [old, new] = [WEBHOOK, &WEBHOOK.replace("/in", "/other")].map(|text| parse(text).unwrap());
+        let diff = Config::diff(&old, &new);
+        assert_eq!(diff.applied.iter().map(|it| &it.setting).collect::<Vec<_>>(), ["webhook.a.url"]);
+        assert!(!format!("{diff:?} {new:?}").contains("hidden"));
+        assert_eq!(old.reloaded(&new), new);
+    }
+
+    #[test]
+    fn members_agree_on_what_makes_events() {
+        let digest = |more: &str| settings_digest(&parse(&format!("{WEBHOOK}{more}")).unwrap());
+        assert_ne!(digest(""), settings_digest(&parse("").unwrap()));
+        for different in ["text = true", "events = ['room.created']", "domains = ['example.org']"] {
+            assert_ne!(digest(""), digest(different), "{different}");
+        }
+        assert_eq!(digest(""), digest("answer_seconds_max = 3"));
+        assert_eq!(
+            digest("domains = ['a.example', 'b.example']"),
+            digest("domains = ['b.example', 'a.example']")
+        );
+    }
+
+    #[test]
+    fn file_has_one_secret_in_each_line() {
+        let secret = |bytes: usize| STANDARD.encode(vec![7; bytes]);
+        for (text, expected) in [
+            (format!("# new\r\nwhsec_{}\r\n\r\n\"{}\"", secret(24), secret(64)), Ok(vec![24, 64])),
+            (format!("whsec_{}", secret(23)), Err("has a secret of 23 bytes in line 1")),
+            ("\nmy secret".to_owned(), Err("has no base64 in line 2")),
+            ("# none".to_owned(), Err("has no secret")),
+            (format!("{}\n", secret(32)).repeat(5), Err("has more than 4 secrets")),
+        ] {
+            let read = read_webhook_secrets(text.as_bytes());
+            let lengths = read.map(|keys| keys.iter().map(|key| key.len()).collect::<Vec<_>>());
+            assert_eq!(lengths, expected.map_err(str::to_owned));
+        }
+    }
+}

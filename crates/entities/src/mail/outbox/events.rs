@@ -1,0 +1,62 @@
+//! Events for webhooks in an outbox. They have room of their own, so they never refuse a message, or slow its sender.
+
+use super::{Mail, Outbox, Unsettled};
+use crate::Hosts;
+use crate::webhooks::{Change, Event, webhook_of};
+use stentor_engine::{Effects, Key, Now};
+
+/// Events of one source that no queue has confirmed. They pile up only while the member of a queue is away.
+pub(crate) const EVENTS_MAX: u16 = 10_000;
+/// Their size in bytes.
+const EVENT_BYTES_MAX: u32 = 32 * 1024 * 1024;
+
+impl Unsettled {
+    /// True if it carries an event.
+    pub(super) fn is_event(&self) -> bool {
+        matches!(&self.target, Key::Service(address) if webhook_of(address).is_some())
+    }
+
+    /// The size of its stanza, for the count of [`EVENT_BYTES_MAX`].
+    pub(super) fn event_bytes(&self) -> u32 {
+        u32::try_from(self.letter.stanza.size()).unwrap_or(u32::MAX)
+    }
+}
+
+impl Outbox {
+    /// The number of unconfirmed stanzas, without events.
+    pub(super) fn letters(&self) -> usize {
+        self.unsettled.len().saturating_sub(self.events.into())
+    }
+}
+
+impl Mail {
+    /// Sends an event to each webhook that wants it. Call this in the write set of the change.
+    pub(crate) fn announce(&mut self, now: Now, hosts: &Hosts, change: Change<'_>, effects: &mut Effects) {
+        let Change { kind, data, text, identity } = change;
+        let source = self.key.clone();
+        let domain = source.jid().domain();
+        if !hosts.has_webhook(kind, domain) {
+            return;
+        }
+        // The ids of a log outlive its owner, so a name that is used again repeats no id.
+        let identity = identity.unwrap_or_else(|| format!("{} {}", self.tail().0, now.unix));
+        let mut event = Event::new(kind.name(), &format!("{} {identity}", source.jid()), now.unix, data);
+        event.domain = Some(hosts.host_of_source(domain).to_owned());
+        for webhook in hosts.webhooks_for(kind, domain) {
+            let Some(queue) = webhook.queue_for(&source) else { continue };
+            if self.outbox.events >= EVENTS_MAX || self.outbox.event_bytes >= EVENT_BYTES_MAX {
+                let name = &webhook.name;
+                effects.limit_reached(format!(
+                    "An event for the webhook {name} is dropped, since its queue has not stored earlier ones."
+                ));
+                continue;
+            }
+            let mut event = event.clone();
+            if let Some(text) = text.filter(|_| webhook.has_text) {
+                text.add_to(&mut event.data);
+            }
+            let stanza = event.to_stanza(&queue);
+            self.post(now, queue, stanza, effects);
+        }
+    }
+}

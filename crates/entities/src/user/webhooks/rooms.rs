@@ -1,0 +1,65 @@
+//! The event for a room's message that an occupant misses, because the stream has no connection. The room counts such
+//! a client as present, so the account makes the event.
+
+use crate::user::User;
+use crate::user::push::notable;
+use crate::user::sessions::Resource;
+use crate::webhooks::{Change, Kind, Text, message_data};
+use serde_json::json;
+use stentor_engine::{Effects, Now};
+use stentor_xmpp::{Jid, MessageType, Stanza, ns};
+
+impl User {
+    /// A room's message was passed to the stream in its address.
+    pub(super) fn announce_missed_in_room(&mut self, now: Now, message: &Stanza, effects: &mut Effects) {
+        let Some(room) = message.from().map(Jid::bare).filter(|_| self.has_webhook(Kind::RoomMessageOffline))
+        else {
+            return;
+        };
+        let mut occupants = self.resources.iter().filter(|resource| resource.address_in(room).is_some());
+        // Each client in the room gets the message. Only that of the first one has an event.
+        let is_first = |it: &Resource| message.to().and_then(Jid::resource) == Some(it.name());
+        if occupants.clone().all(|it| it.session.is_none()) && occupants.next().is_some_and(is_first) {
+            self.announce_in_room(now, message, effects);
+        }
+    }
+
+    /// The resource at `index` is losing its connection. Its client may not have what it has not acknowledged.
+    pub(crate) fn announce_lost_in_rooms(&mut self, now: Now, index: usize, effects: &mut Effects) {
+        let Some(resource) = self.resources.get(index).filter(|_| self.has_webhook(Kind::RoomMessageOffline))
+        else {
+            return;
+        };
+        let is_alone = |room: &str| {
+            let mut others = self.resources.iter().filter(|it| it.jid != resource.jid);
+            !others.any(|it| it.session.is_some() && it.address_in(room).is_some())
+        };
+        let queue = resource.management.iter().flat_map(|management| management.queue.iter());
+        let messages = queue.filter(|it| it.bytes.starts_with(b"<message"));
+        let messages = messages.filter_map(|pending| Stanza::from_bytes(&pending.bytes)).filter(|message| {
+            message.message_type() == MessageType::Groupchat
+                && message.from().is_some_and(|from| is_alone(from.bare()))
+        });
+        for message in messages.collect::<Vec<_>>() {
+            self.announce_in_room(now, &message, effects);
+        }
+    }
+
+    /// A stream may lose its connection twice before it acknowledges a message. So the event's id comes from the
+    /// message.
+    fn announce_in_room(&mut self, now: Now, message: &Stanza, effects: &mut Effects) {
+        let Some(from) = message.from() else { return };
+        let room = from.bare();
+        let is_own = self.resources.iter().any(|resource| resource.address_in(room) == Some(from));
+        if is_own || notable(&self.jid, message).is_none() {
+            return;
+        }
+        let ids = message.children().filter(|child| child.is("stanza-id", ns::STANZA_IDS));
+        let by_room = ids.map(|child| message.element(child)).find(|id| id.attribute("by") == Some(room));
+        let id = by_room.as_ref().and_then(|id| id.attribute("id"));
+        let more = json!({ "room": room, "author": null, "absent": [self.jid.as_str()] });
+        let change = Change::new(Kind::RoomMessageOffline, message_data(message, id, more));
+        let change = Change { identity: id.map(|id| format!("{room} {id}")), ..change };
+        self.mail.announce(now, &self.hosts, change.with(Text::Message(message)), effects);
+    }
+}

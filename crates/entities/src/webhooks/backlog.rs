@@ -1,0 +1,209 @@
+//! The stored form of a queue, and the requests of the member that sends its events.
+//!
+//! The log has one entry for each event. An entry's id is its *offset*: one more than the bytes of all entries that
+//! came before. So a range of ids is a number of bytes, and neither the limit nor a batch needs a list of sizes. Each
+//! entry also has a serial number. A gap in these numbers counts the events that were dropped.
+
+use super::{Event, NS};
+use crate::stored;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use stentor_engine::{Collection, Command, Flaw, Key, LogId, LogRow, Query, Rows};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{IqType, Stanza};
+
+/// The collection and the name of the only record, [`State`].
+pub(super) const STATE: (Collection, &str) = (Collection("webhook"), "state");
+
+/// The record of a queue. Times are milliseconds since 1970 UTC.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct State {
+    pub(super) v: u8,
+    /// The bytes of all entries so far.
+    pub(super) bytes: u64,
+    /// The serial number of the last entry.
+    pub(super) count: u64,
+    /// No entry up to this id is left.
+    pub(super) removed: u64,
+    /// The serial number of the last entry that the receiver has accepted.
+    pub settled: u64,
+    /// When the receiver accepted it.
+    pub delivered_at: Option<u64>,
+    /// Set while attempts fail: the time of the first, and the reason of the last.
+    pub failure: Option<(u64, String)>,
+    /// Since when the settings lack the webhook.
+    pub(super) orphaned_at: Option<u64>,
+}
+
+impl State {
+    /// The question for it.
+    pub(super) fn query() -> Query {
+        Query::Record { collection: STATE.0, key: STATE.1.into() }
+    }
+}
+
+/// An entry of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Queued {
+    pub(super) v: u8,
+    /// Its serial number, from 1.
+    pub serial: u64,
+    /// When the queue got it.
+    pub at: u64,
+    /// The event.
+    pub event: Event,
+}
+
+/// A request to a queue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Request {
+    /// The answer is `Reply::Done` once the queue has something to send, or `Reply::NotFound` after some seconds.
+    Wait,
+    /// The receiver has accepted all events up to the one with this id and serial number.
+    Settle(u64, u64),
+    /// An attempt has failed for this reason.
+    Fail(String),
+}
+
+impl Request {
+    /// The command that carries it.
+    pub fn command(&self) -> Command {
+        let mut request = Stanza::iq(IqType::Set, "queue");
+        request.push(&ElementBuilder::new("request", NS).text(&json!(self).to_string()).build());
+        Command::Request(request)
+    }
+
+    pub(super) fn of(request: &Stanza) -> Option<Self> {
+        stored::read(request.child("request", NS)?.text().as_bytes())
+    }
+}
+
+/// The beginning of a queue, as the store has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Head {
+    /// Its record.
+    pub state: State,
+    /// The id of the oldest entry, and that entry if it can be read.
+    oldest: Option<(LogId, Option<Queued>)>,
+}
+
+/// The oldest events of a queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch {
+    /// The events in order. If some were dropped, the first one counts them.
+    pub events: Vec<Event>,
+    /// The number of entries that it was made of.
+    pub entries: u32,
+    /// The id and the serial number of the last one.
+    pub last: (u64, u64),
+}
+
+impl Head {
+    /// The questions to the store.
+    pub fn queries() -> Vec<Query> {
+        vec![Query::LogAfter { after: LogId(0), limit: 1 }, State::query()]
+    }
+
+    /// Reads the answers. `None` if the store has failed, or the record cannot be read.
+    pub fn read(rows: &[Rows]) -> Option<Self> {
+        let (log, state) = log_and_state(rows)?;
+        Some(Self { state, oldest: log.first().map(|row| (row.id, stored::checked(&row.value).ok())) })
+    }
+
+    /// The serial number of the last event that is not in the log any more.
+    pub fn passed(&self) -> u64 {
+        match &self.oldest {
+            Some((_, Some(oldest))) => oldest.serial.saturating_sub(1),
+            Some((_, None)) => self.state.settled,
+            None if self.state.removed >= self.state.bytes => self.state.count,
+            // The first entry came between the two answers.
+            None => self.state.settled,
+        }
+    }
+
+    /// The number of events that wait.
+    pub fn events(&self) -> u64 {
+        self.state.count.saturating_sub(self.passed())
+    }
+
+    /// Their size in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.oldest.as_ref().map_or(0, |(id, _)| (self.state.bytes + 1).saturating_sub(id.0))
+    }
+
+    /// The number of dropped events of which the receiver does not know yet.
+    pub fn dropped(&self) -> u64 {
+        self.passed().saturating_sub(self.state.settled)
+    }
+
+    /// When the oldest event came, in milliseconds since 1970 UTC.
+    pub fn oldest_at(&self) -> Option<u64> {
+        Some(self.oldest.as_ref()?.1.as_ref()?.at)
+    }
+
+    /// The serial number of the newest event.
+    pub fn last(&self) -> u64 {
+        self.state.count
+    }
+
+    /// The questions for [`Batch::read`]: so many events at most, which begin in the first `bytes` of the queue.
+    pub fn batch_queries(&self, events: u32, bytes: u64) -> Vec<Query> {
+        let first = self.oldest.as_ref().map_or(self.state.removed + 1, |(id, _)| id.0);
+        let (after, before) = (LogId(first.saturating_sub(1)), LogId(first + bytes));
+        vec![
+            Query::LogBetween { contact: None, after, before, is_backward: false, limit: events },
+            State::query(),
+        ]
+    }
+}
+
+impl Batch {
+    /// The entries in the store's answers that fit in `bytes`, and at least one. An entry that cannot be read counts
+    /// as dropped. `None` if the store has failed, or there is nothing to send.
+    pub fn read(queue: &Key, rows: &[Rows], bytes: u64, now: u64) -> Option<Self> {
+        let (rows, state) = log_and_state(rows)?;
+        let start = rows.first().map_or(0, |row| row.id.0);
+        let fits = |row: &&LogRow| row.id.0 == start || row.id.0 - start + row.value.len() as u64 <= bytes;
+        let mut batch = Self { events: Vec::new(), entries: 0, last: (state.removed, state.settled) };
+        for row in rows.iter().take_while(fits) {
+            batch.entries += 1;
+            batch.last.0 = row.id.0;
+            match stored::checked(&row.value) {
+                Ok(Queued { serial, at, event, .. }) => {
+                    batch.drop_until(queue, serial.saturating_sub(1), at);
+                    batch.events.push(event);
+                    batch.last.1 = serial;
+                }
+                Err(Flaw::Damaged) => batch.drop_until(queue, state.count.min(batch.last.1 + 1), now),
+                Err(Flaw::Newer) => return None,
+            }
+        }
+        if rows.is_empty() && state.removed >= state.bytes {
+            batch.drop_until(queue, state.count, now);
+        }
+        (!batch.events.is_empty()).then_some(batch)
+    }
+
+    /// Adds an event that counts those up to this serial number, if the batch has not reached it.
+    fn drop_until(&mut self, queue: &Key, serial: u64, at: u64) {
+        if let count @ 1.. = serial.saturating_sub(self.last.1) {
+            let identity = format!("{} {} {count}", queue.jid(), self.last.1);
+            self.events.push(Event::new("webhook.dropped", &identity, at, json!({ "count": count })));
+            self.last.1 = serial;
+        }
+    }
+
+    /// The request for the time when the receiver has accepted the batch.
+    pub fn settle(&self) -> Request {
+        Request::Settle(self.last.0, self.last.1)
+    }
+}
+
+/// The answers about a log and about the record. The record is read last, so it covers every entry that was read,
+/// and every settled one that was not.
+fn log_and_state(rows: &[Rows]) -> Option<(&[LogRow], State)> {
+    let [Rows::Log(log), Rows::Record(record)] = rows else { return None };
+    let state = record.as_ref().map_or_else(|| Ok(State::default()), |it| stored::checked(&it.value));
+    Some((log, state.ok()?))
+}

@@ -1,0 +1,193 @@
+//! The kinds of events, their JSON, and the stanza that carries one to a queue.
+
+use super::{NS, webhook_of};
+use crate::chores::cut;
+use crate::internal;
+use crate::stanza::xep_0203_delay::timestamp;
+use crate::stored;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use stentor_engine::Key;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Jid, MessageType, Stanza};
+
+/// Bytes of the text in one event, as JSON. Many web frameworks refuse a body of more than 100 kB, and an event that
+/// is always refused would hold up its queue.
+const TEXT_BYTES_MAX: usize = 48 * 1024;
+/// Bytes of an id that a sender or another server has chosen.
+const ID_BYTES_MAX: usize = 1_024;
+
+/// The kind of an event that entities make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// An account has a message that no connected client has taken.
+    MessageOffline,
+    /// An account has stored a message from somebody else.
+    MessageReceived,
+    /// An account has stored a message of its own.
+    MessageSent,
+    /// A room has stored a message.
+    RoomMessage,
+    /// People who belong to a room have missed a message.
+    RoomMessageOffline,
+    /// A room was opened.
+    RoomCreated,
+    /// A room has ended.
+    RoomDestroyed,
+    /// A node of a service has a new item.
+    ItemPublished,
+    /// A personal node has a new item.
+    PepPublished,
+    /// An account was created.
+    AccountCreated,
+    /// An account was disabled.
+    AccountDisabled,
+    /// An account was enabled again.
+    AccountEnabled,
+    /// An account was removed.
+    AccountRemoved,
+    /// A user has reported an address.
+    ReportCreated,
+}
+
+impl Kind {
+    /// All kinds, with their names in settings and events.
+    pub const NAMED: &[(&str, Self)] = &[
+        ("message.offline", Self::MessageOffline),
+        ("message.received", Self::MessageReceived),
+        ("message.sent", Self::MessageSent),
+        ("room.message", Self::RoomMessage),
+        ("room.message.offline", Self::RoomMessageOffline),
+        ("room.created", Self::RoomCreated),
+        ("room.destroyed", Self::RoomDestroyed),
+        ("item.published", Self::ItemPublished),
+        ("pep.published", Self::PepPublished),
+        ("account.created", Self::AccountCreated),
+        ("account.disabled", Self::AccountDisabled),
+        ("account.enabled", Self::AccountEnabled),
+        ("account.removed", Self::AccountRemoved),
+        ("report.created", Self::ReportCreated),
+    ];
+
+    /// Its name in settings and events.
+    pub fn name(self) -> &'static str {
+        Self::NAMED.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
+    }
+
+    /// False for the kinds that ordinary chatting causes all the time. A webhook gets them only if it names them.
+    pub fn is_default(self) -> bool {
+        !matches!(self, Self::MessageReceived | Self::MessageSent | Self::RoomMessage | Self::PepPublished)
+    }
+}
+
+/// An event as its receiver gets it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// 32 hexadecimal digits. A repeat has the same.
+    pub id: String,
+    /// The name of its kind.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// When it happened, in the format of RFC 3339.
+    pub timestamp: String,
+    /// The host of its source. `None` for an event about the webhook itself.
+    pub domain: Option<String>,
+    /// The fields of its kind.
+    pub data: Value,
+}
+
+impl Event {
+    /// An event at a time in milliseconds since 1970 UTC. Its id is a hash, which shows nothing of `identity`.
+    pub fn new(kind: &str, identity: &str, at: u64, data: Value) -> Self {
+        let hash = Sha256::new().chain_update(kind).chain_update([0]).chain_update(identity).finalize();
+        let id = format!("{:.32}", data_encoding::HEXLOWER.encode(&hash));
+        Self { id, kind: kind.to_owned(), timestamp: timestamp(at), domain: None, data }
+    }
+
+    /// The message that carries it to a queue.
+    pub(crate) fn to_stanza(&self, queue: &Key) -> Stanza {
+        let mut message = Stanza::message(MessageType::Normal);
+        message.set_to(Some(queue.jid().to_jid()));
+        message.push(&ElementBuilder::new("event", NS).text(&json!(self).to_string()).build());
+        message
+    }
+
+    /// The event in such a message.
+    pub(super) fn of(message: &Stanza) -> Option<Self> {
+        stored::read(message.child("event", NS)?.text().as_bytes())
+    }
+}
+
+/// The queue for which a stanza carries an event. No client can send that element.
+pub(crate) fn addressed_queue(stanza: &Stanza) -> Option<Key> {
+    let queue = stanza.to().filter(|_| stanza.has_child("event", NS))?.to_bare();
+    webhook_of(&queue).is_some().then_some(Key::Service(queue))
+}
+
+/// What a person has written. Only webhooks that ask for text get it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Text<'a> {
+    /// A message: its `body`, and the whole stanza as `xml`.
+    Message(&'a Stanza),
+    /// One field, with its name.
+    Field(&'static str, &'a str),
+}
+
+impl Text<'_> {
+    /// Adds it to the data of an event, or says that it is too long.
+    pub(crate) fn add_to(self, data: &mut Value) {
+        let mut text = match self {
+            Self::Field(name, text) => json!({ name: text }),
+            Self::Message(message) => {
+                let mut message = message.clone();
+                // This only fails for a request.
+                let _ = internal::strip(&mut message);
+                let xml = message.to_bytes();
+                json!({ "body": message.text_of("body"), "xml": String::from_utf8_lossy(&xml) })
+            }
+        };
+        if text.to_string().len() > TEXT_BYTES_MAX {
+            text = json!({ "is_text_too_long": true });
+        }
+        if let (Value::Object(data), Value::Object(text)) = (data, text) {
+            data.extend(text);
+        }
+    }
+}
+
+/// A change of which a source makes an event.
+#[derive(Debug)]
+pub(crate) struct Change<'a> {
+    pub kind: Kind,
+    /// The fields that every webhook gets.
+    pub data: Value,
+    pub text: Option<Text<'a>>,
+    /// Identifies a change that its source may see twice. Both events then have the same id.
+    pub identity: Option<String>,
+}
+
+impl<'a> Change<'a> {
+    /// A change that its source sees once, without text.
+    pub(crate) fn new(kind: Kind, data: Value) -> Self {
+        Self { kind, data, text: None, identity: None }
+    }
+
+    /// The same change with text.
+    pub(crate) fn with(self, text: Text<'a>) -> Self {
+        Self { text: Some(text), ..self }
+    }
+}
+
+/// The fields of every event about a message, added to those in the object `more`.
+pub(crate) fn message_data(message: &Stanza, archive_id: Option<&str>, more: Value) -> Value {
+    let mut data = json!({
+        "from": message.from().map(Jid::as_str),
+        "message_id": message.id().map(|id| cut(id, ID_BYTES_MAX)),
+        "archive_id": archive_id.map(|id| cut(id, ID_BYTES_MAX)),
+    });
+    if let (Value::Object(data), Value::Object(more)) = (&mut data, more) {
+        data.extend(more);
+    }
+    data
+}

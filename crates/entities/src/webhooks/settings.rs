@@ -1,0 +1,66 @@
+//! The settings of a webhook that entities need, and the addresses of its queues.
+
+use super::Kind;
+use crate::Hosts;
+use std::collections::BTreeSet;
+use stentor_engine::{FormatLevel, Key};
+use stentor_xmpp::BareJid;
+
+/// The queues of one webhook. Another number would reorder the events that wait, so it never changes.
+pub const QUEUES: u16 = 8;
+/// The beginning and the end of a queue's address. No stanza reaches a service with such a localpart.
+const ADDRESS: (&str, &str) = ("+webhook.", "@stentor.invalid");
+
+/// A receiver of events.
+#[derive(Clone, Debug)]
+pub struct Webhook {
+    /// Its name: lower-case letters, digits and `-`.
+    pub name: String,
+    /// The kinds of events that it gets.
+    pub kinds: Vec<Kind>,
+    /// The hosts whose events it gets. If it is empty, all.
+    pub domains: BTreeSet<String>,
+    /// True if its events have what people wrote.
+    pub has_text: bool,
+    /// The size of all its queues together.
+    pub backlog_bytes_max: u64,
+}
+
+/// The key of a webhook's queue with this number. `None` if no address can have the name.
+pub fn queue_key(webhook: &str, number: u16) -> Option<Key> {
+    BareJid::parse(&format!("{}{webhook}.{number}{}", ADDRESS.0, ADDRESS.1)).ok().map(Key::Service)
+}
+
+/// The name of the webhook whose queue has this address.
+pub(crate) fn webhook_of(queue: &BareJid) -> Option<&str> {
+    let numbered = queue.as_str().strip_prefix(ADDRESS.0)?.strip_suffix(ADDRESS.1)?;
+    Some(numbered.rsplit_once('.')?.0)
+}
+
+impl Webhook {
+    /// The queue for the events of this source.
+    pub(crate) fn queue_for(&self, source: &Key) -> Option<Key> {
+        queue_key(&self.name, source.slot().number() % QUEUES)
+    }
+}
+
+impl Hosts {
+    /// The host to which a source at this domain belongs.
+    pub(crate) fn host_of_source<'a>(&'a self, domain: &'a str) -> &'a str {
+        self.domains.find(domain).map_or(domain, |served| &served.host.domain)
+    }
+
+    /// The webhooks that get events of this kind from a source at this domain.
+    pub(crate) fn webhooks_for(&self, kind: Kind, domain: &str) -> impl Iterator<Item = &Webhook> {
+        self.webhooks.iter().filter(move |webhook| {
+            self.level >= FormatLevel::V2
+                && webhook.kinds.contains(&kind)
+                && (webhook.domains.is_empty() || webhook.domains.contains(self.host_of_source(domain)))
+        })
+    }
+
+    /// True if there is such a webhook.
+    pub(crate) fn has_webhook(&self, kind: Kind, domain: &str) -> bool {
+        self.webhooks_for(kind, domain).next().is_some()
+    }
+}

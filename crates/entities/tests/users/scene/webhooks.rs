@@ -1,0 +1,84 @@
+//! Webhooks, and a receiver that takes their events as a member does.
+
+use super::Scene;
+use serde_json::{Value, json};
+use stentor_engine::{Ask, Command, Event, Key, Query, Reply, Rows, Slot};
+use stentor_entities::webhooks::backlog::{Batch, Head};
+use stentor_entities::webhooks::{Kind, QUEUES, Webhook, queue_key};
+use stentor_store::{Having, List};
+
+/// The size of a batch.
+const BYTES: u64 = 80 * 1024;
+
+/// The settings of a webhook that gets these kinds of events from all domains, without text.
+pub(crate) fn webhook(name: &str, kinds: &[Kind]) -> Webhook {
+    let (name, kinds) = (name.to_owned(), kinds.to_vec());
+    Webhook { name, kinds, domains: [].into(), has_text: false, backlog_bytes_max: 1 << 30 }
+}
+
+impl Scene {
+    /// Reloads the settings with these webhooks.
+    pub(crate) fn has_webhooks(&mut self, webhooks: &[Webhook]) {
+        self.hosts_mut().webhooks = webhooks.into();
+        self.reconfigures();
+    }
+
+    /// Takes all events that wait for a webhook, queue by queue.
+    pub(crate) fn receives(&mut self, webhook: &str) -> Vec<Value> {
+        let mut events = Vec::new();
+        for queue in (0..QUEUES).map(|number| queue_key(webhook, number).unwrap()) {
+            while let Some(batch) = self.next_batch(&queue) {
+                assert!(json!(batch.events).to_string().len() < 99_000, "a body has less than 100 kB");
+                events.extend(batch.events.iter().map(|event| json!(event)));
+                assert_eq!(self.asks_entity(queue.clone(), batch.settle().command()), Some(Reply::Done));
+            }
+        }
+        events
+    }
+
+    fn next_batch(&self, queue: &Key) -> Option<Batch> {
+        let rows = self.rows_of(queue, &self.head(queue).batch_queries(100, BYTES));
+        Batch::read(queue, &rows, BYTES, self.now.unix)
+    }
+
+    fn rows_of(&self, owner: &Key, queries: &[Query]) -> Vec<Rows> {
+        queries.iter().map(|query| self.memory.query(owner, query)).collect()
+    }
+
+    fn head(&self, queue: &Key) -> Head {
+        Head::read(&self.rows_of(queue, &Head::queries())).unwrap()
+    }
+
+    /// The number of events that wait for a webhook, their bytes, and the number of dropped ones.
+    pub(crate) fn backlog(&self, webhook: &str) -> [u64; 3] {
+        let heads = || (0..QUEUES).map(|number| self.head(&queue_key(webhook, number).unwrap()));
+        [Head::events, Head::bytes, Head::dropped].map(|figure| heads().map(|head| figure(&head)).sum())
+    }
+
+    /// Sends a command to any entity. Returns its answer, if there is one already.
+    pub(crate) fn asks_entity(&mut self, key: Key, command: Command) -> Option<Reply> {
+        self.replies.clear();
+        self.give(key, Event::Command(Ask(1), command));
+        self.replies.pop()
+    }
+
+    /// The process crashes. The next one loads only the entities that the store lists as having something to send.
+    pub(crate) fn crashes(&mut self) {
+        self.restarts();
+        for mark in
+            self.memory.marks(&List::InSlots(Having::Sending, Slot::all().collect()), None, usize::MAX)
+        {
+            self.asks_entity(Key::from_parts(mark.owner.kind, &mark.owner.address).unwrap(), Command::Settle);
+        }
+    }
+
+    /// The queues lose what they have only in memory.
+    pub(crate) fn queues_die(&mut self) {
+        self.shells.retain(|key, _| !key.jid().as_str().starts_with("+webhook."));
+    }
+
+    /// The number of write sets so far.
+    pub(crate) fn write_sets(&self) -> u64 {
+        self.batches
+    }
+}

@@ -1,0 +1,52 @@
+//! Events for webhooks: which changes make one, and how they wait for their receiver.
+
+mod absence;
+mod kinds;
+mod queues;
+mod rooms;
+
+use crate::Scene;
+use crate::scene::webhook;
+use serde_json::Value;
+use stentor_entities::webhooks::Kind;
+
+const JULIET: &str = "juliet@a.example/balcony";
+const ROMEO: &str = "romeo@b.example/phone";
+const ROMEOS: &str = "romeo@b.example";
+/// The name of the webhook.
+const HOOK: &str = "backend";
+
+/// Juliet is online, Romeo is not, and a webhook gets these kinds of events from now on.
+fn verona(kinds: &[Kind]) -> Scene {
+    let mut scene = Scene::archiving();
+    scene.come_online(&[JULIET]);
+    scene.account(ROMEOS);
+    scene.has_webhooks(&[webhook(HOOK, kinds)]);
+    scene
+}
+
+fn all_kinds() -> Vec<Kind> {
+    Kind::NAMED.iter().map(|(_, kind)| *kind).collect()
+}
+
+fn chat(to: &str, id: impl std::fmt::Display) -> String {
+    format!("<message to='{to}' type='chat' id='{id}'><body>secret {id}</body></message>")
+}
+
+/// The value at this path in each event.
+fn each<'a>(events: &'a [Value], path: &str) -> Vec<&'a str> {
+    events.iter().map(|event| event.pointer(path).and_then(Value::as_str).unwrap_or("none")).collect()
+}
+
+/// Takes the events, and checks the ids of their messages.
+#[track_caller]
+fn has_events(scene: &mut Scene, expected: &[&str]) {
+    assert_eq!(each(&scene.receives(HOOK), "/data/message_id"), expected);
+}
+
+/// The client comes online with a stream that can be resumed. Its queue has nothing that a test has sent.
+fn comes_managed(scene: &mut Scene, client: &str) {
+    scene.come_online(&[client]);
+    scene.enables(client, true);
+    scene.clear();
+}

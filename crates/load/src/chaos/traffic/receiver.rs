@@ -1,0 +1,139 @@
+//! The receiver of the cluster's webhook. It checks each signature, and refuses some requests, as a backend does.
+
+use std::cell::Cell;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hmac::{Hmac, Mac};
+use serde_json::Value;
+use sha2::Sha256;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+use super::{Traffic, stanzas};
+use crate::chaos::history::{Event, pause};
+use crate::chaos::random::fresh;
+
+/// One in so many requests is refused. The next one is accepted, but its connection ends without an answer.
+const REFUSED_ONE_IN: u64 = 200;
+/// The size of a request. The server's are far smaller.
+const REQUEST_BYTES_MAX: u64 = 1 << 20;
+
+/// See the module.
+pub(crate) struct Receiver {
+    listener: TcpListener,
+    pub(crate) address: SocketAddr,
+    key: Vec<u8>,
+    requests: Cell<u64>,
+}
+
+#[derive(Default)]
+struct Request {
+    id: String,
+    timestamp: String,
+    signatures: String,
+    body: Vec<u8>,
+}
+
+impl Receiver {
+    /// Listens on loopback, with a new secret.
+    pub(crate) async fn new() -> Result<Self, String> {
+        let failed = |error: io::Error| format!("cannot listen for webhooks: {error}");
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
+        let key = [fresh()?, fresh()?, fresh()?].map(u64::to_le_bytes).concat();
+        Ok(Self { address: listener.local_addr().map_err(failed)?, listener, key, requests: Cell::new(0) })
+    }
+
+    /// The secret in the format of Standard Webhooks.
+    pub(crate) fn secret(&self) -> String {
+        format!("whsec_{}", STANDARD.encode(&self.key))
+    }
+
+    /// Writes all events into the history, until the future is dropped.
+    pub(crate) async fn live(self, traffic: Rc<Traffic>) {
+        let (receiver, mut connections) = (Rc::new(self), JoinSet::new());
+        loop {
+            match receiver.listener.accept().await {
+                Ok((socket, _)) => {
+                    drop(connections.spawn_local(receiver.clone().serve(socket, traffic.clone())))
+                }
+                Err(_) => pause(100).await,
+            }
+            while connections.try_join_next().is_some() {}
+        }
+    }
+
+    async fn serve(self: Rc<Self>, socket: TcpStream, traffic: Rc<Traffic>) -> Option<()> {
+        let mut socket = BufReader::new(socket);
+        loop {
+            let request = Request::read(&mut socket).await?;
+            let turn = self.requests.replace(self.requests.get() + 1) % REFUSED_ONE_IN;
+            if turn == 0 {
+                socket.write_all(b"HTTP/1.1 503 Not Now\r\nContent-Length: 0\r\n\r\n").await.ok()?;
+                continue;
+            }
+            self.record(&request, &traffic);
+            if turn == 1 {
+                return None;
+            }
+            socket.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.ok()?;
+        }
+    }
+
+    fn is_signed(&self, request: &Request) -> bool {
+        let Ok(mac) = Hmac::<Sha256>::new_from_slice(&self.key) else { return false };
+        let mac =
+            mac.chain_update(format!("{}.{}.", request.id, request.timestamp)).chain_update(&request.body);
+        let expected = format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()));
+        request.signatures.split(' ').any(|signature| signature == expected)
+    }
+
+    fn record(&self, request: &Request, traffic: &Traffic) {
+        let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
+        let is_signed = self.is_signed(request);
+        let events = body.get("events").and_then(Value::as_array).into_iter().flatten().map(|event| {
+            let text = |path| event.pointer(path).and_then(Value::as_str);
+            // The label is the text of a message, or of an item's only element.
+            let of_item = || text("/data/xml")?.split(['>', '<']).nth(2);
+            Event {
+                at: traffic.now(),
+                id: text("/id").unwrap_or_default().to_owned(),
+                kind: text("/type").unwrap_or_default().to_owned(),
+                account: text("/data/account").map(str::to_owned),
+                message: text("/data/body").or_else(of_item).and_then(|it| stanzas::labelled(traffic, it)),
+                is_signed,
+            }
+        });
+        traffic.history.borrow_mut().events.get_or_insert_default().extend(events);
+    }
+}
+
+impl Request {
+    /// `None` if the connection ends first.
+    async fn read(socket: &mut BufReader<TcpStream>) -> Option<Self> {
+        let (mut socket, mut request, mut length) = (socket.take(REQUEST_BYTES_MAX), Self::default(), 0);
+        loop {
+            let mut line = String::new();
+            socket.read_line(&mut line).await.ok()?;
+            let line = line.strip_suffix("\r\n")?;
+            if line.is_empty() {
+                break;
+            }
+            let (name, value) = line.split_once(':').unwrap_or_default();
+            let value = value.trim().to_owned();
+            match &*name.to_ascii_lowercase() {
+                "content-length" => length = value.parse().ok()?,
+                "webhook-id" => request.id = value,
+                "webhook-timestamp" => request.timestamp = value,
+                "webhook-signature" => request.signatures = value,
+                _ => {}
+            }
+        }
+        let read = socket.take(length).read_to_end(&mut request.body).await.ok()?;
+        (read as u64 == length).then_some(request)
+    }
+}

@@ -1,0 +1,235 @@
+//! The program posts events to a receiver on loopback, also to one that fails, and through `kill -9`.
+
+mod receiver;
+mod settings;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+use stentor_entities::webhooks::{Kind, QUEUES};
+
+use crate::client::Client;
+use crate::server::{Server, address, wait_for};
+use crate::told::figures;
+use receiver::{Manner, Receiver};
+
+const KEY: &[u8] = &[7; 32];
+const ROMEO: &str = "romeo@example.org";
+/// The queues stay loaded, like the rooms and nodes of a test.
+const ENTITIES: u16 = 2 * QUEUES + 4;
+
+/// Juliet and Romeo have accounts, and then the webhook `backend` is added with these further settings.
+fn start(receiver: &Receiver, settings: &str) -> Server {
+    let server = Server::start(&[]);
+    server.account("juliet@example.org");
+    server.account(ROMEO);
+    write_secrets(&server, "secret", &[KEY]);
+    let url = format!("http://{}/in?token=hidden", receiver.address);
+    reload(&server, &format!("name = 'backend'\nurl = '{url}'\nsecret_file = 'secret'\n{settings}"));
+    with_queues(server)
+}
+
+fn with_queues(server: Server) -> Server {
+    (0..ENTITIES).for_each(|number| server.keeps(&number.to_string()));
+    server
+}
+
+fn write_secrets(server: &Server, file: &str, keys: &[&[u8]]) {
+    let lines: Vec<_> = keys.iter().map(|key| format!("whsec_{}\n", STANDARD.encode(key))).collect();
+    fs::write(server.folder().join(file), lines.concat()).unwrap();
+}
+
+/// Replaces the settings of the webhook in the file.
+fn write_webhook(server: &Server, settings: &str) {
+    let file = server.folder().join("stentor.toml");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(file, format!("{}\n[[webhook]]\n{settings}\n", text.split("[[webhook]]").next().unwrap()))
+        .unwrap();
+}
+
+#[track_caller]
+fn reload(server: &Server, settings: &str) {
+    write_webhook(server, settings);
+    runs(server, "reload");
+}
+
+#[track_caller]
+fn runs(server: &Server, command: &str) {
+    let output = server.command(&command.split(' ').collect::<Vec<_>>());
+    assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+fn juliet(server: &Server) -> Client {
+    let mut juliet = Client::online(server, address("webhooks"), "juliet@example.org/a");
+    juliet.enable();
+    juliet
+}
+
+/// Sends a message with each of these ids to Romeo, and waits until all are on disk.
+fn writes(juliet: &mut Client, ids: impl IntoIterator<Item = impl std::fmt::Display>) {
+    for id in ids {
+        juliet.send(&format!("<message to='{ROMEO}' type='chat' id='{id}'><body>text {id}</body></message>"));
+    }
+    juliet.send("<r xmlns='urn:xmpp:sm:3'/>");
+    assert!(!juliet.until("<a ").contains("error"));
+}
+
+fn numbers(events: &[Value]) -> Vec<u64> {
+    events.iter().filter_map(|event| event["data"]["message_id"].as_str()?.parse().ok()).collect()
+}
+
+fn listed(server: &Server) -> Value {
+    server.told(&["webhook", "list"])["webhooks"][0].clone()
+}
+
+fn metric(server: &Server, name: &str) -> f64 {
+    figures(server.http.unwrap())[&format!("stentor_webhook_{name}{{webhook=\"backend\"}}")]
+}
+
+#[test]
+fn each_kind_of_event_arrives_signed() {
+    let receiver = Receiver::start(Manner::Accepts, None);
+    let kinds: BTreeSet<_> = Kind::NAMED.iter().map(|(name, _)| (*name).to_owned()).collect();
+    let server = start(&receiver, &format!("events = {:?}", Vec::from_iter(&kinds)));
+    let mut juliet = juliet(&server);
+    writes(&mut juliet, [1]);
+    receiver.event_of("1");
+    let (room, muc, pubsub) =
+        ("ball@rooms.example.org", "http://jabber.org/protocol/muc", "http://jabber.org/protocol/pubsub");
+    let publish = format!(
+        "<pubsub xmlns='{pubsub}'><publish node='n'><item><x xmlns='urn:x'/></item></publish></pubsub>"
+    );
+    let report = "<item jid='x@example.net'><report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/></item>";
+    juliet.send(&format!("<presence to='{room}/j'><x xmlns='{muc}'/></presence>"));
+    juliet.until("<subject");
+    for (to, payload) in [
+        (room, format!("<query xmlns='{muc}#owner'><x xmlns='jabber:x:data' type='submit'/></query>")),
+        (room, format!("<query xmlns='{muc}#admin'><item jid='{ROMEO}' affiliation='member'/></query>")),
+        ("pubsub.example.org", format!("<pubsub xmlns='{pubsub}'><create node='n'/></pubsub>")),
+        ("pubsub.example.org", publish.clone()),
+        ("juliet@example.org", publish),
+        ("juliet@example.org", format!("<block xmlns='urn:xmpp:blocking'>{report}</block>")),
+    ] {
+        juliet.send(&format!("<iq type='set' id='step' to='{to}'>{payload}</iq>"));
+        juliet.until("id='step'");
+    }
+    juliet.send(&format!("<message to='{room}' type='groupchat' id='2'><body>text 2</body></message>"));
+    juliet.until("text 2");
+    juliet.send(&format!(
+        "<iq type='set' id='end' to='{room}'><query xmlns='{muc}#owner'><destroy/></query></iq>"
+    ));
+    server.account("new@example.org");
+    for command in ["disable new@example.org", "enable new@example.org", "remove new@example.org"] {
+        runs(&server, &format!("user {command}"));
+    }
+    let arrived = || {
+        receiver.events().iter().map(|it| it["type"].as_str().unwrap().to_owned()).collect::<BTreeSet<_>>()
+    };
+    wait_for("an event of each kind", || arrived() == kinds);
+    for request in receiver.requests() {
+        assert!(request.is_signed_by(KEY) && !request.is_signed_by(&[8; 32]), "{request:?}");
+        assert_eq!(
+            (&*request.line, &*request.headers["content-type"]),
+            ("POST /in?token=hidden HTTP/1.1", "application/json")
+        );
+        assert!(!String::from_utf8_lossy(&request.body).contains("text "), "nobody has asked for text");
+    }
+    wait_for("an empty backlog", || {
+        listed(&server)["backlog_events"] == 0 && metric(&server, "backlog_events") == 0.0
+    });
+    assert!(listed(&server)["delivered"].is_string() && metric(&server, "delivered_total") > 0.0);
+    // The service of nodes has further entities.
+    (100..164).for_each(|number| server.keeps(&number.to_string()));
+}
+
+#[test]
+fn backlog_survives_kill_and_restore() {
+    let receiver = Receiver::start(Manner::Hangs, None);
+    let server = start(&receiver, "events = ['message.offline']\nanswer_seconds_max = 120");
+    let mut juliet = juliet(&server);
+    writes(&mut juliet, 0..1);
+    wait_for("a request", || !receiver.requests().is_empty());
+    // The request hangs meanwhile, and the last messages may be on their way to Romeo at the kill.
+    writes(&mut juliet, 1..300);
+    let server = with_queues(server.kill_and_restart());
+    wait_for("all events", || listed(&server)["backlog_events"].as_u64() >= Some(300));
+    let backup = server.folder().join("backup");
+    fs::write(&backup, server.command(&["backup", "-"]).stdout).unwrap();
+    receiver.behaves(Manner::Accepts);
+    let _server = with_queues(server.kill_and_restore(&backup));
+    receiver.event_of("299");
+    let events = receiver.events();
+    assert_eq!(numbers(&events), Vec::from_iter(0..300));
+    assert_eq!(receiver.requests()[0].events()[0], events[0], "its id is stable");
+}
+
+#[test]
+fn unacknowledged_message_has_its_event_after_kill() {
+    let receiver = Receiver::start(Manner::Accepts, None);
+    let server = start(&receiver, "");
+    let mut romeo = Client::online(&server, address("webhooks"), "romeo@example.org/phone");
+    romeo.enable();
+    writes(&mut juliet(&server), [1]);
+    romeo.until("text 1");
+    let _server = with_queues(server.kill_and_restart());
+    assert_eq!(receiver.event_of("1")["type"], "message.offline");
+}
+
+#[test]
+fn dead_receiver_has_a_bounded_backlog() {
+    let receiver = Receiver::start(Manner::Closes, None);
+    let server = start(&receiver, "backlog_bytes_max = 65_536");
+    writes(&mut juliet(&server), 0..200);
+    let count = |entry: &Value, name| entry[name].as_u64().unwrap();
+    wait_for("all events, and a failure", || {
+        let entry = listed(&server);
+        count(&entry, "backlog_events") + count(&entry, "dropped") == 200 && entry["failure"].is_string()
+    });
+    let entry = listed(&server);
+    let dropped = count(&entry, "dropped");
+    assert!(
+        count(&entry, "backlog_bytes") <= 65_536 && dropped > 0 && entry["oldest"].is_string(),
+        "{entry}"
+    );
+    wait_for("the metrics", || {
+        [metric(&server, "dropped_total"), metric(&server, "backlog_events")]
+            == [dropped, 200 - dropped].map(|it| it as f64)
+            && metric(&server, "failures_total") > 0.0
+            && metric(&server, "backlog_age_seconds") > 0.0
+    });
+    receiver.behaves(Manner::Accepts);
+    // A reload ends the pause, however long it has grown.
+    wait_for("the events", || {
+        runs(&server, "reload");
+        !receiver.events().is_empty()
+    });
+    receiver.event_of("199");
+    let events = receiver.events();
+    assert_eq!(
+        (&events[0]["type"], &events[0]["data"]["count"]),
+        (&"webhook.dropped".into(), &dropped.into())
+    );
+    assert_eq!(numbers(&events), Vec::from_iter(dropped..200));
+    wait_for("the end of the failure", || listed(&server)["failure"].is_null());
+    assert!(!server.log().concat().contains("hidden") && !entry.to_string().contains("hidden"));
+}
+
+#[test]
+fn refused_request_is_repeated_after_its_pause() {
+    let receiver = Receiver::start(Manner::Refuses("429 Slow Down\r\nRetry-After: 2"), None);
+    let server = start(&receiver, "");
+    let mut juliet = juliet(&server);
+    writes(&mut juliet, [1]);
+    wait_for("a request", || !receiver.requests().is_empty());
+    writes(&mut juliet, [2]);
+    receiver.behaves(Manner::Accepts);
+    receiver.event_of("2");
+    let [first, second, ..] = &receiver.requests()[..] else { panic!("there was no repeat") };
+    assert!(second.at - first.at >= Duration::from_secs(2));
+    assert_eq!((&first.headers["webhook-id"], &first.body), (&second.headers["webhook-id"], &second.body));
+    assert_ne!(first.headers["webhook-timestamp"], second.headers["webhook-timestamp"]);
+}
