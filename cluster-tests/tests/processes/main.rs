@@ -28,3 +28,4 @@ mod sensors;
 mod standby;
 mod turn;
 mod upgrade;
+mod webhooks;

@@ -119,6 +119,7 @@ fn unacknowledged_messages_have_events_once_in_order() {
         // The store knows that the account has nothing to send, so no start would load it.
         scene.sends(JULIET, &chat(ROMEOS, "old"));
         has_events(&mut scene, &["old"]);
+        scene.passes(60);
         comes_managed(&mut scene, ROMEO);
         // More than are read at once.
         (0..=120).for_each(|id| scene.sends(JULIET, &chat(ROMEOS, id)));

@@ -4,8 +4,8 @@ use super::*;
 use serde_json::json;
 use std::collections::BTreeSet;
 use stentor_engine::{Command, FormatLevel, Reply};
-use stentor_entities::transfer;
 use stentor_entities::webhooks::Webhook;
+use stentor_entities::{RemovalStep, State, erasure, transfer};
 use stentor_transfer::{Message, Owner, Piece, Portion, Progress};
 use stentor_xmpp::Stanza;
 
@@ -84,6 +84,24 @@ fn account_has_events_through_removal_and_return() {
     assert_eq!(events[0]["data"], json!({ "account": ROMEOS }));
     scene.passes(60);
     assert_eq!(scene.rows(ROMEOS), 0);
+}
+
+#[test]
+fn removal_of_a_stored_domain_waits_for_events() {
+    let (mut scene, anna) = (verona(&[]), "anna@t.example");
+    scene.stores_domain("t.example", State::Open);
+    scene
+        .has_webhooks(&[Webhook { domains: ["t.example".to_owned()].into(), ..webhook(HOOK, &all_kinds()) }]);
+    scene.account(anna);
+    scene.stores_domain("t.example", State::Removing(RemovalStep::Accounts));
+    scene.loses_forwards = true;
+    (0..5).for_each(|_| assert_eq!(scene.command(anna, erasure::all()), Reply::Exists));
+    scene.loses_forwards = false;
+    scene.passes(6);
+    assert_eq!((scene.command(anna, erasure::all()), scene.rows(anna)), (Reply::Done, 0));
+    let events = scene.receives(HOOK);
+    assert_eq!(each(&events, "/type"), ["account.created", "account.removed"]);
+    assert_eq!(each(&events, "/domain"), ["t.example"; 2]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ fn reload_changes_what_is_sent() {
     let server = start(&old, "answer_seconds_max = 1");
     let mut juliet = juliet(&server);
     writes(&mut juliet, 0..5);
+    wait_for("all events", || listed(&server)["backlog_events"] == 5);
     wait_for("a time-out", || listed(&server)["failure"] == "no answer within 1s");
     let base = format!("name = 'backend'\nurl = 'http://{}'\nsecret_file = 'secret'", new.address);
     reload(&server, &format!("{base}\nbatch_events_max = 2\ntext = true"));

@@ -1,0 +1,65 @@
+//! The backlog of a webhook outlives the member that sent it, and members must agree on their webhooks.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc::{Sender, channel};
+
+use serde_json::Value;
+use stentor_cluster_tests::server::{self, Cluster, Engine};
+
+type Result<T = ()> = std::result::Result<T, String>;
+
+const MEMBERS: [&str; 2] = ["a", "b"];
+/// Enough for events in the queues of both members.
+const ACCOUNTS: usize = 16;
+
+/// Accepts one request, and passes the accounts of its events on.
+fn receive(socket: TcpStream, accounts: &Sender<String>) -> Option<()> {
+    let mut socket = BufReader::new(socket);
+    let head = socket.by_ref().lines().map_while(|line| line.ok()).take_while(|line| !line.is_empty());
+    let lengths: Vec<usize> =
+        head.filter_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).collect();
+    let mut body = vec![0; *lengths.first()?];
+    socket.read_exact(&mut body).ok()?;
+    for event in serde_json::from_slice::<Value>(&body).ok()?.get("events")?.as_array()? {
+        accounts.send(event.pointer("/data/account")?.as_str()?.to_owned()).ok()?;
+    }
+    socket.get_mut().write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n").ok()
+}
+
+fn backlog(cluster: &Cluster) -> Result<Option<u64>> {
+    Ok(cluster.ask("a", &["webhook", "list"])?.pointer("/webhooks/0/backlog_events").and_then(Value::as_u64))
+}
+
+#[test]
+fn backlog_is_sent_after_a_takeover() -> Result {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(mut cluster) = server::cluster_on(Engine::Postgres, &MEMBERS)? else { return Ok(()) };
+    // Nobody accepts its connections yet.
+    let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
+    let address = listener.local_addr().map_err(|e| e.to_string())?;
+    fs::write(cluster.folder().join("secret"), "A".repeat(32)).map_err(|e| e.to_string())?;
+    let webhook = |path: &str| {
+        format!("[[webhook]]\nname = 'w'\nurl = 'http://{address}/{path}'\nsecret_file = '../secret'\n")
+    };
+    MEMBERS.iter().try_for_each(|name| cluster.launch(name, &webhook(name)))?;
+    cluster.settled(&MEMBERS)?;
+    let accounts: BTreeSet<_> = (0..ACCOUNTS).map(|number| format!("u{number}@{}", server::DOMAIN)).collect();
+    for account in &accounts {
+        cluster.ask("a", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
+    }
+    cluster.until("all events wait", |cluster| Ok(backlog(cluster)? >= Some(ACCOUNTS as u64)))?;
+
+    cluster.kill("b");
+    let (sender, arrivals) = channel();
+    std::thread::spawn(move || listener.incoming().flatten().map(|socket| receive(socket, &sender)).count());
+    cluster.until("the backlog is sent", |cluster| Ok(backlog(cluster)? == Some(0)))?;
+    assert_eq!(arrivals.try_iter().collect::<BTreeSet<_>>(), accounts);
+
+    cluster.launch("b", &format!("{}text = true\n", webhook("b")))?;
+    assert!(!cluster.ended("b")?.success());
+    assert!(cluster.whole_log_of("b").contains("webhooks"), "{}", cluster.whole_log_of("b"));
+    Ok(())
+}
