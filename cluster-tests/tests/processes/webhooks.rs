@@ -54,7 +54,11 @@ fn backlog_is_sent_after_a_takeover() -> Result {
 
     cluster.kill("b");
     let (sender, arrivals) = channel();
-    std::thread::spawn(move || listener.incoming().flatten().map(|socket| receive(socket, &sender)).count());
+    std::thread::spawn(move || {
+        for socket in listener.incoming().flatten() {
+            receive(socket, &sender);
+        }
+    });
     cluster.until("the backlog is sent", |cluster| Ok(backlog(cluster)? == Some(0)))?;
     assert_eq!(arrivals.try_iter().collect::<BTreeSet<_>>(), accounts);
 
