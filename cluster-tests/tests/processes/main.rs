@@ -29,3 +29,4 @@ mod sensors;
 mod standby;
 mod turn;
 mod upgrade;
+mod webhooks;

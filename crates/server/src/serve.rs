@@ -11,6 +11,7 @@ use stentor_admin::domains::{Keeper, Member};
 use stentor_admin::monitor::Monitor;
 use stentor_admin::providers::{ProviderTable, Providers};
 use stentor_admin::socket::{ControlServer, Desk};
+use stentor_admin::webhooks::{Endpoints, Webhooks};
 use stentor_admin::{Context, Phase, Process, ad_hoc, members};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
@@ -107,7 +108,11 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let _challenges = wiring::answer_challenges(challenge_ports, &keystore)?;
     accepting.push(tokio::task::spawn_local(Arc::clone(&keystore).run(keeper.applied.subscribe())));
     accepting.push(tokio::spawn(Arc::clone(&keeper).run()));
+    let endpoints = Endpoints::new(&config).map_err(ServeError::Webhook)?;
+    let webhooks = Webhooks::new(runtime.administration(), endpoints);
+    accepting.push(tokio::spawn(Arc::clone(&webhooks).run()));
     let connections = Connections {
+        webhooks: Arc::clone(&webhooks),
         services: Arc::clone(&services),
         federation: federation.clone(),
         keystore: Arc::clone(&keystore),
@@ -125,6 +130,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         files,
         keystore: Arc::clone(&keystore),
         providers: Arc::clone(&providers),
+        webhooks: Arc::clone(&webhooks),
         process: Arc::clone(&server) as _,
         monitor,
         phase: sender,
@@ -137,7 +143,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, keystore, providers, phase, federation, cluster, somebody });
+        http.tell(Running { services, keystore, providers, webhooks, phase, federation, cluster, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));

@@ -7,6 +7,7 @@ use crate::stored;
 use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::webhooks::Kind;
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Now, Record};
@@ -76,7 +77,9 @@ pub(super) fn disable_by(
     let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
     let disabled = Disabled { v: 1, since, reason: reason.map(Into::into), by };
     effects.put(STATE, DISABLED, serde_json::to_vec(&disabled).unwrap_or_default());
-    user.disabled = Some(Box::new(disabled));
+    if user.disabled.replace(Box::new(disabled)).is_none() {
+        user.announce_account(now, Kind::AccountDisabled, effects);
+    }
     for record in records {
         if let Some(mut client) = KnownClient::from_json(&record.value) {
             client.end_tokens();
@@ -92,17 +95,18 @@ pub(super) fn disable_by(
 }
 
 /// An operator enables the account again. If its name has passed to another person, that person gets it.
-pub(super) fn enable(user: &mut User, effects: &mut Effects) -> Answer {
+pub(super) fn enable(user: &mut User, now: Now, effects: &mut Effects) -> Answer {
     if user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(Disabler::OtherPerson)) {
         External::default().put(effects);
     }
-    lift(user, effects);
+    lift(user, now, effects);
     Ok(Reply::Done)
 }
 
-pub(super) fn lift(user: &mut User, effects: &mut Effects) {
+pub(super) fn lift(user: &mut User, now: Now, effects: &mut Effects) {
     if user.disabled.take().is_some() {
         effects.delete(STATE, DISABLED);
+        user.announce_account(now, Kind::AccountEnabled, effects);
     }
 }
 

@@ -126,7 +126,7 @@ fn admit(user: &mut User, request: &Request<'_>, known: Option<External>, effect
     if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_none()) {
         return outcome("disabled");
     }
-    disabled::lift(user, effects);
+    disabled::lift(user, request.now, effects);
     outcome("admitted")
 }
 
