@@ -78,7 +78,12 @@ impl Provider {
     ///
     /// # Errors
     /// See [`Unavailable`].
-    pub async fn standing(&self, _user: &str, _domain: &str, _steps: &mut Steps) -> Result<Standing, Unavailable> {
+    pub async fn standing(
+        &self,
+        _user: &str,
+        _domain: &str,
+        _steps: &mut Steps,
+    ) -> Result<Standing, Unavailable> {
         match *self {}
     }
 }

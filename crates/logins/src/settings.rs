@@ -30,6 +30,8 @@ pub struct LoginSettings {
     pub calls_max: u64,
     /// The time between two searches for people whom the provider has disabled.
     pub recheck_seconds: u64,
+    /// The directory.
+    pub ldap: crate::LdapSettings,
 }
 
 impl Default for LoginSettings {
@@ -40,6 +42,7 @@ impl Default for LoginSettings {
             timeout_seconds: 10,
             calls_max: 32,
             recheck_seconds: 300,
+            ldap: crate::LdapSettings::default(),
         }
     }
 }

@@ -1,0 +1,71 @@
+//! Keeps logins away from a server that has failed, so that they do not each wait for its time limit.
+
+use std::time::{Duration, Instant};
+
+use super::limits::{PAUSE_MAX, PAUSE_MIN};
+
+/// See the module. It is closed while the server works.
+#[derive(Debug, Default)]
+pub(super) struct Breaker(Option<Open>);
+
+#[derive(Debug)]
+struct Open {
+    reason: String,
+    pause: Duration,
+    until: Instant,
+    /// True once a question was let through after the pause.
+    is_probed: bool,
+}
+
+impl Breaker {
+    pub(super) fn is_open(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Lets a question through, or returns the server's last failure. After the pause, one question passes, and the
+    /// others skip the server for as long as that one may take.
+    pub(super) fn pass(&mut self, now: Instant, time_max: Duration) -> Result<(), String> {
+        match &mut self.0 {
+            Some(open) if now < open.until => return Err(open.reason.clone()),
+            Some(open) => (open.until, open.is_probed) = (now + time_max, true),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Returns true if the server worked until now. Questions that fail together make the pause no longer.
+    pub(super) fn failed(&mut self, now: Instant, reason: String) -> bool {
+        let pause = match &self.0 {
+            Some(open) if open.is_probed => (open.pause * 2).min(PAUSE_MAX),
+            Some(open) => open.pause,
+            None => PAUSE_MIN,
+        };
+        self.0.replace(Open { reason, pause, until: now + pause, is_probed: false }).is_none()
+    }
+
+    /// Returns true if the server had failed before.
+    pub(super) fn succeeded(&mut self) -> bool {
+        self.0.take().is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_server_is_probed_ever_more_rarely() {
+        let (start, mut breaker, mut probes) = (Instant::now(), Breaker::default(), Vec::new());
+        assert!(breaker.failed(start, "down".to_owned()) && !breaker.failed(start, "down".to_owned()));
+        for second in 0..100 {
+            let now = start + Duration::from_secs(second);
+            if breaker.pass(now, PAUSE_MAX).is_ok() {
+                assert_eq!(breaker.pass(now, PAUSE_MAX), Err("down".to_owned()));
+                breaker.failed(now, "down".to_owned());
+                probes.push(second);
+            }
+        }
+        assert_eq!(probes, [1, 3, 7, 15, 31, 61, 91]);
+        assert!(breaker.succeeded() && breaker.pass(start, PAUSE_MAX).is_ok());
+    }
+}

@@ -1,0 +1,192 @@
+//! One connection to a directory server. It has no task of its own, so it ends when it is dropped.
+
+use std::future::{pending, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
+use std::task::Poll;
+
+use ldap3::asn1::parse_tag;
+use ldap3::controls::{Control, ControlType, PagedResults};
+use ldap3::{LdapConnAsync, LdapConnSettings, LdapError, LdapResult, Scope, StdStream};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::entry::Entry;
+use super::limits::{ENTRIES_MAX, MATCHES_MAX, PAGE_ENTRIES, PAGE_TIME, PAGES_MAX};
+use super::results::{INVALID_DN, NO_SUCH_OBJECT, REFERRAL, SUCCESS, describe};
+use super::url::ServerUrl;
+
+/// The name that asks for no attributes (RFC 4511 4.5.1.8).
+pub(super) const NO_ATTRIBUTES: &[&str] = &["1.1"];
+
+/// Why a server gave no answer that can be trusted.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Failure {
+    /// The connection could not be made, or has ended.
+    #[error("{0}")]
+    Connection(String),
+    /// The server would fail every question in this way.
+    #[error("{0}")]
+    Server(String),
+    /// The server has failed this question.
+    #[error("{0}")]
+    Question(String),
+}
+
+impl From<LdapError> for Failure {
+    fn from(error: LdapError) -> Self {
+        match error {
+            LdapError::Io { source } => Self::Connection(source.to_string()),
+            LdapError::OpSend { .. } | LdapError::ResultRecv { .. } | LdapError::EndOfStream => {
+                Self::Connection("the server has closed the connection".to_owned())
+            }
+            LdapError::LdapResult { result } => {
+                Self::Server(format!("the server refuses StartTLS: {}", describe(&result)))
+            }
+            other => Self::Question(other.to_string()),
+        }
+    }
+}
+
+/// What a search asks for.
+#[derive(Clone, Copy)]
+pub(super) struct Search<'a> {
+    pub(super) base: &'a str,
+    pub(super) filter: &'a str,
+    pub(super) attributes: &'a [&'a str],
+}
+
+/// How many entries a search expects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Size {
+    Few,
+    /// They come in pages (RFC 2696).
+    Many,
+}
+
+/// See the module.
+pub(super) struct Connection {
+    ldap: ldap3::Ldap,
+    /// Reads and writes the socket while it is polled. It never resolves.
+    driver: Pin<Box<dyn Future<Output = ()> + Send>>,
+}
+
+impl Connection {
+    pub(super) async fn open(url: &ServerUrl, settings: LdapConnSettings) -> Result<Self, Failure> {
+        let socket = TcpStream::connect((url.host.as_str(), url.port)).await.map_err(LdapError::from)?;
+        let socket = socket.set_nodelay(true).and_then(|()| socket.into_std()).map_err(LdapError::from)?;
+        let (settings, url) = (settings.set_std_stream(StdStream::Tcp(socket)), url.to_string());
+        let (connection, ldap) = guarded(LdapConnAsync::with_settings(settings, &url)).await??;
+        let driver = Box::pin(async move {
+            // The operation that waits learns of the end by itself.
+            let _ = connection.drive().await;
+            pending().await
+        });
+        Ok(Self { ldap, driver })
+    }
+
+    /// A simple bind (RFC 4513 5.1).
+    pub(super) async fn bind(&mut self, dn: &str, password: &str) -> Result<LdapResult, Failure> {
+        let mut ldap = self.ldap.clone();
+        Ok(self.drive(ldap.simple_bind(dn, password)).await??)
+    }
+
+    /// Passes each entry below the base to `take`.
+    ///
+    /// # Errors
+    /// The server has not confirmed that these are all entries.
+    pub(super) async fn search(
+        &mut self,
+        search: Search<'_>,
+        size: Size,
+        mut take: impl FnMut(Entry),
+    ) -> Result<(), Failure> {
+        let failed =
+            |why: String| Failure::Question(format!("the search below {} failed: {why}", search.base));
+        let (mut cookie, mut left) = (Vec::new(), if size == Size::Few { MATCHES_MAX } else { ENTRIES_MAX });
+        for _ in 0..PAGES_MAX {
+            let paging = (size == Size::Many).then_some(PagedResults { size: PAGE_ENTRIES, cookie });
+            let result = self.page(search, Scope::Subtree, paging, &mut left, &mut take).await?;
+            if result.rc != SUCCESS {
+                return Err(failed(describe(&result)));
+            }
+            cookie = next_page(&result.ctrls).ok_or_else(malformed)?;
+            if cookie.is_empty() {
+                return Ok(());
+            }
+        }
+        Err(failed(format!("it has more than {PAGES_MAX} pages")))
+    }
+
+    /// The entry with this DN. `None` if this server does not have it.
+    pub(super) async fn read(&mut self, dn: &str, attributes: &[&str]) -> Result<Option<Entry>, Failure> {
+        let (search, mut found) = (Search { base: dn, filter: "(objectClass=*)", attributes }, None);
+        let result = self.page(search, Scope::Base, None, &mut 1, &mut |entry| found = Some(entry)).await?;
+        match result.rc {
+            SUCCESS | NO_SUCH_OBJECT | INVALID_DN | REFERRAL => Ok(found),
+            _ => Err(Failure::Question(format!("{dn} cannot be read: {}", describe(&result)))),
+        }
+    }
+
+    async fn page(
+        &mut self,
+        Search { base, filter, attributes }: Search<'_>,
+        scope: Scope,
+        paging: Option<PagedResults>,
+        left: &mut usize,
+        take: &mut impl FnMut(Entry),
+    ) -> Result<LdapResult, Failure> {
+        let mut ldap = self.ldap.clone();
+        if let Some(paging) = paging {
+            ldap.with_controls(paging);
+        }
+        let attributes: Vec<String> =
+            attributes.iter().filter(|it| !it.is_empty()).map(|it| (*it).to_owned()).collect();
+        let page = async {
+            let mut stream = ldap.streaming_search(base, scope, filter, attributes).await?;
+            while let Some(item) = stream.next().await? {
+                // Active Directory refers to its other partitions in every search from its root.
+                if item.is_ref() || item.is_intermediate() {
+                    continue;
+                }
+                let too_many = || Failure::Question(format!("too many entries below {base} match {filter}"));
+                *left = left.checked_sub(1).ok_or_else(too_many)?;
+                take(Entry::read(item.0).ok_or_else(malformed)?);
+            }
+            Ok(stream.finish().await)
+        };
+        let late = |_| Failure::Server(format!("a search got no answer within {PAGE_TIME:?}"));
+        timeout(PAGE_TIME, self.drive(page)).await.map_err(late)??
+    }
+
+    async fn drive<T>(&mut self, operation: impl Future<Output = T>) -> Result<T, Failure> {
+        let (mut operation, driver) = (pin!(operation), &mut self.driver);
+        guarded(poll_fn(|context| {
+            let _ = driver.as_mut().poll(context);
+            operation.as_mut().poll(context)
+        }))
+        .await
+    }
+}
+
+/// `ldap3` panics on some malformed answers. This makes that a failure of the server.
+async fn guarded<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
+    let mut work = pin!(work);
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
+        Ok(poll) => poll.map(Ok),
+        Err(_) => Poll::Ready(Err(malformed())),
+    })
+    .await
+}
+
+fn malformed() -> Failure {
+    Failure::Server("the answer is not valid LDAP".to_owned())
+}
+
+/// The cookie for the next page. It is empty after the last page. `None` if the control is malformed.
+fn next_page(controls: &[Control]) -> Option<Vec<u8>> {
+    let paging = controls.iter().find(|control| matches!(control.0, Some(ControlType::PagedResults)));
+    let Some(Control(_, paging)) = paging else { return Some(Vec::new()) };
+    let (_, value) = parse_tag(paging.val.as_deref()?).ok()?;
+    value.expect_constructed()?.into_iter().nth(1)?.expect_primitive()
+}

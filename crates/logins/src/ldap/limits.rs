@@ -1,0 +1,36 @@
+//! The limits for LDAP, with their reasons.
+
+use std::time::Duration;
+
+/// Entries that one page of a search asks for. OpenLDAP allows 500 by default, and Active Directory 1,000.
+pub(super) const PAGE_ENTRIES: i32 = 500;
+
+/// The time for one page of a listing. A filter without an index makes a large directory read all its entries.
+pub(super) const PAGE_TIME: Duration = Duration::from_secs(120);
+
+/// The entries of one listing. Each takes some hundred bytes of memory during a round.
+pub(super) const ENTRIES_MAX: usize = 2_000_000;
+
+/// The pages of one search, and the ranges of one attribute. It ends a search whose server never names the last page.
+pub(super) const PAGES_MAX: usize = 100_000;
+
+/// The entries that may match one login name. More than one can, because directories compare names loosely.
+pub(super) const MATCHES_MAX: usize = 100;
+
+/// The members that are looked up one by one in a listing, because they may be nested groups.
+pub(super) const LOOKUPS_MAX: usize = 200_000;
+
+/// How long an unused connection may be used again. Firewalls drop quiet connections without telling either side.
+pub(super) const IDLE_TIME: Duration = Duration::from_secs(30);
+
+/// How long logins skip a server after its first failure. The pause doubles with each further failure.
+pub(super) const PAUSE_MIN: Duration = Duration::from_secs(1);
+
+/// The longest such pause. After it, one login tries the server, and may have to wait for its time limit.
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The characters of a server's own text that an error quotes.
+pub(super) const QUOTED_CHARACTERS_MAX: usize = 200;
+
+/// The file with the password of `bind_dn`. It may have comments.
+pub(super) const PASSWORD_FILE_BYTES_MAX: u64 = 64 << 10;

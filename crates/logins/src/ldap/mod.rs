@@ -1,0 +1,27 @@
+//! LDAP (RFC 4511) and Active Directory: checks a login by a search and a bind, and lists people and groups.
+//!
+//! It only reads, and follows no referral. A DN is only ever taken from the directory, never built from a name.
+
+mod breaker;
+mod connection;
+mod directory;
+mod dn;
+mod entry;
+mod groups;
+mod limits;
+mod people;
+mod results;
+mod schema;
+mod server;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod url;
+
+pub use directory::{Ldap, Listing};
+pub use dn::is_dn;
+pub use groups::Group;
+pub use people::{Listed, People};
+pub use schema::{Preset, Schema, is_attribute, is_filter};
+pub use settings::LdapSettings;
+pub use url::{ServerUrl, StartTls};

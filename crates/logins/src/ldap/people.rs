@@ -1,0 +1,182 @@
+//! Finds people, and turns their entries into localparts. A login and a listing do that alike, so they never disagree.
+
+use std::collections::btree_map::Entry as Slot;
+use std::collections::{BTreeMap, HashSet};
+
+use stentor_xmpp::prepare_localpart;
+
+use super::connection::{Connection, Failure, NO_ATTRIBUTES, Search, Size};
+use super::entry::Entry;
+use super::schema::Schema;
+use crate::Person;
+
+/// What a directory has under one localpart.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Listed {
+    /// One person who may log in.
+    Enabled {
+        /// The person.
+        person: Person,
+        /// The DN of the entry.
+        dn: String,
+        /// The number of the person's primary group.
+        primary_group: Option<u32>,
+    },
+    /// Only entries that are disabled.
+    Disabled,
+    /// It is not clear who has the name, for this reason. Nobody logs in with it, and its account stays as it is.
+    Unclear(String),
+}
+
+/// The people that a search has found.
+#[derive(Debug, Default)]
+pub struct People {
+    /// By their prepared localparts.
+    pub by_name: BTreeMap<String, Listed>,
+    /// A line for each name that is no valid localpart.
+    pub invalid: Vec<String>,
+}
+
+impl People {
+    /// The person with this localpart, or all people. A directory compares names loosely, so there may be others too.
+    pub(super) async fn find(
+        connection: &mut Connection,
+        schema: &Schema,
+        localpart: Option<&str>,
+    ) -> Result<Self, Failure> {
+        let (base, size) = (&*schema.base, if localpart.is_some() { Size::Few } else { Size::Many });
+        let mut disabled = HashSet::new();
+        if let Some(filter) = &schema.disabled(localpart) {
+            let search = Search { base, filter, attributes: NO_ATTRIBUTES };
+            connection.search(search, size, |entry| disabled.extend([entry.dn])).await?;
+        }
+        let (primary_group, _) = schema.primary_group();
+        let attributes = &[
+            &*schema.name_attribute,
+            &schema.id_attribute,
+            &schema.display_name_attribute,
+            "cn",
+            primary_group,
+        ];
+        let (search, mut people) =
+            (Search { base, filter: &schema.people(localpart), attributes }, Self::default());
+        connection
+            .search(search, size, |entry| people.add(schema, &entry, disabled.contains(&entry.dn)))
+            .await?;
+        Ok(people)
+    }
+
+    /// An entry with several names counts under each.
+    fn add(&mut self, schema: &Schema, entry: &Entry, is_disabled: bool) {
+        let attribute = &schema.name_attribute;
+        if entry.texts(attribute).next().is_none() {
+            self.invalid.push(format!("{}: its {attribute} cannot be read", entry.dn));
+        }
+        for name in entry.texts(attribute).filter_map(|value| without_suffix(value, &schema.name_suffix)) {
+            match prepare_localpart(name) {
+                Ok(user) if is_disabled => self.insert(&user, Listed::Disabled),
+                Ok(user) => self.insert(&user, enabled(schema, entry, &user)),
+                Err(_) if is_disabled => {}
+                Err(_) => {
+                    self.invalid.push(format!("{}: {name:?} cannot be the name of an account", entry.dn))
+                }
+            }
+        }
+    }
+
+    fn insert(&mut self, user: &str, listed: Listed) {
+        let mut slot = match self.by_name.entry(user.to_owned()) {
+            Slot::Vacant(slot) => {
+                slot.insert(listed);
+                return;
+            }
+            Slot::Occupied(slot) => slot,
+        };
+        let merged = match (slot.get(), listed) {
+            (_, Listed::Disabled) => return,
+            (Listed::Disabled, listed) => listed,
+            // An entry that changes during a listing can come twice.
+            (Listed::Enabled { dn: one, .. }, Listed::Enabled { dn: other, .. }) if *one == other => return,
+            (Listed::Enabled { dn: one, .. }, Listed::Enabled { dn: other, .. }) => {
+                Listed::Unclear(format!("both {one} and {other} have the name {user}"))
+            }
+            _ => Listed::Unclear(format!("several entries have the name {user}")),
+        };
+        slot.insert(merged);
+    }
+}
+
+fn without_suffix<'a>(value: &'a str, suffix: &str) -> Option<&'a str> {
+    let (name, end) = value.split_at_checked(value.len().checked_sub(suffix.len())?)?;
+    (end.to_lowercase() == suffix.to_lowercase()).then_some(name)
+}
+
+fn enabled(schema: &Schema, entry: &Entry, user: &str) -> Listed {
+    let (dn, attribute) = (entry.dn.clone(), &schema.id_attribute);
+    let id = entry.values(attribute).next().map(|value| id_text(attribute, value));
+    if id.is_none() && !attribute.is_empty() {
+        return Listed::Unclear(format!("{dn} shows no {attribute} (id_attribute)"));
+    }
+    let name = entry.texts(&schema.display_name_attribute).chain(entry.texts("cn")).next().map(str::to_owned);
+    let primary_group = entry.texts(schema.primary_group().0).find_map(|number| number.parse().ok());
+    Listed::Enabled { person: Person { user: user.to_owned(), name, id }, dn, primary_group }
+}
+
+/// An id as text. `objectGUID` has the form that the tools of Active Directory show. Other bytes are hexadecimal.
+fn id_text(attribute: &str, value: &[u8]) -> String {
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    match value {
+        [a, b, c, d, e, f, g, h, i, j, rest @ ..] if attribute.eq_ignore_ascii_case("objectGUID") => {
+            [&[*d, *c, *b, *a][..], &[*f, *e], &[*h, *g], &[*i, *j], rest].map(hex).join("-")
+        }
+        _ if value.iter().all(u8::is_ascii_graphic) => String::from_utf8_lossy(value).into_owned(),
+        _ => hex(value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Preset;
+    use super::*;
+
+    /// Each entry is a name, with `!` before it if it is disabled.
+    fn check(suffix: &str, entries: &[&str], expected: &str) {
+        let schema = Schema { name_suffix: suffix.to_owned(), ..Schema::of(Preset::GroupOfNames) };
+        let mut people = People::default();
+        for (number, name) in entries.iter().enumerate() {
+            let values = [("UID", name.trim_start_matches('!').as_bytes()), ("entryUUID", b"1")];
+            people.add(&schema, &Entry::with(&format!("cn={number}"), &values), name.starts_with('!'));
+        }
+        let shown = people.by_name.iter().map(|(name, listed)| match listed {
+            Listed::Enabled { dn, .. } => format!("{name} is {dn}"),
+            Listed::Disabled => format!("{name} is disabled"),
+            Listed::Unclear(why) => why.clone(),
+        });
+        assert_eq!(shown.chain(people.invalid).collect::<Vec<_>>().join("; "), expected);
+    }
+
+    #[test]
+    fn each_localpart_has_one_owner() {
+        check("", &["Juliet", "!romeo"], "juliet is cn=0; romeo is disabled");
+        check("", &["!juliet", "juliet", "!JULIET"], "juliet is cn=1");
+        check("", &["juliet", "JULIET"], "both cn=0 and cn=1 have the name juliet");
+        check("", &["o'brien", "!a b"], "cn=0: \"o'brien\" cannot be the name of an account");
+        check("@example.org", &["juliet@Example.ORG", "romeo@example.net", "é"], "juliet is cn=0");
+    }
+
+    #[test]
+    fn entry_without_an_id_is_unclear() {
+        let (schema, entry) = (Schema::of(Preset::GroupOfNames), Entry::with("cn=a", &[]));
+        assert!(matches!(enabled(&schema, &entry, "a"), Listed::Unclear(_)));
+        let schema = Schema { id_attribute: String::new(), ..schema };
+        assert!(matches!(enabled(&schema, &entry, "a"), Listed::Enabled { .. }));
+    }
+
+    #[test]
+    fn ids_become_text() {
+        let bytes: Vec<u8> = (0..16).collect();
+        assert_eq!(id_text("objectGUID", &bytes), "03020100-0504-0706-0809-0a0b0c0d0e0f");
+        assert_eq!(id_text("guid", &bytes[..3]), "000102");
+        assert_eq!(id_text("entryUUID", b"a-1"), "a-1");
+    }
+}

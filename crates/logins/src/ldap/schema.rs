@@ -1,0 +1,176 @@
+//! Where a directory has its people and groups, and which attributes they have.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use ldap3::{dn_escape, ldap_escape};
+
+/// Stands for the XMPP domain in bases, filters and the suffix of names.
+const DOMAIN: &str = "{domain}";
+/// Stands for the present time in filters, as Active Directory counts it.
+const NOW: &str = "{now}";
+/// The seconds from 1601, where that count begins, to 1970.
+const SECONDS_BEFORE_1970: u64 = 11_644_473_600;
+
+/// A usual kind of directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Preset {
+    /// Microsoft's, or Samba's.
+    ActiveDirectory,
+    /// `inetOrgPerson`, with groups that list DNs.
+    #[default]
+    GroupOfNames,
+    /// `posixAccount`, with groups that list names (RFC 2307).
+    PosixGroup,
+}
+
+/// See the module. Filters have the syntax of RFC 4515. An empty text turns its part off.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schema {
+    /// It decides how a person's primary group is found.
+    pub preset: Preset,
+    /// The DN below which people are searched.
+    pub base: String,
+    /// Matches the people who get an account.
+    pub user_filter: String,
+    /// Matches those of them who are disabled.
+    pub disabled_filter: String,
+    /// Holds the localpart.
+    pub name_attribute: String,
+    /// What follows the localpart in that attribute, such as `@example.org`.
+    pub name_suffix: String,
+    /// Holds a value that no other person ever gets.
+    pub id_attribute: String,
+    /// Holds the name for contact lists. Without a value, `cn` is used.
+    pub display_name_attribute: String,
+    /// The DN below which groups are searched.
+    pub group_base: String,
+    /// Matches the groups that appear on contact lists.
+    pub group_filter: String,
+    /// Holds a group's name.
+    pub group_name_attribute: String,
+    /// Lists a group's members, by DN or by name.
+    pub member_attribute: String,
+}
+
+impl Schema {
+    /// The filters and attributes of a preset, without bases.
+    pub fn of(preset: Preset) -> Self {
+        // OpenLDAP's password policy has this time for a lock by an administrator. 389 Directory Server has the flag.
+        let locked = "(|(pwdAccountLockedTime=000001010000Z)(nsAccountLock=TRUE))";
+        let [user_filter, disabled_filter, name_attribute, id_attribute, group_filter, member_attribute] =
+            match preset {
+                Preset::ActiveDirectory => [
+                    "(&(objectCategory=person)(objectClass=user))",
+                    "(|(userAccountControl:1.2.840.113556.1.4.803:=2)(&(accountExpires>=1)(accountExpires<={now})))",
+                    "sAMAccountName",
+                    "objectGUID",
+                    "(&(objectClass=group)(!(isCriticalSystemObject=TRUE)))",
+                    "member",
+                ],
+                Preset::GroupOfNames => {
+                    ["(objectClass=inetOrgPerson)", locked, "uid", "entryUUID", "(objectClass=groupOfNames)", "member"]
+                }
+                Preset::PosixGroup => {
+                    ["(objectClass=posixAccount)", locked, "uid", "entryUUID", "(objectClass=posixGroup)", "memberUid"]
+                }
+            }
+            .map(str::to_owned);
+        Self {
+            preset,
+            base: String::new(),
+            user_filter,
+            disabled_filter,
+            name_attribute,
+            name_suffix: String::new(),
+            id_attribute,
+            display_name_attribute: "displayName".to_owned(),
+            group_base: String::new(),
+            group_filter,
+            group_name_attribute: "cn".to_owned(),
+            member_attribute,
+        }
+    }
+
+    /// The schema for one domain at this moment, without placeholders.
+    pub(super) fn at(&self, domain: &str) -> Self {
+        let base = |text: &str| text.replace(DOMAIN, &dn_escape(domain));
+        Self {
+            base: base(&self.base),
+            user_filter: filled(&self.user_filter, domain),
+            disabled_filter: filled(&self.disabled_filter, domain),
+            name_suffix: self.name_suffix.replace(DOMAIN, domain),
+            group_base: base(&self.group_base),
+            group_filter: filled(&self.group_filter, domain),
+            ..self.clone()
+        }
+    }
+
+    /// The filter for the person with this localpart, or for all people.
+    pub(super) fn people(&self, localpart: Option<&str>) -> String {
+        let name = localpart.map_or("*".into(), ldap_escape);
+        format!("(&{}({}={name}{}))", self.user_filter, self.name_attribute, ldap_escape(&self.name_suffix))
+    }
+
+    /// The same for those who are disabled. They get a search of their own, because the negation of a filter matches
+    /// nobody if the directory does not know its attribute (RFC 4511 4.5.1.7).
+    pub(super) fn disabled(&self, localpart: Option<&str>) -> Option<String> {
+        (!self.disabled_filter.is_empty())
+            .then(|| format!("(&{}{})", self.people(localpart), self.disabled_filter))
+    }
+
+    /// The attribute of a person that names the primary group, and the attribute of a group with that number. Such a
+    /// group does not list the person as a member.
+    pub(super) fn primary_group(&self) -> (&'static str, &'static str) {
+        match self.preset {
+            Preset::ActiveDirectory => ("primaryGroupID", "objectSid"),
+            Preset::GroupOfNames => ("", ""),
+            Preset::PosixGroup => ("gidNumber", "gidNumber"),
+        }
+    }
+}
+
+fn filled(filter: &str, domain: &str) -> String {
+    let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now = (seconds + SECONDS_BEFORE_1970).saturating_mul(10_000_000);
+    filter.replace(NOW, &now.to_string()).replace(DOMAIN, &ldap_escape(domain))
+}
+
+/// True if the text is one filter in parentheses (RFC 4515).
+pub fn is_filter(text: &str) -> bool {
+    text.starts_with('(') && ldap3::parse_filter(text).is_ok()
+}
+
+/// True if the text is the name or the number of an attribute (RFC 4512 2.5).
+pub fn is_attribute(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte))
+        && is_filter(&format!("({text}=*)"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_text_in_filters() {
+        let schema = Schema { name_suffix: "@{domain}".to_owned(), ..Schema::of(Preset::GroupOfNames) };
+        for (localpart, expected) in [
+            (None, "*"),
+            (Some("*"), r"\2a"),
+            (Some("a)(uid=*"), r"a\29\28uid=\2a"),
+            (Some(r"\2a{now}"), r"\5c2a{now}"),
+        ] {
+            let filter = schema.at("example.org").people(localpart);
+            assert_eq!(filter, format!("(&(objectClass=inetOrgPerson)(uid={expected}@example.org))"));
+            assert!(is_filter(&filter), "{filter}");
+        }
+    }
+
+    #[test]
+    fn presets_have_valid_filters() {
+        for preset in [Preset::ActiveDirectory, Preset::GroupOfNames, Preset::PosixGroup] {
+            let schema = Schema::of(preset).at("example.org");
+            let disabled = schema.disabled(None).unwrap();
+            assert!(is_filter(&disabled) && !disabled.contains('{') && is_filter(&schema.group_filter));
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! `[host.login.ldap]`. The crate `config` has the rules for these values.
+
+use std::path::PathBuf;
+
+use super::schema::{Preset, Schema};
+use super::url::{ServerUrl, StartTls};
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LdapSettings {
+    /// Servers with the same content, the preferred one first.
+    pub servers: Vec<ServerUrl>,
+    /// When connections to `ldap://` servers switch to TLS.
+    pub starttls: StartTls,
+    /// The account that searches. Without it, searches are anonymous.
+    pub bind_dn: Option<String>,
+    /// The file with its password.
+    pub bind_password_file: Option<PathBuf>,
+    /// Where people and groups are.
+    pub schema: Schema,
+    /// True if each group gets a room.
+    pub group_rooms: bool,
+    /// The share of the enabled accounts that one round may disable.
+    pub disable_percent_max: u64,
+}
+
+impl Default for LdapSettings {
+    fn default() -> Self {
+        Self {
+            servers: Vec::new(),
+            starttls: StartTls::default(),
+            bind_dn: None,
+            bind_password_file: None,
+            schema: Schema::of(Preset::default()),
+            group_rooms: false,
+            disable_percent_max: 20,
+        }
+    }
+}

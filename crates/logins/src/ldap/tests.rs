@@ -1,0 +1,129 @@
+//! Answers that OpenLDAP and Samba never give, from a server that follows a script.
+
+use ldap3::asn1::parse_tag;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+
+use super::*;
+use crate::{Login, LoginSettings, Refusal, Steps};
+
+/// The operations that answer one request.
+type Answer = Vec<Vec<u8>>;
+
+fn tag(id: u8, content: &[u8]) -> Vec<u8> {
+    [&[id, 0x82], &(content.len() as u16).to_be_bytes(), content].concat()
+}
+
+fn text(text: &str) -> Vec<u8> {
+    tag(4, text.as_bytes())
+}
+
+fn result(id: u8, code: u8) -> Vec<u8> {
+    tag(id, &[tag(10, &[code]), text(""), text("")].concat())
+}
+
+fn bound(code: u8) -> Answer {
+    vec![result(0x61, code)]
+}
+
+fn entry(dn: &str, values: &[(&str, &str)]) -> Vec<u8> {
+    let values =
+        values.iter().map(|(name, value)| tag(0x30, &[text(name), tag(0x31, &text(value))].concat()));
+    tag(0x64, &[text(dn), tag(0x30, &values.collect::<Vec<_>>().concat())].concat())
+}
+
+fn person(name: &str) -> Vec<u8> {
+    entry(&format!("uid={name}"), &[("uid", name), ("entryUUID", name)])
+}
+
+fn found(entries: &[Vec<u8>]) -> Answer {
+    [entries, &[result(0x65, 0)]].concat()
+}
+
+/// The server closes the connection after its last answer. Its task returns the requests.
+async fn scripted(answers: Vec<Answer>) -> (Ldap, JoinHandle<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut login = LoginSettings { timeout_seconds: 120, ..LoginSettings::default() };
+    login.ldap.servers.extend(ServerUrl::parse(&format!("ldap://{}", listener.local_addr().unwrap())));
+    login.ldap.schema.disabled_filter.clear();
+    login.ldap.schema.group_base = "ou=groups".to_owned();
+    let server = tokio::spawn(async move {
+        let ((mut socket, _), mut requests) = (listener.accept().await.unwrap(), String::new());
+        for (id, answer) in (1..).zip(answers) {
+            let mut request = Vec::new();
+            while parse_tag(&request).is_err() {
+                request.push(socket.read_u8().await.unwrap());
+            }
+            requests += &String::from_utf8_lossy(&request);
+            let messages = answer.into_iter().flat_map(|it| tag(0x30, &[tag(2, &[id]), it].concat()));
+            socket.write_all(&messages.collect::<Vec<_>>()).await.unwrap();
+        }
+        requests
+    });
+    (Ldap::new(&login).unwrap(), server)
+}
+
+#[tokio::test]
+async fn ranges_of_members_are_read_to_the_end() {
+    let start = || {
+        let group = entry("cn=all", &[("cn", "all"), ("member;range=0-0", "UID=a")]);
+        vec![bound(0), found(&[person("a"), person("b"), person("c")]), found(&[group])]
+    };
+    let range = |name, member| found(&[entry("cn=all", &[(name, member)])]);
+    let rest = vec![range("member;range=1-1", "uid=b"), range("member;range=2-*", "uid=c")];
+    let (ldap, server) = scripted([start(), rest].concat()).await;
+    let groups = ldap.list("example.org").await.unwrap().groups.unwrap().unwrap();
+    assert_eq!(Vec::from_iter(&groups[0].members), ["a", "b", "c"]);
+    let requests = server.await.unwrap();
+    assert!(requests.contains("member;range=1-*") && requests.contains("member;range=2-*"));
+
+    for rest in [range("member;range=0-0", "uid=a"), found(&[])] {
+        let (ldap, _) = scripted([start(), vec![rest]].concat()).await;
+        let failure = ldap.list("example.org").await.unwrap().groups.unwrap().unwrap_err();
+        assert!(failure.0.ends_with("did not send all members of cn=all"), "{failure}");
+    }
+}
+
+#[tokio::test]
+async fn listing_without_a_proper_end_is_an_error() {
+    for (answer, expected) in [
+        (vec![person("a")], "closed the connection"),
+        (vec![person("a"), result(0x65, 3)], "time limit"),
+        (vec![result(0x65, 10)], "referrals are not followed"),
+        (found(&[]), "nobody below"),
+        (found(&[person("a"), tag(0x64, &[])]), "not valid LDAP"),
+        (vec![person("a"), tag(0x65, &[])], "not valid LDAP"),
+    ] {
+        let (ldap, _) = scripted(vec![bound(0), answer]).await;
+        let failure = ldap.list("example.org").await.unwrap_err();
+        assert!(failure.0.contains(expected), "{failure}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_directory_makes_a_password_wrong() {
+    let search = || found(&[person("a")]);
+    for (answers, secret, expected) in [
+        (vec![bound(0), search(), bound(0)], "p", "yes"),
+        (vec![bound(0), search(), bound(0)], "", "no"),
+        (vec![bound(0), search(), bound(49)], "p", "no"),
+        (vec![bound(0), found(&[person("á")])], "p", "no"),
+        (vec![bound(0), search(), bound(52)], "p", "later"),
+        (vec![bound(0), search(), vec![]], "p", "later"),
+        (vec![bound(0), vec![result(0x65, 32)]], "p", "later"),
+        (vec![bound(49)], "p", "later"),
+        (vec![vec![tag(0x61, &[])]], "p", "later"),
+    ] {
+        let (ldap, _) = scripted(answers).await;
+        let answer = ldap
+            .verify(Login { user: Some("a"), domain: "example.org", secret }, &mut Steps::default())
+            .await;
+        let word = match &answer {
+            Ok(_) => "yes",
+            Err(Refusal::Denied(_)) => "no",
+            Err(Refusal::Unavailable(_)) => "later",
+        };
+        assert_eq!(word, expected, "{answer:?}");
+    }
+}

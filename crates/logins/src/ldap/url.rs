@@ -1,0 +1,109 @@
+//! The address of a directory server.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
+use std::num::NonZeroU16;
+
+/// `ldap://HOST:PORT` or `ldaps://HOST:PORT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerUrl {
+    /// True for `ldaps`: TLS from the first byte.
+    pub(super) has_tls: bool,
+    /// A name or an IP address, without brackets.
+    pub(super) host: String,
+    pub(super) port: u16,
+}
+
+impl ServerUrl {
+    /// `None` if the text has anything but a scheme, a host and a port.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (scheme, rest) = text.split_once("://")?;
+        let (has_tls, usual_port) = match scheme {
+            "ldap" => (false, 389),
+            "ldaps" => (true, 636),
+            _ => return None,
+        };
+        let rest = rest.strip_suffix('/').unwrap_or(rest);
+        let (host, port) = match rest.rsplit_once(':') {
+            Some((host, port)) if !port.ends_with(']') => (host, port.parse::<NonZeroU16>().ok()?.get()),
+            _ => (rest, usual_port),
+        };
+        let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        let host = match host.strip_prefix('[') {
+            Some(address) => address.strip_suffix(']')?.parse::<Ipv6Addr>().ok()?.to_string(),
+            None if (1..=253).contains(&host.len()) && host.bytes().all(is_name) => host.to_ascii_lowercase(),
+            None => return None,
+        };
+        Some(Self { has_tls, host, port })
+    }
+
+    /// True if it names this machine.
+    pub(super) fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    }
+
+    /// True if the host is an IPv6 address. `ldap3` cannot check a certificate for one.
+    pub fn is_ipv6(&self) -> bool {
+        self.host.contains(':')
+    }
+
+    /// True if connections to it use TLS.
+    pub fn is_encrypted(&self, starttls: StartTls) -> bool {
+        self.has_tls || starttls == StartTls::Always || starttls == StartTls::Auto && !self.is_loopback()
+    }
+}
+
+impl fmt::Display for ServerUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (scheme, Self { host, port, .. }) = (if self.has_tls { "ldaps" } else { "ldap" }, self);
+        match self.is_ipv6() {
+            true => write!(f, "{scheme}://[{host}]:{port}"),
+            false => write!(f, "{scheme}://{host}:{port}"),
+        }
+    }
+}
+
+/// When a connection to an `ldap://` server switches to TLS (RFC 4511 4.14). If that fails, the connection ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StartTls {
+    /// Unless the server is on this machine.
+    #[default]
+    Auto,
+    /// Also on this machine.
+    Always,
+    /// Never, so passwords cross the network in clear text.
+    Never,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_loopback_is_unencrypted_by_default() {
+        for (text, shown, is_encrypted) in [
+            ("ldaps://DC.example.org", "ldaps://dc.example.org:636", true),
+            ("ldap://dc.example.org/", "ldap://dc.example.org:389", true),
+            ("ldap://localhost.example.org", "ldap://localhost.example.org:389", true),
+            ("ldap://192.0.2.7:3268", "ldap://192.0.2.7:3268", true),
+            ("ldaps://127.0.0.1", "ldaps://127.0.0.1:636", true),
+            ("ldap://127.0.0.1", "ldap://127.0.0.1:389", false),
+            ("ldap://localhost:1", "ldap://localhost:1", false),
+            ("ldap://[::1]", "ldap://[::1]:389", false),
+        ] {
+            let url = ServerUrl::parse(text).unwrap();
+            assert_eq!((&*url.to_string(), url.is_encrypted(StartTls::Auto)), (shown, is_encrypted));
+            assert!(url.is_encrypted(StartTls::Always));
+            assert_eq!(url.is_encrypted(StartTls::Never), text.starts_with("ldaps"));
+        }
+    }
+
+    #[test]
+    fn anything_but_a_server_is_refused() {
+        for text in
+            "dc|ldap://|ldapi://x|ldap://a:0|ldap://a:x|ldap://a/dc=b|ldap://u:p@a|ldap://[a]".split('|')
+        {
+            assert_eq!(ServerUrl::parse(text), None, "{text}");
+        }
+    }
+}
