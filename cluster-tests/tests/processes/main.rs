@@ -15,6 +15,7 @@ mod federated_cluster;
 mod federation;
 mod history;
 mod install;
+mod ldap;
 mod load_balancer;
 mod mongodb;
 mod nodes;

@@ -1,0 +1,70 @@
+//! Groups of the directory appear on contact lists.
+
+use super::slapd::{Slapd, delete, dn, group, lock, person, person_with};
+use super::*;
+
+/// Waits until Juliet has these contacts, each as `localpart/name/groups`.
+#[track_caller]
+fn expect_contacts(juliet: &mut Client, expected: &[&str]) {
+    let contacts = || {
+        juliet.send("<iq type='get' id='contacts'><query xmlns='jabber:iq:roster'/></iq>").unwrap();
+        let mut stanzas = std::iter::repeat_with(|| juliet.receive().unwrap());
+        let answer = stanzas.find(|stanza| stanza.attribute("id") == Some("contacts")).unwrap();
+        let items = answer.child("query").unwrap().children.iter().map(|item| {
+            let mut groups: Vec<_> = item.children.iter().map(|group| &*group.text).collect();
+            groups.sort_unstable();
+            let (local, _) = item.attribute("jid").unwrap().split_once('@').unwrap();
+            format!("{local}/{}/{}", item.attribute("name").unwrap_or_default(), groups.join("+"))
+        });
+        let mut items: Vec<_> = items.collect();
+        items.sort();
+        items
+    };
+    eventually(contacts, |contacts| contacts == expected);
+}
+
+#[test]
+fn nested_groups_become_contacts() {
+    let _turn = crate::turn::wait(module_path!());
+    // The inner group is outside the base, and contains the outer one again.
+    let (outer, inner) = ("cn=House Capulet,ou=groups,dc=test", "cn=Servants,dc=test");
+    let entries = [
+        ["juliet", "nurse", "tybalt", "romeo"].map(person).concat(),
+        group(outer, &[&dn("juliet"), "CN=DEAR  TYBALT, ou=People,dc=test", inner, &dn("nobody")]),
+        group(inner, &[&dn("nurse"), outer]),
+    ];
+    let Some(slapd) = Slapd::start("", &entries.concat()) else { return };
+    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let mut juliet = log_in(&server, "juliet", PASSWORD).unwrap();
+    expect_contacts(&mut juliet, &["nurse/Dear nurse/House Capulet", "tybalt/Dear tybalt/House Capulet"]);
+    eventually(|| ask(&server, "room show house-capulet@rooms.DOMAIN"), Result::is_ok).unwrap();
+    assert_eq!(sync(&server)["groups_changed"]["count"], 0);
+
+    slapd.change(&lock("tybalt", true));
+    assert_eq!(names(&sync(&server), "groups"), ["house-capulet (2)"]);
+    expect_contacts(&mut juliet, &["nurse/Dear nurse/House Capulet"]);
+
+    // An empty list of groups removes none.
+    slapd.change(&delete(outer));
+    assert_eq!(sync(&server)["groups_removed"]["count"], 0);
+    slapd.change(&group("cn=Lovers,ou=groups,dc=test", &[&dn("juliet"), &dn("romeo")]));
+    assert_eq!(names(&sync(&server), "groups_removed"), ["house-capulet"]);
+    expect_contacts(&mut juliet, &["romeo/Dear romeo/Lovers"]);
+}
+
+#[test]
+fn posix_groups_have_their_primary_members() {
+    let _turn = crate::turn::wait(module_path!());
+    let account = |(name, group)| {
+        person_with(
+            name,
+            &format!("objectClass: posixAccount\nuidNumber: 1\ngidNumber: {group}\nhomeDirectory: /\n"),
+        )
+    };
+    let staff = "dn: cn=staff,ou=groups,dc=test\nobjectClass: posixGroup\ncn: staff\ngidNumber: 7\nmemberUid: Juliet\n\n";
+    let people = [("juliet", 1), ("nurse", 7), ("romeo", 1)].map(account).concat();
+    let Some(slapd) = Slapd::start("", &(people + staff)) else { return };
+    let server =
+        start(&settings(&slapd, NO_ROUNDS, "preset = 'posixGroup'\ngroup_base = 'ou=groups,dc=test'"));
+    expect_contacts(&mut log_in(&server, "juliet", PASSWORD).unwrap(), &["nurse/Dear nurse/staff"]);
+}

@@ -1,0 +1,94 @@
+//! Search and bind, TLS, and servers that fail.
+
+use super::slapd::{Slapd, person, person_with};
+use super::*;
+
+#[test]
+fn only_the_right_password_logs_in() {
+    let _turn = crate::turn::wait(module_path!());
+    let twin = person("twin").replace("Dear", "Other");
+    let locked = person_with("tybalt", "pwdAccountLockedTime: 000001010000Z\n");
+    let people = [person("Juliet"), person("(x)"), person("o'brien"), person("twin"), twin, locked];
+    let Some(slapd) = Slapd::start("", &people.concat()) else { return };
+    let server = start(&settings(&slapd, NO_ROUNDS, ""));
+    for (name, password, expected) in [
+        ("juliet", PASSWORD, "success"),
+        ("juliet", "wrong", "not-authorized"),
+        ("(x)", PASSWORD, "success"),
+        ("*", PASSWORD, "not-authorized"),
+        ("jul*", PASSWORD, "not-authorized"),
+        ("tybalt", PASSWORD, "not-authorized"),
+        ("twin", PASSWORD, "temporary-auth-failure"),
+    ] {
+        assert_eq!(outcome(&server, name, password), expected, "{name} {password}");
+    }
+    assert!(log_in(&server, "juliet", "").is_err());
+    slapd.change(&person("*"));
+    assert_eq!(outcome(&server, "*", PASSWORD), "success");
+
+    let problems = names(&sync(&server), "problems");
+    assert!(
+        problems[0].ends_with("have the name twin") && problems[1].contains("\"o'brien\" cannot"),
+        "{problems:?}"
+    );
+    let steps = server.operate(&["check", "login", &format!("juliet@{DOMAIN}")]).unwrap();
+    assert!(steps.contains("(uid=juliet)") && steps.contains("found cn=Dear Juliet,ou=people"), "{steps}");
+    let log = std::fs::read_to_string(server.log()).unwrap();
+    assert!(!log.contains(PASSWORD) && !log.contains("searcher"), "{log}");
+}
+
+#[test]
+fn wrong_settings_are_never_a_wrong_password() {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(slapd) = Slapd::start("security tls=1\n", &person("juliet")) else { return };
+    let other = Slapd::start("", &person("juliet")).unwrap();
+    let (plain, port) = (slapd.plain, slapd.secure.port());
+    for (ldap, expected) in [
+        (format!("servers = ['ldap://{plain}']\nstarttls = 'always'"), None),
+        (format!("servers = ['ldap://{plain}']"), Some("the directory requires TLS")),
+        (format!("servers = ['ldaps://localhost:{port}']"), Some("not valid for name")),
+        (
+            format!("servers = ['ldap://{}']\nstarttls = 'always'", other.plain),
+            Some("invalid peer certificate"),
+        ),
+        ("bind_dn = 'cn=nobody,dc=test'".to_owned(), Some("(bind_dn) failed")),
+        ("base = 'ou=nowhere,dc=test'".to_owned(), Some("does not exist")),
+    ] {
+        let server = start(&settings(&slapd, NO_ROUNDS, &ldap));
+        let outcome = outcome(&server, "juliet", PASSWORD);
+        assert_eq!(outcome, if expected.is_none() { "success" } else { "temporary-auth-failure" }, "{ldap}");
+        expected.into_iter().for_each(|expected| assert_fails(ask(&server, "ldap sync DOMAIN"), expected));
+    }
+}
+
+#[test]
+fn logins_pass_stopped_and_hanging_servers() {
+    let _turn = crate::turn::wait(module_path!());
+    let people = person("juliet") + &person("romeo");
+    let Some(mut first) = Slapd::start("", &people) else { return };
+    let mut second = Slapd::start("", &people).unwrap();
+    // These two are no replicas, so their entries have different ids.
+    let ldap = format!("servers = ['ldap://{}', 'ldap://{}']\nid_attribute = ''", first.plain, second.plain);
+    let server = start(&settings(&first, &format!("{NO_ROUNDS}\ntimeout_seconds = 5"), &ldap));
+    // On a busy machine, a server that works may miss this short limit too.
+    let online = |name| eventually(|| log_in(&server, name, PASSWORD), Result::is_ok).unwrap();
+    let mut romeo = online("romeo");
+
+    first.signal("STOP");
+    let mut juliet = online("juliet");
+    assert!(std::fs::read_to_string(server.log()).unwrap().contains("no answer within"));
+    second.stop();
+    for password in [PASSWORD, "wrong"] {
+        assert_eq!(outcome(&server, "juliet", password), "temporary-auth-failure");
+    }
+    juliet
+        .send(&format!("<message type='chat' to='romeo@{DOMAIN}/r'><body>still here</body></message>"))
+        .unwrap();
+    receive(&mut romeo, "still here");
+
+    first.stop();
+    assert_fails(ask(&server, "ldap sync DOMAIN"), "Connection refused");
+    assert!(!is_disabled(&server, "romeo"));
+    second.run();
+    online("juliet");
+}

@@ -1,0 +1,98 @@
+//! Logins, accounts and groups from OpenLDAP. `scripts/test.d/samba` does the like with Active Directory.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that panics has failed")]
+
+mod groups;
+mod logins;
+mod rounds;
+mod slapd;
+
+use serde_json::Value;
+use std::fmt::Debug;
+use std::time::Duration;
+use stentor_cluster_tests::client::Client;
+use stentor_cluster_tests::process::until;
+use stentor_cluster_tests::server::{DOMAIN, Server, Stentor, Tls};
+
+use slapd::Slapd;
+
+const PASSWORD: &str = "pencil-8f3a1c";
+const DEADLINE: Duration = Duration::from_secs(90);
+/// After the first round, only the test starts one.
+const NO_ROUNDS: &str = "recheck_seconds = 3600";
+
+/// The settings of a host. `login` and `ldap` are more lines for these tables.
+fn settings(slapd: &Slapd, login: &str, ldap: &str) -> String {
+    let defaults = [
+        format!("servers = ['ldaps://{}']", slapd.secure),
+        "bind_dn = 'cn=unlimited,dc=test'".to_owned(),
+        format!("bind_password_file = {:?}", slapd.file("password")),
+        "base = 'ou=people,dc=test'".to_owned(),
+    ];
+    let is_missing = |line: &String| !ldap.lines().any(|own| own.split(' ').next() == line.split(' ').next());
+    let defaults: Vec<_> = defaults.into_iter().filter(is_missing).collect();
+    let authority = slapd.file("authority.crt");
+    format!(
+        "[host.login]\nprovider = 'ldap'\nauthority = {authority:?}\n{login}\n[host.login.ldap]\n{ldap}\n{}\n",
+        defaults.join("\n")
+    )
+}
+
+/// Starts a server, and waits for the end of its first round.
+fn start(settings: &str) -> Stentor {
+    let server = Stentor::with_host(settings).unwrap();
+    eventually(|| ask(&server, "ldap status DOMAIN"), Result::is_ok).unwrap();
+    server
+}
+
+/// Runs a command, in which `DOMAIN` stands for the domain.
+fn ask(server: &Stentor, command: &str) -> Result<Value, String> {
+    let command = format!("--json {}", command.replace("DOMAIN", DOMAIN));
+    let printed = server.operate(&command.split(' ').collect::<Vec<_>>())?;
+    // Progress follows the answer.
+    Ok(serde_json::Deserializer::from_str(&printed).into_iter().next().unwrap().unwrap())
+}
+
+fn sync(server: &Stentor) -> Value {
+    ask(server, "ldap sync DOMAIN").unwrap()
+}
+
+/// The entries of a list in a report, without the domain.
+fn names(report: &Value, list: &str) -> Vec<String> {
+    let names = report[list]["first"].as_array().unwrap().iter();
+    names.map(|name| name.as_str().unwrap().replace(&format!("@{DOMAIN}"), "")).collect()
+}
+
+fn is_disabled(server: &Stentor, name: &str) -> bool {
+    ask(server, &format!("user show {name}@DOMAIN")).unwrap().get("disabled").is_some()
+}
+
+fn log_in(server: &dyn Server, name: &str, password: &str) -> Result<Client, String> {
+    Client::log_in(server.address(Tls::Direct), server.authority(), name, password, "r")
+}
+
+/// `success`, or the condition of the failure.
+fn outcome(server: &dyn Server, name: &str, password: &str) -> String {
+    let Err(error) = log_in(server, name, password) else { return "success".to_owned() };
+    let conditions = ["not-authorized", "temporary-auth-failure", "account-disabled", "malformed-request"];
+    conditions.into_iter().find(|condition| error.contains(condition)).map_or(error.clone(), str::to_owned)
+}
+
+/// Reads until a stanza contains this text.
+fn receive(client: &mut Client, text: &str) {
+    let mut next = || format!("{:?}", client.receive_within(DEADLINE).unwrap().expect(text));
+    while !next().contains(text) {}
+}
+
+/// Repeats `look` until its result is as wanted.
+#[track_caller]
+fn eventually<T: Debug>(mut look: impl FnMut() -> T, is_wanted: impl Fn(&T) -> bool) -> T {
+    let found = until(DEADLINE, || Some(look()).filter(&is_wanted));
+    found.unwrap_or_else(|| panic!("it stays {:?}", look()))
+}
+
+#[track_caller]
+fn assert_fails(result: Result<impl Debug, String>, expected: &str) {
+    let error = result.unwrap_err();
+    assert!(error.contains(expected), "{error}");
+}

@@ -1,0 +1,129 @@
+//! Accounts follow the directory.
+
+use stentor_cluster_tests::server;
+
+use super::slapd::{Slapd, delete, dn, lock, person};
+use super::*;
+
+#[test]
+fn cluster_follows_the_directory_through_a_crash() {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(slapd) = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat()) else { return };
+    let Some(mut cluster) = server::cluster(&["a", "b"]).unwrap() else { return };
+    for member in ["a", "b"] {
+        cluster.launch(member, &settings(&slapd, "recheck_seconds = 1", "")).unwrap();
+    }
+    cluster.settled(&["a", "b"]).unwrap();
+    let online = |cluster: &server::Cluster, member, name| {
+        let log_in = || {
+            Client::log_in(cluster.address_of(member, Tls::Direct), cluster.authority(), name, PASSWORD, "r")
+        };
+        eventually(log_in, Result::is_ok).unwrap()
+    };
+    let disabled = |cluster: &server::Cluster, member| {
+        cluster.metric(member, "stentor_ldap_changes_total{change=\"disabled\"}").unwrap()
+    };
+
+    // Romeo gets a message before his first login.
+    eventually(|| cluster.ask("a", &["user", "show", &format!("romeo@{DOMAIN}")]), Result::is_ok).unwrap();
+    let mut juliet = online(&cluster, "a", "juliet");
+    juliet.send(&format!("<message type='chat' to='romeo@{DOMAIN}'><body>welcome</body></message>")).unwrap();
+    let mut romeo = online(&cluster, "b", "romeo");
+    romeo.send("<presence/>").unwrap();
+    receive(&mut romeo, "welcome");
+
+    slapd.change(&lock("romeo", true));
+    receive(&mut romeo, "disabled in the directory");
+    let counts =
+        eventually(|| ["a", "b"].map(|member| disabled(&cluster, member)), |counts| *counts != [0, 0]);
+    let (in_charge, other) = if counts[0] > 0 { ("a", "b") } else { ("b", "a") };
+
+    cluster.kill(in_charge);
+    cluster.settled(&[other]).unwrap();
+    let mut tybalt = online(&cluster, other, "tybalt");
+    slapd.change(&(delete(&dn("tybalt")) + &lock("romeo", false)));
+    receive(&mut tybalt, "no longer in the directory");
+    let show = || cluster.ask(other, &["user", "show", &format!("romeo@{DOMAIN}")]);
+    eventually(show, |user| user.as_ref().is_ok_and(|user| user.get("disabled").is_none())).unwrap();
+}
+
+#[test]
+fn doubtful_listings_disable_nobody() {
+    let _turn = crate::turn::wait(module_path!());
+    let each = |numbers: std::ops::Range<u32>, ldif: fn(&str) -> String| -> String {
+        numbers.map(|number| ldif(&format!("p{number:03}"))).collect()
+    };
+    let remove = |name: &str| delete(&dn(name));
+    let Some(slapd) = Slapd::start("", &each(0..30, person)) else { return };
+    let server = start(&settings(&slapd, NO_ROUNDS, "bind_dn = 'cn=limited,dc=test'"));
+    let accounts = |server: &Stentor| {
+        let list = ask(server, "user list").unwrap();
+        let list = list.as_array().unwrap();
+        (list.len(), list.iter().filter(|user| user["is_disabled"] == true).count())
+    };
+    assert_eq!(accounts(&server), (30, 0));
+
+    slapd.change(&(each(30..521, person) + &remove("p000")));
+    assert_fails(ask(&server, "ldap sync DOMAIN"), "size limit");
+    assert!(ask(&server, "ldap status DOMAIN").unwrap()["error"].as_str().unwrap().contains("result 4"));
+    assert_eq!(accounts(&server), (30, 0));
+
+    // With the right to list all, the 520 people come in two pages.
+    let unlimited = start(&settings(&slapd, NO_ROUNDS, ""));
+    assert_eq!(accounts(&unlimited), (520, 0));
+    assert_eq!(sync(&unlimited)["created"]["count"], 0);
+    drop(unlimited);
+
+    slapd.change(&(each(1..15, remove) + &each(30..521, remove) + &lock("p015", true)));
+    let preview = ask(&server, "ldap sync DOMAIN --dry-run").unwrap();
+    assert_eq!((names(&preview, "disabled").len(), accounts(&server)), (16, (30, 0)));
+    assert_fails(ask(&server, "ldap sync DOMAIN"), "would disable 16 of 30");
+    assert!(is_disabled(&server, "p015") && accounts(&server) == (30, 1));
+    ask(&server, "ldap sync DOMAIN --force").unwrap();
+    assert_eq!(accounts(&server), (30, 16));
+
+    slapd.change(&each(15..30, remove));
+    assert_fails(ask(&server, "ldap sync DOMAIN --force"), "nobody below");
+    assert_eq!(accounts(&server), (30, 16));
+}
+
+#[test]
+fn operators_ban_outlasts_the_directory() {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(slapd) = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat()) else { return };
+    let server = start(&settings(&slapd, NO_ROUNDS, ""));
+    ask(&server, "user disable romeo@DOMAIN").unwrap();
+    slapd.change(&["juliet", "romeo", "tybalt"].map(|name| lock(name, true)).concat());
+    sync(&server);
+    ask(&server, "user disable tybalt@DOMAIN").unwrap();
+    slapd.change(&["juliet", "romeo", "tybalt"].map(|name| lock(name, false)).concat());
+    assert_eq!(names(&sync(&server), "enabled"), ["juliet"]);
+    for (name, expected) in
+        [("juliet", "success"), ("romeo", "account-disabled"), ("tybalt", "account-disabled")]
+    {
+        assert_eq!(outcome(&server, name, PASSWORD), expected, "{name}");
+    }
+}
+
+#[test]
+fn reused_name_opens_no_old_account() {
+    let _turn = crate::turn::wait(module_path!());
+    let Some(slapd) = Slapd::start("", &["juliet", "romeo"].map(person).concat()) else { return };
+    let server = start(&settings(&slapd, NO_ROUNDS, ""));
+    let mut romeo = log_in(&server, "romeo", PASSWORD).unwrap();
+    slapd.change(&["juliet", "romeo"].map(|name| delete(&dn(name)) + &person(name)).concat());
+    assert!(log_in(&server, "juliet", PASSWORD).is_err());
+    let report = sync(&server);
+    receive(&mut romeo, "another person");
+    assert_eq!(names(&report, "problems").len(), 2, "{report}");
+    assert!(log_in(&server, "romeo", PASSWORD).is_err());
+
+    // Juliet is the same person with a new entry. Romeo is another one, and gets a new account.
+    ask(&server, "user enable juliet@DOMAIN").unwrap();
+    ask(&server, "user remove romeo@DOMAIN").unwrap();
+    let report = sync(&server);
+    assert_eq!((names(&report, "created"), names(&report, "problems")), (vec!["romeo".to_owned()], vec![]));
+    for name in ["juliet", "romeo"] {
+        assert_eq!(outcome(&server, name, PASSWORD), "success");
+    }
+}

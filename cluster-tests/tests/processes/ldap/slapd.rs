@@ -1,0 +1,170 @@
+//! Debian's OpenLDAP, on free ports of loopback.
+
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use std::fs::{self, File, Permissions};
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+use stentor_cluster_tests::process::{Process, bound_to_us, free_address, run, run_with_input};
+use tempfile::TempDir;
+
+use super::{DEADLINE, PASSWORD};
+
+/// It accepts a name with an empty password, as some real servers do. Only `cn=unlimited` may list more than 500.
+const SETTINGS: &str = "\
+include /etc/ldap/schema/core.schema
+include /etc/ldap/schema/cosine.schema
+include /etc/ldap/schema/nis.schema
+include /etc/ldap/schema/inetorgperson.schema
+modulepath /usr/lib/ldap
+moduleload back_mdb
+moduleload ppolicy
+TLSCertificateFile server.crt
+TLSCertificateKeyFile server.key
+allow bind_anon_dn
+database mdb
+suffix dc=test
+rootdn cn=admin,dc=test
+rootpw admin
+directory .
+dbnosync
+limits dn.exact=cn=unlimited,dc=test size.prtotal=unlimited
+overlay ppolicy
+";
+
+pub(super) struct Slapd {
+    pub(super) plain: SocketAddr,
+    pub(super) secure: SocketAddr,
+    process: Option<Process>,
+    folder: TempDir,
+}
+
+impl Slapd {
+    /// A directory with these entries below `ou=people` and `ou=groups`. `None` if slapd cannot be installed.
+    pub(super) fn start(more_settings: &str, entries: &str) -> Option<Self> {
+        static INSTALLED: OnceLock<Result<String, String>> = OnceLock::new();
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/lib/slapd.sh");
+        if let Err(reason) = INSTALLED.get_or_init(|| run(&mut Command::new(script))) {
+            println!("skipped: {reason}");
+            return None;
+        }
+        let [plain, secure] = [(); 2].map(|()| free_address().unwrap());
+        let mut slapd = Self { plain, secure, process: None, folder: TempDir::new().unwrap() };
+        let (authority, certificate, key) = certificates();
+        let mut all = "dn: dc=test\nobjectClass: domain\ndc: test\n\n".to_owned();
+        for unit in ["people", "groups"] {
+            all += &format!("dn: ou={unit},dc=test\nobjectClass: organizationalUnit\nou: {unit}\n\n");
+        }
+        for name in ["limited", "unlimited"] {
+            all += &format!(
+                "dn: cn={name},dc=test\nobjectClass: person\ncn: {name}\nsn: x\nuserPassword: searcher\n\n"
+            );
+        }
+        for (name, text) in [
+            ("slapd.conf", format!("{more_settings}{SETTINGS}")),
+            ("entries.ldif", all + entries),
+            ("authority.crt", authority),
+            ("server.crt", certificate),
+            ("server.key", key),
+            ("password", "searcher\n".to_owned()),
+        ] {
+            fs::write(slapd.file(name), text).unwrap();
+            fs::set_permissions(slapd.file(name), Permissions::from_mode(0o600)).unwrap();
+        }
+        let mut slapadd = Command::new("/usr/sbin/slapadd");
+        run(slapadd.args(["-q", "-f", "slapd.conf", "-l", "entries.ldif"]).current_dir(&slapd.folder))
+            .unwrap();
+        slapd.run();
+        Some(slapd)
+    }
+
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(super) fn run(&mut self) {
+        let urls = format!("ldap://{} ldaps://{}", self.plain, self.secure);
+        let mut command = bound_to_us("/usr/sbin/slapd");
+        command.args(["-d", "0", "-f", "slapd.conf", "-h", &urls]).current_dir(&self.folder);
+        let mut process = Process::spawn(command.stderr(File::create(self.file("log")).unwrap())).unwrap();
+        for address in [self.plain, self.secure] {
+            process.wait_listening(address, DEADLINE).unwrap();
+        }
+        self.process = Some(process);
+    }
+
+    pub(super) fn stop(&mut self) {
+        self.process = None;
+    }
+
+    /// With `STOP`, the system still accepts its connections, but nothing answers.
+    pub(super) fn signal(&self, signal: &str) {
+        let id = self.process.as_ref().unwrap().id().to_string();
+        run(Command::new("kill").args(["-s", signal, &id])).unwrap();
+    }
+
+    /// Applies LDIF. An entry without `changetype` is added.
+    pub(super) fn change(&self, ldif: &str) {
+        let mut command = Command::new("ldapmodify");
+        command.args([
+            "-a",
+            "-x",
+            "-D",
+            "cn=admin,dc=test",
+            "-w",
+            "admin",
+            "-H",
+            &format!("ldap://{}", self.plain),
+        ]);
+        run_with_input(command.stdin(Stdio::piped()), ldif).unwrap();
+    }
+}
+
+/// An authority, and its certificate for 127.0.0.1 with the key.
+fn certificates() -> (String, String, String) {
+    let mut authority = CertificateParams::default();
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, "Authority of one directory");
+    let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let root = authority.self_signed(&authority_key).unwrap();
+    let own = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    (
+        root.pem(),
+        own.signed_by(&key, &Issuer::new(authority, authority_key)).unwrap().pem(),
+        key.serialize_pem(),
+    )
+}
+
+/// The DN has spaces, and does not begin with the login name.
+pub(super) fn dn(name: &str) -> String {
+    format!("cn=Dear {name},ou=people,dc=test")
+}
+
+pub(super) fn person(name: &str) -> String {
+    person_with(name, "")
+}
+
+pub(super) fn person_with(name: &str, more: &str) -> String {
+    let dn = dn(name);
+    format!(
+        "dn: {dn}\nobjectClass: inetOrgPerson\n{more}cn: Dear {name}\nsn: x\nuid: {name}\nuserPassword: {PASSWORD}\n\n"
+    )
+}
+
+pub(super) fn group(dn: &str, members: &[&str]) -> String {
+    let members: String = members.iter().map(|member| format!("member: {member}\n")).collect();
+    let name = &dn["cn=".len()..dn.find(',').unwrap()];
+    format!("dn: {dn}\nobjectClass: groupOfNames\ncn: {name}\n{members}\n")
+}
+
+pub(super) fn delete(dn: &str) -> String {
+    format!("dn: {dn}\nchangetype: delete\n\n")
+}
+
+/// Locks or unlocks a person, as an administrator of OpenLDAP does.
+pub(super) fn lock(name: &str, is_locked: bool) -> String {
+    let value = if is_locked { "pwdAccountLockedTime: 000001010000Z\n" } else { "" };
+    format!("dn: {}\nchangetype: modify\nreplace: pwdAccountLockedTime\n{value}\n", dn(name))
+}

@@ -1,0 +1,124 @@
+//! Compares the accounts of a domain with a listing, and changes those that differ.
+
+use std::collections::HashSet;
+use std::time::Instant;
+
+use futures_util::future::{join_all, try_join_all};
+use stentor_logins::ldap::{Listed, People};
+use stentor_logins::{Standing, Steps};
+use stentor_xmpp::BareJid;
+use tokio::time::sleep;
+
+use super::Round;
+use super::limits::DISABLING_MAX;
+use super::memory::Settled;
+use super::plan::{Cause, Change, Plan, decide, is_of_other};
+use crate::limits::{WALK_FAILURES_MAX, WALK_PAGE, WALK_RETRY_PAUSE};
+use crate::providers::Admission;
+use crate::walk::{Owners, Walk};
+use crate::{Answer, ControlError, ControlErrorKind as Kind};
+
+impl Round<'_> {
+    /// Loads no account. It reads the store only for those that are not settled.
+    pub(super) async fn compare(&mut self, people: &People, settled: &mut Settled) -> Answer<Plan> {
+        let (context, mut plan, mut seen) = (self.context, Plan::default(), HashSet::new());
+        let mut before = std::mem::take(&mut settled.ids);
+        let mut walk = Walk::new(context, Owners::Accounts, Some(self.domain));
+        while let Some(page) = walk.next().await? {
+            let mut unsettled = Vec::new();
+            for jid in page.iter().map(|key| key.jid()) {
+                let name = jid.local().unwrap_or_default();
+                let listed = people.by_name.get_key_value(name).map(|(name, listed)| {
+                    seen.insert(name);
+                    listed
+                });
+                match (listed, before.remove_entry(name)) {
+                    (Some(Listed::Enabled { person, .. }), Some((name, id))) if id == person.id => {
+                        settled.ids.insert(name, id);
+                    }
+                    _ => unsettled.push((jid, name, listed)),
+                }
+            }
+            let accounts = try_join_all(unsettled.iter().map(|(jid, ..)| context.external_state(jid))).await?;
+            for ((jid, name, listed), account) in unsettled.into_iter().zip(accounts) {
+                let change = decide(listed, account.as_ref());
+                plan.changes.extend(change.map(|change| (jid.clone(), change)));
+                let Some(account) = account else { continue };
+                match listed {
+                    Some(Listed::Enabled { person, .. }) if is_of_other(&account, person) => {
+                        self.taken.insert(name.to_owned());
+                    }
+                    Some(Listed::Enabled { person, .. }) if change.is_none() && !account.is_disabled => {
+                        settled.ids.insert(name.to_owned(), person.id.clone());
+                        continue;
+                    }
+                    _ => {}
+                }
+                plan.enabled += usize::from(!account.is_disabled && (account.is_external || listed.is_some()));
+            }
+        }
+        plan.enabled += settled.ids.len();
+        for (name, listed) in people.by_name.iter().filter(|(name, _)| !seen.contains(name)) {
+            plan.changes.extend(self.jid(name).zip(decide(Some(listed), None)));
+        }
+        Ok(plan)
+    }
+
+    /// Disables first, so that many new people do not delay it. It rests as long as it has worked.
+    pub(super) async fn apply(&mut self, plan: Plan, people: &People) -> Answer<()> {
+        let (total, mut done) = (plan.changes.len(), 0);
+        let (disabled, others): (Vec<_>, Vec<_>) =
+            plan.changes.into_iter().partition(|(_, change)| matches!(change, Change::Disable(_)));
+        for page in disabled.chunks(DISABLING_MAX).chain(others.chunks(WALK_PAGE)) {
+            let begun = Instant::now();
+            let results = join_all(page.iter().map(|(jid, change)| self.change(jid, *change, people))).await;
+            for ((jid, change), result) in page.iter().zip(results) {
+                match result {
+                    Ok(true) => self.report.note(jid, *change),
+                    Ok(false) => {}
+                    Err(error) => self.failed(jid, &error)?,
+                }
+            }
+            done += page.len();
+            self.progress(format!("changed {done} of {total} accounts"));
+            sleep(begun.elapsed().min(WALK_RETRY_PAUSE)).await;
+        }
+        Ok(())
+    }
+
+    /// False if the change is not needed any more.
+    async fn change(&self, jid: &BareJid, change: Change, people: &People) -> Answer<bool> {
+        match (change, jid.local().and_then(|name| people.by_name.get(name))) {
+            (Change::Disable(cause), _) => self.disable(jid, cause).await,
+            (_, Some(Listed::Enabled { person, .. })) => match self.context.admit(jid, person).await? {
+                Admission::Created | Admission::Admitted => Ok(true),
+                Admission::Disabled | Admission::OtherPerson => Ok(change == Change::Link),
+                Admission::Reserved => Err(ControlError::conflict("the name is reserved")),
+            },
+            _ => Ok(false),
+        }
+    }
+
+    /// Asks the directory for this one person first. A listing takes time, and can miss an entry that moves meanwhile.
+    async fn disable(&self, jid: &BareJid, cause: Cause) -> Answer<bool> {
+        let standing = self.ldap.standing(jid.local().unwrap_or_default(), self.domain, &mut Steps::default()).await;
+        if let Standing::Enabled(person) = standing.map_err(ControlError::unavailable)?
+            && !self.context.external_state(jid).await?.is_some_and(|account| is_of_other(&account, &person))
+        {
+            return Ok(false);
+        }
+        self.context.suspend(jid, cause.reason()).await?;
+        tracing::info!(account = %jid, reason = cause.reason(), "disabled an account");
+        Ok(true)
+    }
+
+    /// Names an account or a group that could not be changed. A round goes on without a few.
+    pub(super) fn failed(&mut self, what: &impl std::fmt::Display, error: &ControlError) -> Answer<()> {
+        self.report.problems.add(format!("{what}: {error}"));
+        self.failures += u64::from(!matches!(error.kind, Kind::Conflict | Kind::Refused));
+        if self.failures < WALK_FAILURES_MAX {
+            return Ok(());
+        }
+        Err(ControlError::unavailable(format!("gave up after {} changes had failed: {error}", self.failures)))
+    }
+}

@@ -1,0 +1,18 @@
+//! The limits of a round, with their reasons.
+
+use std::time::Duration;
+
+/// Accounts that a round may disable whatever their share. In a small domain, a few people are a large share.
+pub(super) const DISABLED_ANYWAY: usize = 10;
+
+/// Accounts that are disabled at a time. Each needs a connection to the directory.
+pub(super) const DISABLING_MAX: usize = 4;
+
+/// The names in each list of a report. The rest is only counted.
+pub(super) const NAMES_MAX: usize = 100;
+
+/// The characters of one such name or problem.
+pub(super) const NAME_CHARACTERS_MAX: usize = 400;
+
+/// How long a member trusts its memory of the accounts that agree with the directory. Then it reads all again.
+pub(super) const MEMORY_TIME: Duration = Duration::from_secs(3_600);

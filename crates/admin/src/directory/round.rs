@@ -1,0 +1,139 @@
+//! One round, from the listing to the report.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use stentor_engine::FormatLevel;
+use stentor_logins::ldap::{Ldap, Listed, People};
+use stentor_xmpp::BareJid;
+
+use super::Report;
+use super::memory::Settled;
+use crate::{Answer, Caller, Context, ControlError};
+
+/// How an operator has asked for a round.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Options<'a> {
+    /// It changes nothing.
+    pub(crate) is_dry_run: bool,
+    /// It may disable any number of accounts, and remove all groups.
+    pub(crate) is_forced: bool,
+    /// Who waits for it. `None` for a round that was due.
+    pub(crate) caller: Option<&'a Caller>,
+}
+
+/// See the module.
+pub(crate) struct Round<'a> {
+    pub(super) context: &'a Context,
+    pub(super) domain: &'a str,
+    pub(super) ldap: &'a Ldap,
+    pub(super) options: Options<'a>,
+    pub(super) report: Report,
+    /// The localparts whose accounts belong to somebody who had the name before.
+    pub(super) taken: BTreeSet<String>,
+    /// The changes that have failed, and may work in the next round.
+    pub(super) failures: u64,
+}
+
+/// Runs the round that is due, if this member is in charge of the domain.
+pub(crate) async fn follow(context: &Context, domain: &str, ldap: &Ldap) -> Result<(), String> {
+    context.administration.level().require(FormatLevel::V2, "following a directory").map_err(|it| it.to_string())?;
+    if !context.administration.is_in_charge_of(domain).await {
+        return Ok(());
+    }
+    Round::run(context, domain, ldap, Options::default()).await.error.map_or(Ok(()), Err)
+}
+
+impl<'a> Round<'a> {
+    pub(crate) async fn run(context: &'a Context, domain: &'a str, ldap: &'a Ldap, options: Options<'a>) -> Report {
+        let (begun, report) = (Instant::now(), Report::default());
+        let mut round = Self { context, domain, ldap, options, report, taken: BTreeSet::new(), failures: 0 };
+        let error = round.work().await.err().map(|error| error.message);
+        let (ended, milliseconds) = (Context::timestamp(Context::now()), begun.elapsed().as_millis() as u64);
+        let mut report = Report { ended, milliseconds, error, ..round.report };
+        if !options.is_dry_run {
+            context.directories.count(&report);
+            if let Err(error) = record(context, domain, &report).await {
+                report.error.get_or_insert(error.message);
+            }
+        }
+        report
+    }
+
+    async fn work(&mut self) -> Answer<()> {
+        let (context, domain, options) = (self.context, self.domain, self.options);
+        self.progress("listing the directory".to_owned());
+        let listing = self.ldap.list(domain).await.map_err(ControlError::unavailable)?;
+        let people = &listing.people;
+        self.report.server = Some(listing.server);
+
+        self.progress(format!("comparing {} people with the accounts", people.by_name.len()));
+        // An operator's round reads every account.
+        let mut settled = if options.caller.is_some() { Settled::default() } else { context.directories.take(domain) };
+        let mut plan = self.compare(people, &mut settled).await?;
+        context.directories.keep(domain, settled);
+        self.describe(people);
+        if options.is_dry_run {
+            plan.changes.iter().for_each(|(jid, change)| self.report.note(jid, *change));
+        }
+        let guarded = if options.is_forced { Ok(()) } else { plan.guard(self.ldap.settings().disable_percent_max) };
+        if !options.is_dry_run {
+            self.apply(plan, people).await?;
+        }
+        guarded.map_err(ControlError::refused)?;
+
+        if let Some(groups) = listing.groups {
+            let groups = groups.map_err(|why| ControlError::unavailable(format!("the groups stay as they are: {why}")))?;
+            self.progress(format!("comparing {} groups", groups.len()));
+            self.set_groups(&groups, people).await?;
+        }
+        match self.failures {
+            0 => Ok(()),
+            failures => Err(ControlError::unavailable(format!("{failures} changes have failed; the next round repeats them"))),
+        }
+    }
+
+    /// Counts the people, and names those who can have no account.
+    fn describe(&mut self, people: &People) {
+        let Self { report, domain, taken, .. } = self;
+        for name in taken.iter() {
+            report.problems.add(format!("{name}@{domain}: the account belongs to somebody who had this name before"));
+        }
+        for listed in people.by_name.values() {
+            match listed {
+                Listed::Enabled { .. } => report.people += 1,
+                Listed::Unclear(why) => report.problems.add(why.clone()),
+                Listed::Disabled => {}
+            }
+        }
+        people.invalid.iter().for_each(|line| report.problems.add(line.clone()));
+    }
+
+    pub(super) fn jid(&self, localpart: &str) -> Option<BareJid> {
+        BareJid::new(Some(localpart), self.domain).ok()
+    }
+
+    pub(super) fn progress(&self, text: String) {
+        if let Some(caller) = self.options.caller {
+            caller.report(text);
+        }
+    }
+}
+
+/// Stores the report. The log gets changes, and problems if they differ from those of the last round.
+async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> {
+    let Report { created, linked, enabled, disabled, groups_changed, groups_removed, problems, .. } = report;
+    let counts @ [created, linked, enabled, disabled, groups_changed, groups_removed] =
+        [created, linked, enabled, disabled, groups_changed, groups_removed].map(|names| names.count);
+    if counts != [0; 6] {
+        tracing::info!(domain, created, linked, enabled, disabled, groups_changed, groups_removed, "followed the directory");
+    }
+    if let Some(first) = problems.first.first()
+        && Report::last(context, domain).await?.is_none_or(|last| last.problems != *problems)
+    {
+        tracing::warn!(domain, count = problems.count, first, "left out people or groups; see `stentor ldap status`");
+    }
+    // The domain may have been closed for its removal meanwhile.
+    context.expect_served(domain).and_then(|()| context.expect_open(domain))?;
+    report.store(context, domain).await
+}
