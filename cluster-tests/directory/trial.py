@@ -161,7 +161,7 @@ def disabled_and_expired_people_lose_their_sessions():
     until(lambda: "disabled in the directory" in check_login("paris", PASSWORD))
     sync()
     for client in clients:
-        client.say("", "disabled in the directory")
+        client.say("", "no longer admits")
     tool("user", "enable", "tybalt")
     assert "<success" in Client("tybalt").answer
 

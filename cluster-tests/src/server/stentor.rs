@@ -38,6 +38,14 @@ impl Stentor {
         Self::start_as(Mechanisms::ScramOnly, "[web]\nlisten = []\n", "anonymous = true\n")
     }
 
+    /// Starts Stentor with additional settings of its host.
+    ///
+    /// # Errors
+    /// The reason why it does not run.
+    pub fn with_host(settings: &str) -> Result<Self, String> {
+        Self::start_as(Mechanisms::ScramOnly, "[web]\nlisten = []\n", settings)
+    }
+
     /// Starts Stentor with a public HTTP port. It serves the web chat in the folder `chat`.
     ///
     /// # Errors

@@ -33,7 +33,7 @@ fn cluster_follows_the_directory_through_a_crash() {
     receive(&mut romeo, "welcome");
 
     slapd.change(&lock("romeo", true));
-    receive(&mut romeo, "disabled in the directory");
+    receive(&mut romeo, "no longer admits");
     let counts =
         eventually(|| ["a", "b"].map(|member| disabled(&cluster, member)), |counts| *counts != [0, 0]);
     let (in_charge, other) = if counts[0] > 0 { ("a", "b") } else { ("b", "a") };
@@ -42,7 +42,7 @@ fn cluster_follows_the_directory_through_a_crash() {
     cluster.settled(&[other]).unwrap();
     let mut tybalt = online(&cluster, other, "tybalt");
     slapd.change(&(delete(&dn("tybalt")) + &lock("romeo", false)));
-    receive(&mut tybalt, "no longer in the directory");
+    receive(&mut tybalt, "no longer admits");
     let show = || cluster.ask(other, &["user", "show", &format!("romeo@{DOMAIN}")]);
     eventually(show, |user| user.as_ref().is_ok_and(|user| user.get("disabled").is_none())).unwrap();
 }
@@ -119,10 +119,15 @@ fn reused_name_opens_no_old_account() {
     assert!(log_in(&server, "romeo", PASSWORD).is_err());
 
     // Juliet is the same person with a new entry. Romeo is another one, and gets a new account.
-    ask(&server, "user enable juliet@DOMAIN").unwrap();
+    ask(&server, "ldap relink juliet@DOMAIN").unwrap();
     ask(&server, "user remove romeo@DOMAIN").unwrap();
+    ask(&server, "user add romeo@DOMAIN --no-password").unwrap();
     let report = sync(&server);
-    assert_eq!((names(&report, "created"), names(&report, "problems")), (vec!["romeo".to_owned()], vec![]));
+    assert_eq!((names(&report, "linked"), names(&report, "problems")), (vec!["romeo".to_owned()], vec![]));
+
+    // The directory is built anew.
+    slapd.change(&["juliet", "romeo"].map(|name| delete(&dn(name)) + &person(name)).concat());
+    assert_eq!(names(&ask(&server, "ldap sync DOMAIN --relink").unwrap(), "linked"), ["juliet", "romeo"]);
     for name in ["juliet", "romeo"] {
         assert_eq!(outcome(&server, name, PASSWORD), "success");
     }

@@ -82,6 +82,7 @@ impl Keeper {
             && self.erase_listed(host, &host.rooms).await?
             && self.erase_listed(host, &host.nodes).await?
             && certificates::erase(&self.administration, &host.domain).await?
+            && crate::providers::ldap::erase(&self.administration, &host.domain).await
             && self.for_each(erasure::services(host), erase_service).await)
     }
 

@@ -1,13 +1,16 @@
 //! `stentor ldap`: follows a domain's directory now, and shows the last round.
 
+use std::sync::Arc;
+
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_logins::Provider;
+use stentor_logins::{Standing, Steps};
 
-use crate::directory::{Options, Report, Round};
-use crate::inputs::Domain;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::inputs::{Account, Domain};
+use crate::providers::Gate;
+use crate::providers::ldap::{Options, Report, Round};
+use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
 
 /// The names of each kind that a command prints. `--json` has more.
 const SHOWN_MAX: usize = 20;
@@ -29,6 +32,10 @@ pub struct Synchronise {
     #[arg(long)]
     #[serde(default)]
     pub force: bool,
+    /// Give every account to the person who has its name now, as after a move to another directory
+    #[arg(long)]
+    #[serde(default)]
+    pub relink: bool,
 }
 
 impl Operation for Synchronise {
@@ -36,15 +43,16 @@ impl Operation for Synchronise {
     type Output = Report;
 
     fn target(&self) -> Target {
-        let detail = if self.dry_run { Some("dry run") } else { self.force.then_some("forced") };
-        Target::domain(&self.domain).detail(detail.map(str::to_owned))
+        let flags = [("dry run", self.dry_run), ("force", self.force), ("relink", self.relink)];
+        let flags: Vec<_> = flags.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect();
+        Target::domain(&self.domain).detail((!flags.is_empty()).then(|| flags.join(", ")))
     }
 
     async fn run(self, context: &Context, caller: &Caller) -> Answer<Report> {
-        let provider = provider(context, &self.domain)?;
-        let Provider::Ldap(ldap) = provider.provider() else { return Err(no_directory(&self.domain)) };
+        let gate = gate(context, &self.domain)?;
+        let ldap = gate.ldap().ok_or_else(|| no_directory(&self.domain))?;
         context.expect_open(&self.domain)?;
-        let options = Options { is_dry_run: self.dry_run, is_forced: self.force, caller: Some(caller) };
+        let options = Options { is_dry_run: self.dry_run, is_forced: self.force, relinks: self.relink, caller: Some(caller) };
         let report = Round::run(context, &self.domain, ldap, options).await;
         match &report.error {
             Some(error) if report.server.is_none() => Err(ControlError::unavailable(error)),
@@ -75,9 +83,7 @@ impl Operation for Status {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<Report> {
-        if !matches!(provider(context, &self.domain)?.provider(), Provider::Ldap(_)) {
-            return Err(no_directory(&self.domain));
-        }
+        gate(context, &self.domain)?;
         let none = || ControlError::not_found("no round has ended yet; `stentor ldap sync` runs one");
         Report::last(context, &self.domain).await?.ok_or_else(none)
     }
@@ -85,6 +91,49 @@ impl Operation for Status {
     fn lines(&self, report: &Report) -> Vec<String> {
         lines(report)
     }
+}
+
+/// Give an account to the person who has its name in the directory now
+///
+/// That person gets all its data. Use it for somebody whose entry was deleted and created again.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Relink {
+    /// The account's address
+    pub jid: Account,
+}
+
+impl Operation for Relink {
+    const ABOUT: About = About::new("ldap.relink", Role::Administer, Effect::Changes).long();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        let (jid, domain) = (&self.jid.0, self.jid.domain());
+        let gate = gate(context, domain)?;
+        if context.providers.external_state(jid).await?.is_none() {
+            return Err(ControlError::not_found(format!("there is no account {jid}")));
+        }
+        let standing = gate.standing(jid.local().unwrap_or_default(), domain, &mut Steps::default()).await;
+        match standing.map_err(ControlError::unavailable)? {
+            Standing::Enabled(person) => context.providers.relink(jid, &person).await.and(Done::OK),
+            Standing::Disabled(why) => Err(ControlError::refused(why)),
+            Standing::Unknown => Err(no_directory(domain)),
+        }
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the account belongs to the person who has its name now".to_owned()]
+    }
+}
+
+/// The provider of a domain that has a directory.
+fn gate(context: &Context, domain: &str) -> Answer<Arc<Gate>> {
+    context.expect_served(domain)?;
+    context.providers.of(domain).filter(|gate| gate.ldap().is_some()).ok_or_else(|| no_directory(domain))
 }
 
 fn no_directory(domain: &str) -> ControlError {

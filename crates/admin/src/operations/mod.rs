@@ -18,6 +18,8 @@ pub mod domains;
 pub mod files;
 pub mod invitation_list;
 pub mod invitations;
+pub mod ldap;
+pub mod login_check;
 pub mod overview;
 pub mod password_reset;
 pub mod push;
@@ -44,6 +46,7 @@ use crate::Entry;
 pub static OPERATIONS: &[Entry] = &[
     Entry::of::<push::Check>(),
     Entry::of::<dns::Check>(),
+    Entry::of::<login_check::Check>(),
     Entry::of::<domains::Add>(),
     Entry::of::<domains::List>(),
     Entry::of::<domains::Close>(),
@@ -67,6 +70,9 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<users::Befriend>(),
     Entry::of::<user_list::List>(),
     Entry::of::<user_list::Show>(),
+    Entry::of::<ldap::Synchronise>(),
+    Entry::of::<ldap::Status>(),
+    Entry::of::<ldap::Relink>(),
     Entry::of::<sessions::List>(),
     Entry::of::<sessions::Kick>(),
     Entry::of::<archives::Export>(),
@@ -136,6 +142,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("domain", "Add, list, close and remove domains"),
     ("certificate", "Store, list and renew the certificates of domains"),
     ("user", "Create, change and list accounts"),
+    ("ldap", "Follow the directory of a domain"),
     ("session", "List and end the sessions of connected clients"),
     ("archive", "Export or delete the messages in an account's archive"),
     ("client", "List an account's devices, and revoke their access"),

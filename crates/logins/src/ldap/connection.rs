@@ -7,13 +7,13 @@ use std::task::Poll;
 
 use ldap3::asn1::parse_tag;
 use ldap3::controls::{Control, ControlType, PagedResults};
-use ldap3::{LdapConnAsync, LdapConnSettings, LdapError, LdapResult, Scope, StdStream};
+use ldap3::{LdapConnAsync, LdapConnSettings, LdapError, LdapResult, Scope, SearchOptions, StdStream};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::entry::Entry;
 use super::limits::{ENTRIES_MAX, MATCHES_MAX, PAGE_ENTRIES, PAGE_TIME, PAGES_MAX};
-use super::results::{INVALID_DN, NO_SUCH_OBJECT, REFERRAL, SUCCESS, describe};
+use super::results::{INVALID_DN, LIMIT_EXCEEDED, NO_SUCH_OBJECT, REFERRAL, SUCCESS, describe};
 use super::url::ServerUrl;
 
 /// The name that asks for no attributes (RFC 4511 4.5.1.8).
@@ -105,8 +105,11 @@ impl Connection {
             |why: String| Failure::Question(format!("the search below {} failed: {why}", search.base));
         let (mut cookie, mut left) = (Vec::new(), if size == Size::Few { MATCHES_MAX } else { ENTRIES_MAX });
         for _ in 0..PAGES_MAX {
-            let paging = (size == Size::Many).then_some(PagedResults { size: PAGE_ENTRIES, cookie });
-            let result = self.page(search, Scope::Subtree, paging, &mut left, &mut take).await?;
+            let mut ldap = self.ldap.clone();
+            if size == Size::Many {
+                ldap.with_controls(PagedResults { size: PAGE_ENTRIES, cookie });
+            }
+            let result = self.page(ldap, search, Scope::Subtree, &mut left, &mut take).await?;
             if result.rc != SUCCESS {
                 return Err(failed(describe(&result)));
             }
@@ -118,28 +121,33 @@ impl Connection {
         Err(failed(format!("it has more than {PAGES_MAX} pages")))
     }
 
+    /// True if the server shows at least one such entry.
+    pub(super) async fn finds_any(&mut self, search: Search<'_>) -> Result<bool, Failure> {
+        let (mut ldap, mut left) = (self.ldap.clone(), ENTRIES_MAX);
+        ldap.with_search_options(SearchOptions::new().sizelimit(1));
+        let result = self.page(ldap, search, Scope::Subtree, &mut left, &mut drop).await?;
+        Ok(left < ENTRIES_MAX || result.rc == LIMIT_EXCEEDED)
+    }
+
     /// The entry with this DN. `None` if this server does not have it.
     pub(super) async fn read(&mut self, dn: &str, attributes: &[&str]) -> Result<Option<Entry>, Failure> {
         let (search, mut found) = (Search { base: dn, filter: "(objectClass=*)", attributes }, None);
-        let result = self.page(search, Scope::Base, None, &mut 1, &mut |entry| found = Some(entry)).await?;
+        let result = self.page(self.ldap.clone(), search, Scope::Base, &mut 1, &mut |entry| found = Some(entry)).await?;
         match result.rc {
             SUCCESS | NO_SUCH_OBJECT | INVALID_DN | REFERRAL => Ok(found),
             _ => Err(Failure::Question(format!("{dn} cannot be read: {}", describe(&result)))),
         }
     }
 
+    /// One request. `ldap` is a copy of the handle, with the controls and options for it.
     async fn page(
         &mut self,
+        mut ldap: ldap3::Ldap,
         Search { base, filter, attributes }: Search<'_>,
         scope: Scope,
-        paging: Option<PagedResults>,
         left: &mut usize,
         take: &mut impl FnMut(Entry),
     ) -> Result<LdapResult, Failure> {
-        let mut ldap = self.ldap.clone();
-        if let Some(paging) = paging {
-            ldap.with_controls(paging);
-        }
         let attributes: Vec<String> =
             attributes.iter().filter(|it| !it.is_empty()).map(|it| (*it).to_owned()).collect();
         let page = async {

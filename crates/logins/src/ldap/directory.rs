@@ -9,9 +9,8 @@ use ldap3::LdapConnSettings;
 use stentor_files::SecretLine;
 use tokio::time::timeout;
 
-use super::connection::{Connection, Failure};
+use super::connection::{Connection, Failure, NO_ATTRIBUTES, Search};
 use super::groups::{self, Group};
-use super::limits::PASSWORD_FILE_BYTES_MAX;
 use super::people::{Listed, People};
 use super::results::{SUCCESS, describe, is_refusal};
 use super::schema::Schema;
@@ -169,8 +168,7 @@ impl fmt::Debug for Ldap {
 
 fn password(path: &Path) -> Result<SecretLine, String> {
     let name = path.display();
-    let text = stentor_files::read(path, PASSWORD_FILE_BYTES_MAX).map_err(|why| format!("{name}: {why}"))?;
-    let line = stentor_files::secret_line(&text.bytes).map_err(|why| format!("{name} {why}"))?;
+    let line = stentor_files::secret_line(&crate::files::text(path)?).map_err(|why| format!("{name} {why}"))?;
     if line.plain.is_empty() { Err(format!("{name} has an empty password")) } else { Ok(line) }
 }
 
@@ -188,6 +186,11 @@ async fn ask_server(
     let mut connection = server.reuse(steps).await?;
     let listed = People::find(&mut connection, schema, Some(user)).await?.by_name.remove(user);
     steps.note(format_args!("searched below {} for {}", schema.base, schema.people(Some(user))));
+    // A replica that is being filled, or lost rights, must not look like people who have left.
+    let anybody = Search { base: &schema.base, filter: &schema.people(None), attributes: NO_ATTRIBUTES };
+    if listed.is_none() && !connection.finds_any(anybody).await? {
+        return Err(Failure::Question(format!("nobody below {} matches {}", anybody.base, anybody.filter)));
+    }
     let mut answer = match listed {
         None => Err(Refusal::Denied("the directory has nobody with this name".to_owned())),
         Some(Listed::Disabled) => Err(Refusal::Denied("the person is disabled in the directory".to_owned())),

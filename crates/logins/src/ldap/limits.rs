@@ -31,6 +31,3 @@ pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The characters of a server's own text that an error quotes.
 pub(super) const QUOTED_CHARACTERS_MAX: usize = 200;
-
-/// The file with the password of `bind_dn`. It may have comments.
-pub(super) const PASSWORD_FILE_BYTES_MAX: u64 = 64 << 10;

@@ -6,6 +6,8 @@ use super::limits::QUOTED_CHARACTERS_MAX;
 
 pub(super) const SUCCESS: u32 = 0;
 pub(super) const REFERRAL: u32 = 10;
+/// The search would look at more entries than the administrator allows.
+pub(super) const LIMIT_EXCEEDED: u32 = 11;
 pub(super) const NO_SUCH_OBJECT: u32 = 32;
 pub(super) const INVALID_DN: u32 = 34;
 pub(super) const INVALID_CREDENTIALS: u32 = 49;
@@ -34,7 +36,7 @@ pub(super) fn describe(result: &LdapResult) -> String {
     let words = match result.rc {
         1 => "the directory did not carry it out; it may need bind_dn",
         3 => "the directory's time limit cut the search short",
-        4 | 11 => "the directory's size limit cut the listing short; raise it for bind_dn",
+        4 | LIMIT_EXCEEDED => "the directory's size limit cut the listing short; raise it for bind_dn",
         8 | 13 => "the directory requires TLS; use ldaps://, or starttls = \"always\"",
         REFERRAL => "the directory refers to another server, and referrals are not followed; check the base",
         19 => "the account is locked",

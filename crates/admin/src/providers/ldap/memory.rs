@@ -5,6 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use stentor_http::{Kind, Metric};
+use stentor_logins::Ldap;
+
 use super::Report;
 use super::limits::MEMORY_TIME;
 
@@ -24,16 +27,26 @@ impl Default for Settled {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Directories {
+pub(crate) struct Directories {
     settled: Mutex<HashMap<String, Settled>>,
     changes: [AtomicU64; 3],
 }
 
 impl Directories {
-    /// The accounts that this member's rounds have changed, by the kind of change.
-    pub fn changes(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let counts = self.changes.iter().map(|count| count.load(Ordering::Relaxed));
-        ["created", "enabled", "disabled"].into_iter().zip(counts)
+    /// None without a directory.
+    pub(crate) fn metrics<'a>(&self, directories: impl Iterator<Item = &'a Ldap>) -> Vec<Metric> {
+        let Some(down) = directories.map(Ldap::servers_down).reduce(|sum, down| sum + down) else { return Vec::new() };
+        let changes = ["created", "enabled", "disabled"].into_iter().zip(&self.changes);
+        let sample = |(change, count): (&str, &AtomicU64)| (Some(("change", change.to_owned())), count.load(Ordering::Relaxed) as f64);
+        vec![
+            Metric::gauge("stentor_ldap_servers_down", "LDAP servers whose last question has failed", down as f64),
+            Metric {
+                name: "stentor_ldap_changes_total",
+                help: "Accounts that were changed to follow a directory",
+                kind: Kind::Counter,
+                samples: changes.map(sample).collect(),
+            },
+        ]
     }
 
     pub(super) fn count(&self, report: &Report) {

@@ -1,6 +1,5 @@
 //! Decides what an account needs, and how much of that one round may do.
 
-use stentor_logins::Person;
 use stentor_logins::ldap::Listed;
 use stentor_xmpp::BareJid;
 
@@ -13,6 +12,8 @@ pub(super) enum Change {
     Create,
     /// It exists, but is not yet known as this person's.
     Link,
+    /// It has another id, and an operator says that the person is the same.
+    Relink,
     Enable,
     Disable(Cause),
 }
@@ -26,7 +27,6 @@ pub(super) enum Cause {
 }
 
 impl Cause {
-    /// The account's clients see it too.
     pub(super) fn reason(self) -> &'static str {
         match self {
             Self::Disabled => "disabled in the directory",
@@ -36,11 +36,6 @@ impl Cause {
     }
 }
 
-/// True if the account belongs to somebody who had this person's name before.
-pub(super) fn is_of_other(account: &ExternalState, person: &Person) -> bool {
-    account.id.as_ref().zip(person.id.as_ref()).is_some_and(|(stored, listed)| stored != listed)
-}
-
 /// The change that an account needs. An account that never came from a provider may be missing in the directory.
 pub(super) fn decide(listed: Option<&Listed>, account: Option<&ExternalState>) -> Option<Change> {
     let Some(account) = account else {
@@ -48,7 +43,7 @@ pub(super) fn decide(listed: Option<&Listed>, account: Option<&ExternalState>) -
     };
     let disable = |cause| (!account.is_disabled).then_some(Change::Disable(cause));
     match listed {
-        Some(Listed::Enabled { person, .. }) if is_of_other(account, person) => disable(Cause::OtherPerson),
+        Some(Listed::Enabled { person, .. }) if account.is_of_another(person) => disable(Cause::OtherPerson),
         Some(Listed::Enabled { .. }) if account.is_suspended => Some(Change::Enable),
         Some(Listed::Enabled { person, .. }) => {
             (!account.is_external || account.id.is_none() && person.id.is_some()).then_some(Change::Link)
@@ -89,6 +84,8 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
+    use stentor_logins::Person;
+
     use super::*;
 
     #[test]

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::Round;
 use super::limits::DISABLING_MAX;
 use super::memory::Settled;
-use super::plan::{Cause, Change, Plan, decide, is_of_other};
+use super::plan::{Cause, Change, Plan, decide};
 use crate::limits::{WALK_FAILURES_MAX, WALK_PAGE, WALK_RETRY_PAUSE};
 use crate::providers::Admission;
 use crate::walk::{Owners, Walk};
@@ -39,13 +39,14 @@ impl Round<'_> {
                     _ => unsettled.push((jid, name, listed)),
                 }
             }
-            let accounts = try_join_all(unsettled.iter().map(|(jid, ..)| context.external_state(jid))).await?;
+            let accounts = try_join_all(unsettled.iter().map(|(jid, ..)| context.providers.external_state(jid))).await?;
             for ((jid, name, listed), account) in unsettled.into_iter().zip(accounts) {
-                let change = decide(listed, account.as_ref());
+                let is_taken = matches!((listed, &account), (Some(Listed::Enabled { person, .. }), Some(account)) if account.is_of_another(person));
+                let change = if is_taken && self.options.relinks { Some(Change::Relink) } else { decide(listed, account.as_ref()) };
                 plan.changes.extend(change.map(|change| (jid.clone(), change)));
                 let Some(account) = account else { continue };
                 match listed {
-                    Some(Listed::Enabled { person, .. }) if is_of_other(&account, person) => {
+                    _ if is_taken && !self.options.relinks => {
                         self.taken.insert(name.to_owned());
                     }
                     Some(Listed::Enabled { person, .. }) if change.is_none() && !account.is_disabled => {
@@ -90,10 +91,11 @@ impl Round<'_> {
     async fn change(&self, jid: &BareJid, change: Change, people: &People) -> Answer<bool> {
         match (change, jid.local().and_then(|name| people.by_name.get(name))) {
             (Change::Disable(cause), _) => self.disable(jid, cause).await,
-            (_, Some(Listed::Enabled { person, .. })) => match self.context.admit(jid, person).await? {
+            (Change::Relink, Some(Listed::Enabled { person, .. })) => self.context.providers.relink(jid, person).await.and(Ok(true)),
+(_, Some(Listed::Enabled { person, .. })) => match self.context.providers.admit(jid, person).await? {
                 Admission::Created | Admission::Admitted => Ok(true),
                 Admission::Disabled | Admission::OtherPerson => Ok(change == Change::Link),
-                Admission::Reserved => Err(ControlError::conflict("the name is reserved")),
+                Admission::Reserved => Err(ControlError::conflict("the name is reserved, as that of a removed account is; `stentor user add --no-password` gives it out")),
             },
             _ => Ok(false),
         }
@@ -102,14 +104,12 @@ impl Round<'_> {
     /// Asks the directory for this one person first. A listing takes time, and can miss an entry that moves meanwhile.
     async fn disable(&self, jid: &BareJid, cause: Cause) -> Answer<bool> {
         let standing = self.ldap.standing(jid.local().unwrap_or_default(), self.domain, &mut Steps::default()).await;
-        if let Standing::Enabled(person) = standing.map_err(ControlError::unavailable)?
-            && !self.context.external_state(jid).await?.is_some_and(|account| is_of_other(&account, &person))
-        {
-            return Ok(false);
+        let providers = &self.context.providers;
+        match standing.map_err(ControlError::unavailable)? {
+            // This disables the account only if it is another person's.
+            Standing::Enabled(person) => Ok(providers.admit(jid, &person).await? == Admission::OtherPerson),
+            _ => providers.suspend(jid, cause.reason()).await.and(Ok(true)),
         }
-        self.context.suspend(jid, cause.reason()).await?;
-        tracing::info!(account = %jid, reason = cause.reason(), "disabled an account");
-        Ok(true)
     }
 
     /// Names an account or a group that could not be changed. A round goes on without a few.

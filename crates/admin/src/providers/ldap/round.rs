@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use stentor_engine::FormatLevel;
+use stentor_entities::State;
 use stentor_logins::ldap::{Ldap, Listed, People};
 use stentor_xmpp::BareJid;
 
 use super::Report;
 use super::memory::Settled;
+use crate::providers::Owner;
 use crate::{Answer, Caller, Context, ControlError};
 
 /// How an operator has asked for a round.
@@ -18,6 +19,8 @@ pub(crate) struct Options<'a> {
     pub(crate) is_dry_run: bool,
     /// It may disable any number of accounts, and remove all groups.
     pub(crate) is_forced: bool,
+    /// Accounts take the ids of the people who have their names now.
+    pub(crate) relinks: bool,
     /// Who waits for it. `None` for a round that was due.
     pub(crate) caller: Option<&'a Caller>,
 }
@@ -35,13 +38,19 @@ pub(crate) struct Round<'a> {
     pub(super) failures: u64,
 }
 
-/// Runs the round that is due, if this member is in charge of the domain.
-pub(crate) async fn follow(context: &Context, domain: &str, ldap: &Ldap) -> Result<(), String> {
-    context.administration.level().require(FormatLevel::V2, "following a directory").map_err(|it| it.to_string())?;
-    if !context.administration.is_in_charge_of(domain).await {
-        return Ok(());
+/// Runs a round for each open domain of a host or a profile of which this member is in charge. Returns the first error.
+pub(in crate::providers) async fn follow(context: &Context, owner: &Owner, ldap: &Ldap) -> Result<(), String> {
+    context.providers.expect_level().map_err(|error| error.message)?;
+    let (hosts, mut first_error) = (context.hosts(), None);
+    let served = hosts.domains.hosts_with(|profile| profile.has_provider).map(|served| served.host);
+    let open = served.filter(|host| host.state() == State::Open && Owner::of(host) == *owner);
+    for domain in open.map(|host| host.domain.to_string()).collect::<Vec<_>>() {
+        if context.administration.is_in_charge_of(&domain).await {
+            let error = Round::run(context, &domain, ldap, Options::default()).await.error;
+            first_error = first_error.or(error.map(|error| format!("{domain}: {error}")));
+        }
     }
-    Round::run(context, domain, ldap, Options::default()).await.error.map_or(Ok(()), Err)
+    first_error.map_or(Ok(()), Err)
 }
 
 impl<'a> Round<'a> {
@@ -52,7 +61,7 @@ impl<'a> Round<'a> {
         let (ended, milliseconds) = (Context::timestamp(Context::now()), begun.elapsed().as_millis() as u64);
         let mut report = Report { ended, milliseconds, error, ..round.report };
         if !options.is_dry_run {
-            context.directories.count(&report);
+            context.providers.directories.count(&report);
             if let Err(error) = record(context, domain, &report).await {
                 report.error.get_or_insert(error.message);
             }
@@ -66,12 +75,13 @@ impl<'a> Round<'a> {
         let listing = self.ldap.list(domain).await.map_err(ControlError::unavailable)?;
         let people = &listing.people;
         self.report.server = Some(listing.server);
+        expect_open(context, domain)?;
 
         self.progress(format!("comparing {} people with the accounts", people.by_name.len()));
         // An operator's round reads every account.
-        let mut settled = if options.caller.is_some() { Settled::default() } else { context.directories.take(domain) };
+        let mut settled = if options.caller.is_some() { Settled::default() } else { context.providers.directories.take(domain) };
         let mut plan = self.compare(people, &mut settled).await?;
-        context.directories.keep(domain, settled);
+        context.providers.directories.keep(domain, settled);
         self.describe(people);
         if options.is_dry_run {
             plan.changes.iter().for_each(|(jid, change)| self.report.note(jid, *change));
@@ -133,7 +143,12 @@ async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> 
     {
         tracing::warn!(domain, count = problems.count, first, "left out people or groups; see `stentor ldap status`");
     }
-    // The domain may have been closed for its removal meanwhile.
-    context.expect_served(domain).and_then(|()| context.expect_open(domain))?;
+    expect_open(context, domain)?;
     report.store(context, domain).await
+}
+
+/// A domain can be closed or removed during a round.
+fn expect_open(context: &Context, domain: &str) -> Answer<()> {
+    context.expect_served(domain)?;
+    context.expect_open(domain)
 }

@@ -74,7 +74,7 @@ impl Report {
     pub(super) fn note(&mut self, jid: &BareJid, change: Change) {
         match change {
             Change::Create => self.created.add(jid.to_string()),
-            Change::Link => self.linked.add(jid.to_string()),
+            Change::Link | Change::Relink => self.linked.add(jid.to_string()),
             Change::Enable => self.enabled.add(jid.to_string()),
             Change::Disable(cause) => self.disabled.add(format!("{jid}: {}", cause.reason())),
         }

@@ -11,7 +11,8 @@ mod plan;
 mod report;
 mod round;
 
-pub use memory::Directories;
+pub(super) use memory::Directories;
 pub(crate) use report::erase;
-pub use report::{Names, Report};
-pub(crate) use round::{Options, Round, follow};
+pub use report::Report;
+pub(super) use round::follow;
+pub(crate) use round::{Options, Round};
