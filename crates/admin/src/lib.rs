@@ -17,6 +17,7 @@ pub mod domains;
 mod entry;
 mod error;
 mod fields;
+pub mod groups;
 pub mod inputs;
 pub mod limits;
 pub mod listener;
