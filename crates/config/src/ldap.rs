@@ -18,10 +18,14 @@ const STARTTLS: OneOf<StartTls> =
 
 const DN: Text = Text { is_valid: is_dn, allowed: "a DN, such as \"ou=people,dc=example,dc=org\"" };
 const DN_OR_NONE: Text = Text { is_valid: |it| it.is_empty() || is_dn(it), allowed: "a DN, or \"\"" };
-const FILTER: Text =
-    Text { is_valid: is_filter, allowed: "a filter in parentheses (RFC 4515), such as \"(objectClass=person)\"" };
-const FILTER_OR_NONE: Text =
-    Text { is_valid: |it| it.is_empty() || is_filter(it), allowed: "a filter in parentheses (RFC 4515), or \"\"" };
+const FILTER: Text = Text {
+    is_valid: is_filter,
+    allowed: "a filter in parentheses (RFC 4515), such as \"(objectClass=person)\"",
+};
+const FILTER_OR_NONE: Text = Text {
+    is_valid: |it| it.is_empty() || is_filter(it),
+    allowed: "a filter in parentheses (RFC 4515), or \"\"",
+};
 const ATTRIBUTE: Text = Text { is_valid: is_attribute, allowed: "the name of an attribute" };
 const ATTRIBUTE_OR_NONE: Text =
     Text { is_valid: |it| it.is_empty() || is_attribute(it), allowed: "the name of an attribute, or \"\"" };
@@ -31,7 +35,10 @@ const SUFFIX: Text = Text { is_valid: |_| true, allowed: "a text, such as \"@exa
 
 impl Component for LdapSettings {
     const SETTINGS: &'static [Setting<Self>] = &[
-        live("servers", &At(|it: &mut Self| &mut it.servers, Several { item: Url, min: 0, max: LDAP_SERVERS_MAX })),
+        live(
+            "servers",
+            &At(|it: &mut Self| &mut it.servers, Several { item: Url, min: 0, max: LDAP_SERVERS_MAX }),
+        ),
         live("starttls", &At(|it: &mut Self| &mut it.starttls, STARTTLS)),
         live("bind_dn", &At(|it: &mut Self| &mut it.bind_dn, Optional(ACCOUNT))),
         live("bind_password_file", &At(|it: &mut Self| &mut it.bind_password_file, Optional(File))),
@@ -78,7 +85,9 @@ pub(super) fn check(settings: &LdapSettings, login: &Node, reader: &mut Reader) 
     let written = |key: &str| table.and_then(|table| table.get(key));
     let mut report = |key: &str, what: &str, allowed: &str| {
         let place = &written(key).or(table).unwrap_or(login).place;
-        reader.within(&format!("ldap.{key}"), |reader| reader.mistake(place, what.to_owned(), allowed.to_owned()));
+        reader.within(&format!("ldap.{key}"), |reader| {
+            reader.mistake(place, what.to_owned(), allowed.to_owned())
+        });
     };
     let is_empty = |node: &Node| matches!(&node.value, Value::List(items) if items.is_empty());
     if written("servers").is_none_or(is_empty) {
@@ -89,7 +98,11 @@ pub(super) fn check(settings: &LdapSettings, login: &Node, reader: &mut Reader) 
     }
     match (written("bind_dn"), written("bind_password_file")) {
         (Some(_), None) => {
-            report("bind_password_file", "is not set, but bind_dn is", "a file whose first line is the password");
+            report(
+                "bind_password_file",
+                "is not set, but bind_dn is",
+                "a file whose first line is the password",
+            );
         }
         (None, Some(_)) => report("bind_dn", "is not set, but bind_password_file is", ACCOUNT.allowed),
         _ => {}
@@ -99,7 +112,11 @@ pub(super) fn check(settings: &LdapSettings, login: &Node, reader: &mut Reader) 
         report("servers", &what, "the server's name");
     }
     if settings.group_rooms && written("group_base").and_then(Node::text).is_none_or(str::is_empty) {
-        report("group_rooms", "is true, but without group_base there are no groups", "false, or true with group_base");
+        report(
+            "group_rooms",
+            "is true, but without group_base there are no groups",
+            "false, or true with group_base",
+        );
     }
 }
 
@@ -163,14 +180,17 @@ mod tests {
     const LEAST: &str = "servers = ['ldaps://dc.example.org']\nbase = 'dc=example,dc=org'\n";
 
     fn parse(text: &str) -> Result<LdapSettings, String> {
-        let text = format!("[[host]]\ndomain = 'example.org'\n[host.login]\nprovider = 'ldap'\n[host.login.ldap]\n{text}");
+        let text = format!(
+            "[[host]]\ndomain = 'example.org'\n[host.login]\nprovider = 'ldap'\n[host.login.ldap]\n{text}"
+        );
         let loaded = Config::parse(Path::new("/etc/s.toml"), &text, &[]).map_err(|it| it.to_string())?;
         Ok(loaded.config.hosts[0].login.ldap.clone())
     }
 
     #[test]
     fn written_attributes_come_before_the_preset() {
-        let more = "name_attribute = 'mail'\npreset = 'active-directory'\nbind_dn = 'a@b'\nbind_password_file = 'p'";
+        let more =
+            "name_attribute = 'mail'\npreset = 'active-directory'\nbind_dn = 'a@b'\nbind_password_file = 'p'";
         let settings = parse(&format!("{LEAST}{more}")).unwrap();
         let (base, name_attribute) = ("dc=example,dc=org".to_owned(), "mail".to_owned());
         assert_eq!(settings.schema, Schema { base, name_attribute, ..Schema::of(Preset::ActiveDirectory) });

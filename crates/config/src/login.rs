@@ -11,8 +11,12 @@ use super::setting::{At, Component, Reader, Rule, Section, Setting, live};
 use super::tree::{Node, Table};
 use super::{Config, HostConfig, Registration};
 
-const PROVIDERS: &[(&str, ProviderKind)] =
-    &[("local", ProviderKind::Local), ("ldap", ProviderKind::Ldap), ("jwt", ProviderKind::Jwt), ("http", ProviderKind::Http)];
+const PROVIDERS: &[(&str, ProviderKind)] = &[
+    ("local", ProviderKind::Local),
+    ("ldap", ProviderKind::Ldap),
+    ("jwt", ProviderKind::Jwt),
+    ("http", ProviderKind::Http),
+];
 
 const fn seconds(max: u64) -> Integer {
     Integer { min: 1, max, unit: "seconds" }
@@ -107,7 +111,9 @@ impl HostConfig {
         if !self.login.has_provider() {
             return;
         }
-        if let Some(login) = written.get("login").filter(|_| self.login.provider == ProviderKind::Ldap && !reader.is_partial) {
+        if let Some(login) =
+            written.get("login").filter(|_| self.login.provider == ProviderKind::Ldap && !reader.is_partial)
+        {
             reader.within("login", |reader| super::ldap::check(&self.login.ldap, login, reader));
         }
         let is_wrong = [
@@ -151,7 +157,9 @@ pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
 
 fn check_provider(login: &LoginSettings, name: &str, written: Option<&Node>) -> Vec<Mistake> {
     let secret = match login.provider {
-        ProviderKind::Ldap => login.ldap.bind_password_file.as_ref().map(|path| ("ldap", "bind_password_file", path)),
+        ProviderKind::Ldap => {
+            login.ldap.bind_password_file.as_ref().map(|path| ("ldap", "bind_password_file", path))
+        }
         ProviderKind::Jwt => login.jwt.secret_file.as_ref().map(|path| ("jwt", "secret_file", path)),
         ProviderKind::Http => login.http.secret_file.as_ref().map(|path| ("http", "secret_file", path)),
         ProviderKind::Local => None,

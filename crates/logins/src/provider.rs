@@ -87,7 +87,7 @@ impl Provider {
     pub fn noun(&self) -> &'static str {
         match self {
             Self::Ldap(_) => "a directory (LDAP)",
-Self::Jwt(_) => "a signed token (JWT)",
+            Self::Jwt(_) => "a signed token (JWT)",
             Self::Http(_) => "a web service",
         }
     }
@@ -99,7 +99,7 @@ Self::Jwt(_) => "a signed token (JWT)",
     pub async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
         match self {
             Self::Ldap(ldap) => ldap.verify(login, steps).await,
-Self::Jwt(jwt) => jwt.verify(login, steps).await,
+            Self::Jwt(jwt) => jwt.verify(login, steps).await,
             Self::Http(service) => service.verify(login, steps).await,
         }
     }
@@ -116,7 +116,7 @@ Self::Jwt(jwt) => jwt.verify(login, steps).await,
     ) -> Result<Standing, Unavailable> {
         match self {
             Self::Ldap(ldap) => ldap.standing(user, domain, steps).await,
-Self::Jwt(_) => Ok(Standing::Unknown),
+            Self::Jwt(_) => Ok(Standing::Unknown),
             Self::Http(service) => service.standing(user, domain, steps).await,
         }
     }

@@ -52,7 +52,12 @@ impl Operation for Synchronise {
         let gate = gate(context, &self.domain)?;
         let ldap = gate.ldap().ok_or_else(|| no_directory(&self.domain))?;
         context.expect_open(&self.domain)?;
-        let options = Options { is_dry_run: self.dry_run, is_forced: self.force, relinks: self.relink, caller: Some(caller) };
+        let options = Options {
+            is_dry_run: self.dry_run,
+            is_forced: self.force,
+            relinks: self.relink,
+            caller: Some(caller),
+        };
         let report = Round::run(context, &self.domain, ldap, options).await;
         match &report.error {
             Some(error) if report.server.is_none() => Err(ControlError::unavailable(error)),
@@ -62,7 +67,10 @@ impl Operation for Synchronise {
     }
 
     fn lines(&self, report: &Report) -> Vec<String> {
-        lines(report).into_iter().chain(self.dry_run.then(|| "this was a dry run: nothing has changed".to_owned())).collect()
+        lines(report)
+            .into_iter()
+            .chain(self.dry_run.then(|| "this was a dry run: nothing has changed".to_owned()))
+            .collect()
     }
 }
 

@@ -6,7 +6,7 @@
 
 mod accounts;
 mod gate;
-pub(crate) mod ldap;
+pub mod ldap;
 mod login;
 mod recheck;
 

@@ -132,7 +132,9 @@ impl Connection {
     /// The entry with this DN. `None` if this server does not have it.
     pub(super) async fn read(&mut self, dn: &str, attributes: &[&str]) -> Result<Option<Entry>, Failure> {
         let (search, mut found) = (Search { base: dn, filter: "(objectClass=*)", attributes }, None);
-        let result = self.page(self.ldap.clone(), search, Scope::Base, &mut 1, &mut |entry| found = Some(entry)).await?;
+        let result = self
+            .page(self.ldap.clone(), search, Scope::Base, &mut 1, &mut |entry| found = Some(entry))
+            .await?;
         match result.rc {
             SUCCESS | NO_SUCH_OBJECT | INVALID_DN | REFERRAL => Ok(found),
             _ => Err(Failure::Question(format!("{dn} cannot be read: {}", describe(&result)))),

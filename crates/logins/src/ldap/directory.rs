@@ -168,7 +168,8 @@ impl fmt::Debug for Ldap {
 
 fn password(path: &Path) -> Result<SecretLine, String> {
     let name = path.display();
-    let line = stentor_files::secret_line(&crate::files::text(path)?).map_err(|why| format!("{name} {why}"))?;
+    let line =
+        stentor_files::secret_line(&crate::files::text(path)?).map_err(|why| format!("{name} {why}"))?;
     if line.plain.is_empty() { Err(format!("{name} has an empty password")) } else { Ok(line) }
 }
 

@@ -39,10 +39,15 @@ impl Round<'_> {
                     _ => unsettled.push((jid, name, listed)),
                 }
             }
-            let accounts = try_join_all(unsettled.iter().map(|(jid, ..)| context.providers.external_state(jid))).await?;
+            let accounts =
+                try_join_all(unsettled.iter().map(|(jid, ..)| context.providers.external_state(jid))).await?;
             for ((jid, name, listed), account) in unsettled.into_iter().zip(accounts) {
                 let is_taken = matches!((listed, &account), (Some(Listed::Enabled { person, .. }), Some(account)) if account.is_of_another(person));
-                let change = if is_taken && self.options.relinks { Some(Change::Relink) } else { decide(listed, account.as_ref()) };
+                let change = if is_taken && self.options.relinks {
+                    Some(Change::Relink)
+                } else {
+                    decide(listed, account.as_ref())
+                };
                 plan.changes.extend(change.map(|change| (jid.clone(), change)));
                 let Some(account) = account else { continue };
                 match listed {
@@ -55,7 +60,8 @@ impl Round<'_> {
                     }
                     _ => {}
                 }
-                plan.enabled += usize::from(!account.is_disabled && (account.is_external || listed.is_some()));
+                plan.enabled +=
+                    usize::from(!account.is_disabled && (account.is_external || listed.is_some()));
             }
         }
         plan.enabled += settled.ids.len();
@@ -91,19 +97,26 @@ impl Round<'_> {
     async fn change(&self, jid: &BareJid, change: Change, people: &People) -> Answer<bool> {
         match (change, jid.local().and_then(|name| people.by_name.get(name))) {
             (Change::Disable(cause), _) => self.disable(jid, cause).await,
-            (Change::Relink, Some(Listed::Enabled { person, .. })) => self.context.providers.relink(jid, person).await.and(Ok(true)),
-(_, Some(Listed::Enabled { person, .. })) => match self.context.providers.admit(jid, person).await? {
-                Admission::Created | Admission::Admitted => Ok(true),
-                Admission::Disabled | Admission::OtherPerson => Ok(change == Change::Link),
-                Admission::Reserved => Err(ControlError::conflict("the name is reserved, as that of a removed account is; `stentor user add --no-password` gives it out")),
-            },
+            (Change::Relink, Some(Listed::Enabled { person, .. })) => {
+                self.context.providers.relink(jid, person).await.and(Ok(true))
+            }
+            (_, Some(Listed::Enabled { person, .. })) => {
+                match self.context.providers.admit(jid, person).await? {
+                    Admission::Created | Admission::Admitted => Ok(true),
+                    Admission::Disabled | Admission::OtherPerson => Ok(change == Change::Link),
+                    Admission::Reserved => Err(ControlError::conflict(
+                        "the name is reserved, as that of a removed account is; `stentor user add --no-password` gives it out",
+                    )),
+                }
+            }
             _ => Ok(false),
         }
     }
 
     /// Asks the directory for this one person first. A listing takes time, and can miss an entry that moves meanwhile.
     async fn disable(&self, jid: &BareJid, cause: Cause) -> Answer<bool> {
-        let standing = self.ldap.standing(jid.local().unwrap_or_default(), self.domain, &mut Steps::default()).await;
+        let standing =
+            self.ldap.standing(jid.local().unwrap_or_default(), self.domain, &mut Steps::default()).await;
         let providers = &self.context.providers;
         match standing.map_err(ControlError::unavailable)? {
             // This disables the account only if it is another person's.

@@ -14,21 +14,28 @@ impl Round<'_> {
         for group in groups {
             match group_id(&group.name) {
                 Some(id) => by_id.entry(id).or_default().push(group),
-                None => self.report.problems.add(format!("{}: {:?} cannot be the name of a group", group.dn, group.name)),
+                None => self
+                    .report
+                    .problems
+                    .add(format!("{}: {:?} cannot be the name of a group", group.dn, group.name)),
             }
         }
         for (id, groups) in &by_id {
             match groups[..] {
                 [group] => self.set_group(id, group, people).await?,
                 // Neither gets the id, so that the people of one never see the room of the other.
-                [one, other, ..] => self.report.problems.add(format!("both {} and {} would be the group {id}", one.dn, other.dn)),
+                [one, other, ..] => self
+                    .report
+                    .problems
+                    .add(format!("both {} and {} would be the group {id}", one.dn, other.dn)),
                 [] => {}
             }
         }
         let mut gone = self.context.directory_groups(self.domain).await?;
         gone.retain(|id| !by_id.contains_key(id));
         if by_id.is_empty() && !self.options.is_forced {
-            let kept = if gone.is_empty() { "" } else { "; the old ones stay until `stentor ldap sync --force`" };
+            let kept =
+                if gone.is_empty() { "" } else { "; the old ones stay until `stentor ldap sync --force`" };
             self.report.problems.add(format!("no group below group_base matches group_filter{kept}"));
             return Ok(());
         }

@@ -35,11 +35,19 @@ pub(crate) struct Directories {
 impl Directories {
     /// None without a directory.
     pub(crate) fn metrics<'a>(&self, directories: impl Iterator<Item = &'a Ldap>) -> Vec<Metric> {
-        let Some(down) = directories.map(Ldap::servers_down).reduce(|sum, down| sum + down) else { return Vec::new() };
+        let Some(down) = directories.map(Ldap::servers_down).reduce(|sum, down| sum + down) else {
+            return Vec::new();
+        };
         let changes = ["created", "enabled", "disabled"].into_iter().zip(&self.changes);
-        let sample = |(change, count): (&str, &AtomicU64)| (Some(("change", change.to_owned())), count.load(Ordering::Relaxed) as f64);
+        let sample = |(change, count): (&str, &AtomicU64)| {
+            (Some(("change", change.to_owned())), count.load(Ordering::Relaxed) as f64)
+        };
         vec![
-            Metric::gauge("stentor_ldap_servers_down", "LDAP servers whose last question has failed", down as f64),
+            Metric::gauge(
+                "stentor_ldap_servers_down",
+                "LDAP servers whose last question has failed",
+                down as f64,
+            ),
             Metric {
                 name: "stentor_ldap_changes_total",
                 help: "Accounts that were changed to follow a directory",

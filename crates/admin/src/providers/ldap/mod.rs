@@ -13,6 +13,6 @@ mod round;
 
 pub(super) use memory::Directories;
 pub(crate) use report::erase;
-pub use report::Report;
+pub use report::{Names, Report};
 pub(super) use round::follow;
 pub(crate) use round::{Options, Round};

@@ -66,7 +66,8 @@ impl Plan {
     /// Holds back a plan that disables too many, and says why. A wrong filter or lost rights make a listing that looks
     /// whole. People whom the directory itself calls disabled stay in the plan, unless they alone are too many.
     pub(super) fn guard(&mut self, percent_max: u64) -> Result<(), String> {
-        let (allowed, enabled) = (DISABLED_ANYWAY.max(self.enabled * percent_max as usize / 100), self.enabled);
+        let (allowed, enabled) =
+            (DISABLED_ANYWAY.max(self.enabled * percent_max as usize / 100), self.enabled);
         let disabled = self.changes.iter().filter(|(_, change)| matches!(change, Change::Disable(_))).count();
         if disabled <= allowed {
             return Ok(());
@@ -119,21 +120,37 @@ mod tests {
             (None, Some("1 banned"), None),
             (None, Some("local"), None),
         ] {
-            assert_eq!(decide(listed.as_ref(), words.map(account).as_ref()), expected, "{listed:?} {words:?}");
+            assert_eq!(
+                decide(listed.as_ref(), words.map(account).as_ref()),
+                expected,
+                "{listed:?} {words:?}"
+            );
         }
     }
 
     #[test]
     fn sudden_loss_of_many_is_held_back() {
         // Enabled accounts, missing people, disabled people, and the changes that stay if the plan is held back.
-        for (enabled, missing, disabled, held) in
-            [(10, 10, 0, None), (11, 11, 0, Some(0)), (100, 19, 1, None), (100, 20, 1, Some(1)), (100, 0, 21, Some(0))]
-        {
-            let changes = [(missing, Change::Disable(Cause::Missing)), (disabled, Change::Disable(Cause::Disabled)), (1, Change::Create)];
+        for (enabled, missing, disabled, held) in [
+            (10, 10, 0, None),
+            (11, 11, 0, Some(0)),
+            (100, 19, 1, None),
+            (100, 20, 1, Some(1)),
+            (100, 0, 21, Some(0)),
+        ] {
+            let changes = [
+                (missing, Change::Disable(Cause::Missing)),
+                (disabled, Change::Disable(Cause::Disabled)),
+                (1, Change::Create),
+            ];
             let jid = BareJid::parse("a@example.org").unwrap();
             let changes = changes.into_iter().flat_map(|(count, change)| vec![(jid.clone(), change); count]);
             let mut plan = Plan { changes: changes.collect(), enabled };
-            assert_eq!(plan.guard(20).err().map(|_| plan.changes.len()), held, "{enabled} {missing} {disabled}");
+            assert_eq!(
+                plan.guard(20).err().map(|_| plan.changes.len()),
+                held,
+                "{enabled} {missing} {disabled}"
+            );
         }
     }
 }

@@ -39,11 +39,15 @@ pub(crate) struct Round<'a> {
 }
 
 /// Runs a round for each open domain of a host or a profile of which this member is in charge. Returns the first error.
-pub(in crate::providers) async fn follow(context: &Context, owner: &Owner, ldap: &Ldap) -> Result<(), String> {
+pub(in crate::providers) async fn follow(
+    context: &Context,
+    owner: &Owner,
+    ldap: &Ldap,
+) -> Result<(), String> {
     context.providers.expect_level().map_err(|error| error.message)?;
     let (hosts, mut first_error) = (context.hosts(), None);
     let served = hosts.domains.hosts_with(|profile| profile.has_provider).map(|served| served.host);
-    let open = served.filter(|host| host.state() == State::Open && Owner::of(host) == *owner);
+    let open = served.filter(|host| host.state == State::Open && Owner::of(host) == *owner);
     for domain in open.map(|host| host.domain.to_string()).collect::<Vec<_>>() {
         if context.administration.is_in_charge_of(&domain).await {
             let error = Round::run(context, &domain, ldap, Options::default()).await.error;
@@ -54,7 +58,12 @@ pub(in crate::providers) async fn follow(context: &Context, owner: &Owner, ldap:
 }
 
 impl<'a> Round<'a> {
-    pub(crate) async fn run(context: &'a Context, domain: &'a str, ldap: &'a Ldap, options: Options<'a>) -> Report {
+    pub(crate) async fn run(
+        context: &'a Context,
+        domain: &'a str,
+        ldap: &'a Ldap,
+        options: Options<'a>,
+    ) -> Report {
         let (begun, report) = (Instant::now(), Report::default());
         let mut round = Self { context, domain, ldap, options, report, taken: BTreeSet::new(), failures: 0 };
         let error = round.work().await.err().map(|error| error.message);
@@ -79,27 +88,35 @@ impl<'a> Round<'a> {
 
         self.progress(format!("comparing {} people with the accounts", people.by_name.len()));
         // An operator's round reads every account.
-        let mut settled = if options.caller.is_some() { Settled::default() } else { context.providers.directories.take(domain) };
+        let mut settled = if options.caller.is_some() {
+            Settled::default()
+        } else {
+            context.providers.directories.take(domain)
+        };
         let mut plan = self.compare(people, &mut settled).await?;
         context.providers.directories.keep(domain, settled);
         self.describe(people);
         if options.is_dry_run {
             plan.changes.iter().for_each(|(jid, change)| self.report.note(jid, *change));
         }
-        let guarded = if options.is_forced { Ok(()) } else { plan.guard(self.ldap.settings().disable_percent_max) };
+        let guarded =
+            if options.is_forced { Ok(()) } else { plan.guard(self.ldap.settings().disable_percent_max) };
         if !options.is_dry_run {
             self.apply(plan, people).await?;
         }
         guarded.map_err(ControlError::refused)?;
 
         if let Some(groups) = listing.groups {
-            let groups = groups.map_err(|why| ControlError::unavailable(format!("the groups stay as they are: {why}")))?;
+            let groups = groups
+                .map_err(|why| ControlError::unavailable(format!("the groups stay as they are: {why}")))?;
             self.progress(format!("comparing {} groups", groups.len()));
             self.set_groups(&groups, people).await?;
         }
         match self.failures {
             0 => Ok(()),
-            failures => Err(ControlError::unavailable(format!("{failures} changes have failed; the next round repeats them"))),
+            failures => Err(ControlError::unavailable(format!(
+                "{failures} changes have failed; the next round repeats them"
+            ))),
         }
     }
 
@@ -107,7 +124,9 @@ impl<'a> Round<'a> {
     fn describe(&mut self, people: &People) {
         let Self { report, domain, taken, .. } = self;
         for name in taken.iter() {
-            report.problems.add(format!("{name}@{domain}: the account belongs to somebody who had this name before"));
+            report
+                .problems
+                .add(format!("{name}@{domain}: the account belongs to somebody who had this name before"));
         }
         for listed in people.by_name.values() {
             match listed {
@@ -136,12 +155,26 @@ async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> 
     let counts @ [created, linked, enabled, disabled, groups_changed, groups_removed] =
         [created, linked, enabled, disabled, groups_changed, groups_removed].map(|names| names.count);
     if counts != [0; 6] {
-        tracing::info!(domain, created, linked, enabled, disabled, groups_changed, groups_removed, "followed the directory");
+        tracing::info!(
+            domain,
+            created,
+            linked,
+            enabled,
+            disabled,
+            groups_changed,
+            groups_removed,
+            "followed the directory"
+        );
     }
     if let Some(first) = problems.first.first()
         && Report::last(context, domain).await?.is_none_or(|last| last.problems != *problems)
     {
-        tracing::warn!(domain, count = problems.count, first, "left out people or groups; see `stentor ldap status`");
+        tracing::warn!(
+            domain,
+            count = problems.count,
+            first,
+            "left out people or groups; see `stentor ldap status`"
+        );
     }
     expect_open(context, domain)?;
     report.store(context, domain).await
