@@ -13,6 +13,7 @@ mod failover;
 mod faults;
 mod federated_cluster;
 mod federation;
+mod groups;
 mod history;
 mod install;
 mod load_balancer;

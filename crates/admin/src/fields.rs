@@ -117,7 +117,7 @@ fn kind(schema: &Value) -> FieldKind {
         _ if is("integer") => FieldKind::Number,
         Some("password") => FieldKind::Secret,
         Some("file") => FieldKind::File,
-        Some("account" | "room" | "address" | "session") => FieldKind::Address,
+        Some("account" | "room" | "group" | "address" | "session") => FieldKind::Address,
         _ => FieldKind::Text,
     }
 }

@@ -25,6 +25,15 @@ pub const CONTROL_REPLY_BYTES_MAX: usize = 4 << 20;
 /// Entries of one page of a list.
 pub const CONTROL_PAGE_ENTRIES_MAX: usize = 500;
 
+/// Bytes of a group's id, of its name, and of the name of a member.
+pub const GROUP_NAME_BYTES_MAX: usize = 256;
+/// Bytes of one change of a group. It has to fit a frame between members.
+pub const GROUP_CHANGE_BYTES_MAX: usize = 2 << 20;
+/// Groups of one invitation.
+pub const GROUPS_OF_INVITATION_MAX: usize = 50;
+/// New members of a group whose accounts are read at a time.
+pub const GROUP_ACCOUNTS_READ_AT_ONCE: usize = 32;
+
 /// Bytes of messages at which a page of an archive ends. One stanza has at most 256 KiB, unless `stanza_bytes_max` is
 /// greater.
 pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;

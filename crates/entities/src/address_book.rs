@@ -1,9 +1,10 @@
 //! The address book: it finds who answers for an address. Every entity that sends something uses it, and so does the
 //! runtime.
 
+use crate::groups::messages::{Message, Removed};
 use crate::pubsub::model::address;
 use crate::pubsub::service::parts;
-use crate::{Hosts, Role};
+use crate::{Hosts, Role, groups};
 use stentor_engine::{Effects, Event, Key, Reply};
 use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError};
 
@@ -73,12 +74,15 @@ impl Hosts {
     }
 
     /// The entity that handles this stanza. `key` answers for the stanza's address. At a publish-subscribe service,
-    /// the node or the part that the stanza names handles it.
+    /// the node or the part that the stanza names handles it. The report of a removed member goes to the host's groups.
     pub fn named_in(&self, stanza: &Stanza, key: Key) -> Key {
         match &key {
             Key::Service(service) if self.has_nodes(service.domain()) => {
                 let part = || parts::key(service, parts::named_in(stanza));
                 address::named_in(service, stanza).map_or_else(part, Key::Node)
+            }
+            Key::User(to) if to.local() == Some(groups::LOCALPART) && Removed::is_in(stanza) => {
+                groups::key(to)
             }
             _ => key,
         }

@@ -2,6 +2,7 @@
 //! without knowing their kinds.
 
 use crate::catalog::{self, Catalog};
+use crate::groups::{self, Groups};
 use crate::keystore::{self, Keystore};
 use crate::ledger::Ledger;
 use crate::registry::{self, Registry};
@@ -20,6 +21,7 @@ fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
     match key {
         Key::User(_) => of::<User>(key, epoch, hosts),
         Key::Room(_) => of::<Room>(key, epoch, hosts),
+        Key::Service(ref it) if it.local() == Some(groups::LOCALPART) => of::<Groups>(key, epoch, hosts),
         Key::Node(_) => of::<ServiceNode>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Ledger<Catalog>>(key, epoch, hosts),
         Key::Service(ref it) if it.as_str() == registry::ADDRESS => of::<Registry>(key, epoch, hosts),

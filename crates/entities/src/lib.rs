@@ -12,6 +12,7 @@ pub mod chores;
 mod component;
 mod directory;
 mod domains;
+pub mod groups;
 mod host;
 mod incoming;
 mod internal;

@@ -8,6 +8,7 @@ mod collector;
 mod ejabberd;
 pub mod erlang;
 mod error;
+mod groups;
 mod input;
 mod limits;
 pub mod lua;

@@ -16,8 +16,12 @@ pub(crate) const PORTION_PIECES_MAX: usize = 250;
 /// Bytes at which a portion takes no further piece.
 pub(crate) const PORTION_BYTES: usize = 256 << 10;
 
-/// Members of a shared group that become contacts. Each gets all others, so the cost grows with the square.
-pub(crate) const GROUP_MEMBERS_MAX: usize = 500;
+/// Members of a group that are each other's contacts. The cost grows with the square. The server has the same limit.
+pub(crate) const GROUP_CONTACTS_MAX: usize = 500;
+/// Members of a group, as in the server.
+pub(crate) const GROUP_MEMBERS_MAX: usize = 10_000;
+/// Bytes of a group's id and name, and of the name of a member, as in the server.
+pub(crate) const GROUP_NAME_BYTES_MAX: usize = 256;
 /// Names that the report keeps for one reason. It counts all.
 pub(crate) const NAMES_MAX: usize = 1_000;
 /// Reasons in the report. Some have a name from the source in their text.

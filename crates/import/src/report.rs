@@ -43,12 +43,13 @@ impl Report {
         *self.counts.entry(kind).or_default() += count;
     }
 
-    /// Counts an account, a room or a node.
+    /// Counts an account, a room, a node or a group.
     pub fn count_owner(&mut self, owner: &Owner) {
         match owner {
             Owner::Account(_) => self.count("accounts", 1),
             Owner::Room(_) => self.count("rooms", 1),
             Owner::Node { .. } => self.count("nodes of services", 1),
+            Owner::Group(_) => self.count("groups", 1),
             Owner::Host(_) => {}
         }
     }
@@ -57,6 +58,7 @@ impl Report {
     pub fn count_piece(&mut self, owner: &Owner, piece: &Piece) {
         match piece {
             Piece::Blocked(jids) => self.count(Self::kind(owner, piece), jids.len() as u64),
+            Piece::Group(group) => self.count("members of groups", group.members.len() as u64),
             Piece::Message(message) if message.is_waiting && message.is_archived => {
                 self.count("waiting messages", 1);
                 self.count("archived messages", 1);
@@ -97,6 +99,7 @@ impl Report {
             Piece::Message(_) => "waiting messages",
             Piece::Subject { .. } => "subjects of rooms",
             Piece::RemovedName(_) => "names of removed accounts",
+            Piece::Group(_) => "groups",
             Piece::File { .. } => "files",
         }
     }

@@ -30,6 +30,7 @@ pub struct Options {
 enum Kind {
     ProsodyFolder,
     ProsodySql,
+    ProsodyGroups,
     EjabberdDump,
     EjabberdSql,
     Xep0227,
@@ -41,12 +42,14 @@ impl Kind {
     fn description(self) -> &'static str {
         match self {
             Self::ProsodyFolder => {
-                "Prosody's data folder. It never holds the groups of mod_groups, passwords in LDAP, or stores that are in SQL."
+                "Prosody's data folder. It never holds passwords in LDAP, stores that are in SQL, or the groups of \
+                 mod_groups, whose file is a source of its own."
             }
             Self::ProsodySql => {
-                "Prosody's database. It never holds the groups of mod_groups, passwords in LDAP, or uploaded files, \
-                 for which --uploads names the data folder."
+                "Prosody's database. It never holds passwords in LDAP, the groups of mod_groups, whose file is a source of \
+                 its own, or uploaded files, for which --uploads names the data folder."
             }
+            Self::ProsodyGroups => "the groups file of Prosody. It holds nothing but groups.",
             Self::EjabberdDump => {
                 "ejabberd's dump. It never holds the data of modules that use SQL, temporary rooms, or uploaded files, \
                  for which --uploads names the docroot."
@@ -83,10 +86,10 @@ pub fn read(sources: Vec<Source>, options: &Options, progress: &dyn Fn(u64)) -> 
             }
         };
         if collector.spool.added() == before {
-            let hint = if kind == Kind::EjabberdDump {
-                ". If ejabberd uses SQL, name its database instead"
-            } else {
-                ""
+            let hint = match kind {
+                Kind::EjabberdDump => ". If ejabberd uses SQL, name its database instead",
+                Kind::ProsodyGroups => ". Name a groups file behind the source that has its accounts",
+                _ => "",
             };
             return Err(Error::unreadable(
                 place,
@@ -138,6 +141,7 @@ fn read_path(path: &Path, options: &Options, collector: &Collector<'_>) -> Resul
         [] => refuse("it is empty"),
         [1, 2, 3, 4, b'c', b'X', b'M', ..] => refuse(USE_DUMP),
         [b'<', ..] => xep_0227::read_file(path, collector).map(of_xml),
+        [b'[', ..] => prosody::read_groups(path, collector).map(|()| Kind::ProsodyGroups),
         [b'{' | b'%', ..] => ejabberd::read_dump(path, collector).map(|()| Kind::EjabberdDump),
         start if start.starts_with(b"SQLite format 3\0") => {
             let uploads = options.uploads.clone().or_else(|| path.parent().map(Into::into));

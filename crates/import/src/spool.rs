@@ -65,7 +65,7 @@ fn place<'a>(owner: &Owner, piece: &'a Piece) -> (u8, &'a str, u8, Option<String
         Piece::Subject { .. } => (11, "", 0, single),
         Piece::Disabled { .. } => (13, "", 0, single),
         Piece::RemovedName(name) => (14, "", 0, Some(name.clone())),
-        Piece::Credentials(_) | Piece::OccupantKey(_) => (15, "", 0, single),
+        Piece::Credentials(_) | Piece::OccupantKey(_) | Piece::Group(_) => (15, "", 0, single),
         Piece::File { slot, .. } => (rank::FILES, "", 0, Some(slot.clone())),
     }
 }
@@ -100,6 +100,7 @@ fn merge(first: &mut Piece, second: &mut Piece) -> Merged {
             (second.asks, second.is_approved) =
                 (first.asks || second.asks, first.is_approved || second.is_approved);
         }
+        (Piece::Group(first), Piece::Group(second)) => second.members.append(&mut first.members),
         (Piece::Blocked(first), Piece::Blocked(second)) => {
             second.append(first);
             second.sort();
@@ -125,6 +126,7 @@ pub(crate) fn owner_key(owner: &Owner) -> String {
         Owner::Host(domain) => format!("h{domain}"),
         Owner::Room(jid) => format!("r{jid}"),
         Owner::Node { service, name } => format!("s{service}/{name}"),
+        Owner::Group(jid) => format!("t{jid}"),
     }
 }
 
@@ -133,6 +135,7 @@ pub(crate) fn owner_of(key: &str) -> Owner {
     match (kind, address.split_once('/')) {
         ("s", Some((service, name))) => Owner::Node { service: service.to_owned(), name: name.to_owned() },
         ("r", _) => Owner::Room(address.to_owned()),
+        ("t", _) => Owner::Group(address.to_owned()),
         ("h", _) => Owner::Host(address.to_owned()),
         _ => Owner::Account(address.to_owned()),
     }

@@ -17,6 +17,7 @@ mod driver;
 mod entities;
 mod entity_actor;
 mod federation;
+mod groups;
 mod level;
 pub mod limits;
 mod lists;

@@ -8,5 +8,5 @@ mod piece;
 mod portion;
 
 pub use files::{FileAnswer, FileRequest, PART_BYTES};
-pub use piece::{Contact, Credentials, Fields, Item, KeyPair, Keys, Message, Piece};
+pub use piece::{Contact, Credentials, Fields, Group, Item, KeyPair, Keys, Message, Piece};
 pub use portion::{Cursor, Owner, Page, Portion, Progress};

@@ -106,6 +106,8 @@ pub enum Piece {
     OccupantKey(String),
     /// The localpart of a removed account, which nobody may register again. Its owner is the host.
     RemovedName(String),
+    /// A group with all its members.
+    Group(Group),
     /// An uploaded file (XEP-0363).
     File {
         /// The random part of its address, which stands before the file's name.
@@ -190,6 +192,27 @@ impl Contact {
             (false, true) => "from",
             (true, true) => "both",
         }
+    }
+}
+
+/// A group, whose members are on each other's rosters.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Group {
+    /// The name that people see.
+    pub name: String,
+    /// True if the room with the group's id is its room.
+    pub has_room: bool,
+    /// True if a directory keeps it.
+    pub is_directory: bool,
+    /// The addresses of its members, each with the name under which the others see it.
+    pub members: BTreeMap<String, Option<String>>,
+}
+
+impl Group {
+    /// Makes an id from a name: `Sales & Support` becomes `sales-support`. It may be empty.
+    pub fn id_of(name: &str) -> String {
+        let words = name.split(|it: char| !it.is_alphanumeric() && !matches!(it, '_' | '.'));
+        words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-").to_lowercase()
     }
 }
 

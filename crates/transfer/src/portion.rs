@@ -22,13 +22,15 @@ pub enum Owner {
         /// The name of the node.
         name: String,
     },
+    /// A group, by its id and its host: `id@host`.
+    Group(String),
 }
 
 impl Owner {
     /// The domain in its address.
     pub fn domain(&self) -> &str {
         match self {
-            Self::Account(jid) | Self::Room(jid) => jid.rsplit('@').next().unwrap_or(jid),
+            Self::Account(jid) | Self::Room(jid) | Self::Group(jid) => jid.rsplit('@').next().unwrap_or(jid),
             Self::Host(domain) | Self::Node { service: domain, .. } => domain,
         }
     }
@@ -37,7 +39,9 @@ impl Owner {
 impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Account(address) | Self::Host(address) | Self::Room(address) => f.write_str(address),
+            Self::Account(address) | Self::Host(address) | Self::Room(address) | Self::Group(address) => {
+                f.write_str(address)
+            }
             Self::Node { service, name } => write!(f, "{name} at {service}"),
         }
     }

@@ -38,6 +38,8 @@ pub const INVITED_REGISTRATION_BEFORE: &str = "urn:xmpp:invite";
 pub const COMMANDS: &str = "http://jabber.org/protocol/commands";
 /// Requests of sessions and administrators to a host, about its invitations.
 pub const STENTOR_INVITATIONS: &str = "urn:stentor:invitations:1";
+/// Messages between the groups of a host, its accounts and its rooms, and requests that change groups.
+pub const STENTOR_GROUPS: &str = "urn:stentor:groups:1";
 /// Requests of administrators and web pages to an account, about the link to reset its password.
 pub const STENTOR_RESET: &str = "urn:stentor:reset:1";
 /// Session establishment (RFC 3921). It is offered as optional, for clients that still request it.

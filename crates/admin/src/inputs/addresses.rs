@@ -45,6 +45,10 @@ address! {
     Account(BareJid), account, "account", "juliet@example.org"
 }
 address! {
+    /// The id and the domain of a group.
+    Group(BareJid), group, "group", "sales@example.org"
+}
+address! {
     /// The address of a room.
     Room(BareJid), account, "room", "lounge@rooms.example.org"
 }
@@ -78,6 +82,13 @@ fn account(text: &str) -> Result<BareJid, String> {
         return Err("an account is written name@domain".to_owned());
     }
     Ok(jid)
+}
+
+fn group(text: &str) -> Result<BareJid, String> {
+    if !text.contains('@') || text.contains('/') {
+        return Err("write a group as id@domain".to_owned());
+    }
+    account(text)
 }
 
 fn person(text: &str) -> Result<BareJid, String> {

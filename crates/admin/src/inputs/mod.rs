@@ -5,7 +5,7 @@ mod file;
 mod password;
 mod time;
 
-pub use addresses::{Account, Address, Domain, Person, Room, Session};
+pub use addresses::{Account, Address, Domain, Group, Person, Room, Session};
 pub use file::TextFile;
 pub use password::Password;
 pub use time::Time;

@@ -9,7 +9,9 @@ use stentor_entities::invitation_uri as uri;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
-use crate::inputs::{Account, Domain};
+use crate::groups::other_source;
+use crate::inputs::{Account, Domain, Group};
+use crate::limits::GROUPS_OF_INVITATION_MAX;
 use crate::qr::qr_lines;
 use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
 
@@ -22,12 +24,16 @@ const DAYS_MAX: u16 = 365;
 pub struct Invite {
     /// The inviting account, which becomes the guest's first contact [default: none]
     pub contact: Option<Account>,
-    /// The domain of the new account [default: that of the inviting account, else the first]
+    /// The domain of the new account [default: that of the inviting account or the group, else the first]
     #[arg(long)]
     pub host: Option<Domain>,
     /// The name of the new account, which is reserved until then [default: the guest chooses]
     #[arg(long)]
     pub name: Option<String>,
+    /// A group that the new account joins, such as sales@example.org. There may be several
+    #[arg(long = "group", value_name = "GROUP")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<Group>,
     /// Days until the invitation expires
     #[arg(long, default_value_t = DAYS, value_parser = clap::value_parser!(u16).range(1..=i64::from(DAYS_MAX)))]
     #[serde(default = "days")]
@@ -56,6 +62,7 @@ impl Operation for Invite {
 
     fn target(&self) -> Target {
         let target = Target::filtered(self.host.as_deref().map(String::as_str)).detail(self.name.clone());
+        let target = self.groups.iter().fold(target, |target, group| target.and_domain(group.domain()));
         self.contact
             .iter()
             .fold(target, |target, contact| target.and_domain(contact.domain()).naming(contact))
@@ -71,6 +78,7 @@ impl Operation for Invite {
         if let Some(contact) = &self.contact {
             context.ask(contact, Command::Describe).await?;
         }
+        let groups = self.group_ids(context, caller, &host, is_open).await?;
         let name = match &self.name {
             None => None,
             Some(name) => Some(free_name(context, &host, name).await?),
@@ -86,6 +94,7 @@ impl Operation for Invite {
                 .attr("ends", &ends);
             make = name.iter().fold(make, |make, name| make.attr("name", name));
             make = contact.iter().fold(make, |make, contact| make.attr("contact", *contact));
+            make = groups.iter().fold(make, |make, groups| make.attr("groups", groups));
             context.request(Key::User(host.clone()), IqType::Set, &make.build()).await?;
         }
         if let Some(contact) = &self.contact {
@@ -123,12 +132,44 @@ struct Venue {
 }
 
 impl Invite {
-    /// The host that is named, that of the contact, that of the caller, or the first.
+    /// The ids of the groups, with a space between them. `None` without a group.
+    async fn group_ids(
+        &self,
+        context: &Context,
+        caller: &Caller,
+        host: &BareJid,
+        is_open: bool,
+    ) -> Answer<Option<String>> {
+        if self.groups.is_empty() {
+            return Ok(None);
+        }
+        caller.expect_role(&super::groups::Add::ABOUT)?;
+        if self.groups.len() > GROUPS_OF_INVITATION_MAX {
+            return Err(ControlError::refused(format!(
+                "an invitation has at most {GROUPS_OF_INVITATION_MAX} groups"
+            )));
+        } else if !is_open {
+            return Err(ControlError::refused(format!(
+                "only a new account joins a group, and nobody can create one on {host}"
+            )));
+        }
+        for group in &self.groups {
+            if group.domain() != host.as_str() {
+                return Err(ControlError::refused(format!("an account of {host} cannot join {group}")));
+            } else if context.group(group).await?.head.is_directory {
+                return Err(other_source(group, false));
+            }
+        }
+        Ok(Some(self.groups.iter().filter_map(|group| group.local()).collect::<Vec<_>>().join(" ")))
+    }
+
+    /// The host that is named, that of the contact or the group, that of the caller, or the first.
     fn venue(&self, context: &Context, caller: &Caller) -> Answer<Venue> {
         let (config, hosts, first) = (context.config(), context.hosts(), context.first_host());
         let of_contact = self.contact.as_ref().map(|contact| contact.domain());
         let named = self.host.as_deref().map(String::as_str);
-        let wanted = named.or(of_contact).or(caller.domain.as_deref()).unwrap_or(&first);
+        let of_group = self.groups.first().map(|group| group.domain());
+        let wanted = named.or(of_contact).or(of_group).or(caller.domain.as_deref()).unwrap_or(&first);
         let host = hosts.domains.host(wanted).and_then(|served| Context::host_settings(&config, served.host));
         let host = host.ok_or_else(|| ControlError::not_found(format!("{wanted} is not served here")))?;
         context.expect_open(wanted)?;

@@ -16,6 +16,8 @@ pub mod devices;
 pub mod dns;
 pub mod domains;
 pub mod files;
+pub mod group_list;
+pub mod groups;
 pub mod invitation_list;
 pub mod invitations;
 pub mod overview;
@@ -67,6 +69,13 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<users::Befriend>(),
     Entry::of::<user_list::List>(),
     Entry::of::<user_list::Show>(),
+    Entry::of::<groups::Create>(),
+    Entry::of::<groups::Add>(),
+    Entry::of::<groups::Remove>(),
+    Entry::of::<groups::Change>(),
+    Entry::of::<groups::Delete>(),
+    Entry::of::<group_list::List>(),
+    Entry::of::<group_list::Show>(),
     Entry::of::<sessions::List>(),
     Entry::of::<sessions::Kick>(),
     Entry::of::<archives::Export>(),
@@ -136,6 +145,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("domain", "Add, list, close and remove domains"),
     ("certificate", "Store, list and renew the certificates of domains"),
     ("user", "Create, change and list accounts"),
+    ("group", "Put people on each other's contact lists, and into a room"),
     ("session", "List and end the sessions of connected clients"),
     ("archive", "Export or delete the messages in an account's archive"),
     ("client", "List an account's devices, and revoke their access"),

@@ -36,6 +36,11 @@ fn entity(context: &Context, owner: &Owner) -> Answer<Key> {
     }
 }
 
+fn group_of(owner: &Owner) -> Option<BareJid> {
+    let Owner::Group(group) = owner else { return None };
+    BareJid::parse(group).ok()
+}
+
 /// Show the settings of a domain that decide what an import can bring
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -137,6 +142,9 @@ impl Operation for Import {
         let (owner, mut portion): (Owner, Portion) = read(&self.json)?;
         let key = entity(context, &owner)?;
         context.expect_open(key.jid().domain())?;
+        if let Some(group) = group_of(&owner) {
+            return Ok(json!(context.import_group(&group, &portion).await?));
+        }
         if let Some(Piece::Credentials(credentials)) = portion.pieces.last_mut()
             && let Some(password) = credentials.password.take()
             && let Some(derived) = context.administration.derive(password).await
@@ -263,6 +271,9 @@ impl Operation for Export {
     async fn run(self, context: &Context, _: &Caller) -> Answer<Value> {
         let (owner, cursor): (Owner, Cursor) = read(&self.json)?;
         let key = entity(context, &owner)?;
+        if let Some(group) = group_of(&owner) {
+            return Ok(json!(context.export_group(&group).await?));
+        }
         if matches!(owner, Owner::Account(_)) && cursor == Cursor::default() {
             context.ask(key.jid(), Command::Describe).await?;
             // This stores which messages were delivered.

@@ -4,7 +4,7 @@ use serde_json::json;
 use stentor_admin::operations::domains::DomainEntry;
 use stentor_admin::{Answer, Page as List};
 
-use super::{ACCOUNTS, DOMAINS, ROOMS};
+use super::{ACCOUNTS, DOMAINS, GROUPS, ROOMS};
 use crate::view::{Cell, Link, Page, Table, Tone, address};
 use crate::visit::Visit;
 use crate::words::capital;
@@ -31,6 +31,7 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
             |label, name| visit.action(label, name, &values).filter(|_| profile.is_some() && is_global);
         let actions = [
             Some(Link::new("Accounts", address(ACCOUNTS, &values))),
+            Some(Link::new("Groups", address(GROUPS, &values))),
             Some(Link::new("Rooms", address(ROOMS, &values))),
             if state == "closed" { change("Open", "domain.open") } else { change("Close", "domain.close") },
             change("Remove", "domain.remove"),

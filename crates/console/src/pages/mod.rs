@@ -3,6 +3,7 @@
 mod access;
 mod accounts;
 mod domains;
+mod groups;
 mod moderation;
 mod operations;
 mod overview;
@@ -16,6 +17,7 @@ use crate::visit::Visit;
 
 const HOME: &str = "/console/";
 const ACCOUNTS: &str = "/console/accounts";
+const GROUPS: &str = "/console/groups";
 const ROOMS: &str = "/console/rooms";
 const INVITATIONS: &str = "/console/invitations";
 const REPORTS: &str = "/console/reports";
@@ -59,6 +61,12 @@ impl MenuEntry {
 pub(crate) static MENU: &[MenuEntry] = &[
     entry(HOME, "Overview", "overview", "M2 10.5h3.5L8 4l4 12 2.5-5.5H18").global(),
     entry(ACCOUNTS, "Accounts", "user.list", "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-3 2.5-5 6-5s6 2 6 5"),
+    entry(
+        GROUPS,
+        "Groups",
+        "group.list",
+        "M7.5 4a2.5 2.5 0 1 0 0 5 2.5 2.5 0 0 0 0-5M2 16c0-2.5 2.3-4 5.5-4s5.5 1.5 5.5 4M13 4.2a2.5 2.5 0 0 1 0 4.6M15 12.4c1.8.6 3 1.8 3 3.6",
+    ),
     entry(ROOMS, "Rooms", "room.list", "M3 4h14v10H9l-4 3v-3H3z"),
     entry(INVITATIONS, "Invitations", "invitation.list", "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5"),
     entry(REPORTS, "Reports", "report.list", "M5 18V3h11l-2.5 4 2.5 4H5"),
@@ -91,6 +99,8 @@ pub(crate) async fn page(visit: &Visit) -> Answer<Page> {
         (HOME, _) if visit.caller.domain.is_none() => overview::page(visit).await,
         (HOME | ACCOUNTS, "") => accounts::list(visit).await,
         (ACCOUNTS, account) => accounts::one(visit, account).await,
+        (GROUPS, "") => groups::list(visit).await,
+        (GROUPS, group) => groups::one(visit, group).await,
         (ROOMS, "") => rooms::list(visit).await,
         (ROOMS, room) => rooms::one(visit, room).await,
         (INVITATIONS, _) => moderation::invitations(visit).await,

@@ -5,6 +5,7 @@
 
 use super::Host;
 use crate::directory::{LISTED, PUBLIC};
+use crate::groups::{self, BUSY, HEADS, MEMBERS};
 use crate::mail::SEEN;
 use crate::pubsub::model::address;
 use crate::pubsub::service::{CREATED, PEOPLE, parts};
@@ -17,7 +18,7 @@ use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 /// The collection in which a service has a record for each of its rooms or nodes.
 pub const DIRECTORY: Collection = LISTED;
 /// The collections of [`services`] that grow with the domain. They are emptied in portions, before the rest is erased.
-pub const LARGE: [Collection; 6] = [SEEN, REMOVED, PEOPLE, CREATED, LISTED, PUBLIC];
+pub const LARGE: [Collection; 9] = [SEEN, REMOVED, PEOPLE, CREATED, LISTED, PUBLIC, MEMBERS, HEADS, BUSY];
 
 /// The room or the node of a record in the [`DIRECTORY`] of a host's service.
 pub fn listed_in(host: &Host, service: &BareJid, record: &str) -> Option<Key> {
@@ -30,7 +31,7 @@ pub fn listed_in(host: &Host, service: &BareJid, record: &str) -> Option<Key> {
 /// The entities of a host that are no accounts, rooms or nodes.
 pub fn services(host: &Host) -> Vec<Key> {
     let [domain, rooms, nodes] = [&host.domain, &host.rooms, &host.nodes].map(|it| BareJid::parse(it).ok());
-    let parts = nodes.iter().flat_map(parts::all);
+    let parts = nodes.iter().flat_map(parts::all).chain(domain.as_ref().map(groups::key));
     parts.chain(rooms.map(Key::Service)).chain(domain.map(Key::User)).collect()
 }
 

@@ -227,7 +227,7 @@ impl Room {
         }
     }
 
-    /// 10.4: a room keeps at least one owner.
+    /// 10.4: a room keeps at least one owner, unless it is a group's.
     fn check_owners_stay(&self, changes: &[Change]) -> Result<(), Condition> {
         let is_changed_to = |person: &BareJid| {
             let mut found = changes.iter().rev().filter_map(|change| match change {
@@ -243,7 +243,7 @@ impl Room {
         });
         let has_owner =
             new_owner || self.affiliations.list(Affiliation::Owner).any(|(owner, _)| stays(owner));
-        if has_owner { Ok(()) } else { Err(Condition::Conflict) }
+        if has_owner || self.claim.is_some() { Ok(()) } else { Err(Condition::Conflict) }
     }
 
     /// Gives an occupant another role.

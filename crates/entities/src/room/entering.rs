@@ -179,7 +179,7 @@ impl Room {
         let person = from.to_bare();
         let is_new = !self.stage.exists();
         if is_new {
-            self.found(now, &person, effects);
+            self.found(now, Some(&person), effects);
         }
         self.accept_invitation(&person, effects);
         let role = self.role_of(from, address);

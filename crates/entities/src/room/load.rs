@@ -219,6 +219,7 @@ impl Room {
         self.avatar = avatar.map(|record| Avatar::recover(&record.value)).unwrap_or_default();
         self.ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
         self.imported = read(records, IMPORTED);
+        self.claim = read(records, crate::groups::ROOM_RECORD);
         self.subject = read(records, "subject");
         self.revealed_after = LogId(read::<Revealed>(records, "revealed").map_or(0, |it| it.after));
         self.hats = read(records, HATS).unwrap_or_default();
@@ -237,8 +238,8 @@ impl Room {
         }
     }
 
-    /// Creates the room with this person as its owner. Nobody else may enter before it is configured (10.1).
-    pub(super) fn found(&mut self, now: Now, owner: &BareJid, effects: &mut Effects) {
+    /// Creates the room with this owner. Nobody else may enter before it is configured (10.1).
+    pub(super) fn found(&mut self, now: Now, owner: Option<&BareJid>, effects: &mut Effects) {
         self.discard_import(now, effects);
         self.config = self.first_config(effects);
         self.subject = None;
@@ -253,7 +254,9 @@ impl Room {
             effects.put(ROOM, IDS, record);
         }
         self.expire(now, effects);
-        self.set_affiliation(now, owner, Affiliated::new(Affiliation::Owner), effects);
+        if let Some(owner) = owner {
+            self.set_affiliation(now, owner, Affiliated::new(Affiliation::Owner), effects);
+        }
         effects.delete(ROOM, "destroyed");
         self.put_founded(effects);
         self.put_config(effects);
@@ -316,7 +319,7 @@ impl Room {
 
     pub(super) fn erase(&mut self, now: Now, effects: &mut Effects) {
         effects.write(Write::Erase);
-        self.imported = None;
+        (self.imported, self.claim) = (None, None);
         self.affiliations = Affiliations::default();
         self.recent = Recent::default();
         self.config = Config::default();
@@ -352,7 +355,7 @@ impl Room {
                 match (owner, self.stage.exists()) {
                     (Some(_), true) => Reply::Exists,
                     (Some(owner), false) => {
-                        self.found(now, &owner, effects);
+                        self.found(now, Some(&owner), effects);
                         self.unlock(now, effects);
                         Reply::Done
                     }

@@ -26,6 +26,7 @@ mod directory;
 mod domains;
 mod entering;
 mod foreign;
+mod group;
 mod history;
 mod invitations;
 mod iq_relay;
@@ -161,6 +162,8 @@ pub struct Room {
     stage: Stage,
     /// Set if the room was imported, or is being imported.
     imported: Option<Box<crate::transfer::Imported>>,
+    /// Set if the room belongs to a group.
+    claim: Option<Box<crate::groups::RoomClaim>>,
     expiry: Expiry,
     /// When it was created, in milliseconds since 1970 UTC.
     founded: u64,
@@ -214,6 +217,7 @@ impl Entity for Room {
             hosts: Arc::clone(hosts),
             stage: Stage::Vacant,
             imported: None,
+            claim: None,
             expiry: Expiry::default(),
             founded: 0,
             config: Config::default(),

@@ -107,18 +107,18 @@ impl Room {
                 changes.extend(left.map(|person| (person.clone(), remaining)));
             }
         }
-        // 10.2: a room needs at least one owner.
+        // 10.2: a room needs at least one owner, unless it is a group's.
         let is_owner = |person: &BareJid| match changes.iter().find(|(changed, _)| changed == person) {
             Some((_, affiliation)) => *affiliation == Affiliation::Owner,
             None => self.affiliations.of(person) == Affiliation::Owner,
         };
         let before = self.affiliations.list(Affiliation::Owner).map(|(person, _)| person);
         let has_owner = before.chain(changes.iter().map(|(person, _)| person)).any(is_owner);
-        if has_owner { Ok(changes) } else { Err(Condition::Conflict) }
+        if has_owner || self.claim.is_some() { Ok(changes) } else { Err(Condition::Conflict) }
     }
 
     /// Applies this configuration. Occupants are notified by the codes of 10.2.1.
-    fn apply(&mut self, now: Now, config: Config, effects: &mut Effects) {
+    pub(super) fn apply(&mut self, now: Now, config: Config, effects: &mut Effects) {
         let before = std::mem::replace(&mut self.config, config);
         if before == self.config {
             return;

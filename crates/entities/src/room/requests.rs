@@ -8,6 +8,7 @@ use super::privileges::Role;
 use super::xep_0317_hats as hats;
 use crate::Archive;
 use crate::archive;
+use crate::groups::messages::{Message, RoomUpdate};
 use crate::stanza::xep_0004_forms::{self as forms, Field};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
@@ -49,6 +50,9 @@ pub(super) enum Answer {
 impl Room {
     /// Handles an iq stanza. A room sends no requests of its own, so a result or an error is for an occupant.
     pub(super) fn request(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if let Some(update) = RoomUpdate::within(stanza) {
+            return self.follow_group(now, update, effects);
+        }
         if is_answer(stanza) {
             if self.list_goes_on(now, stanza, effects) {
                 return;

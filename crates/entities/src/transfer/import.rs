@@ -88,6 +88,7 @@ pub fn key_of(owner: &Owner) -> Option<Key> {
         Owner::Account(jid) => parse(jid, true).map(Key::User),
         Owner::Host(domain) => parse(domain, false).map(Key::User),
         Owner::Room(jid) => parse(jid, true).map(Key::Room),
+        Owner::Group(jid) => parse(jid, true).as_ref().map(crate::groups::key),
         Owner::Node { service, name } => address::of(&parse(service, false)?, name).map(Key::Node),
     }
 }

@@ -16,6 +16,8 @@ enum Stand {
     User(Box<User>),
     Room(Box<Room>),
     Node(Box<ServiceNode>),
+    /// A group is stored as it comes.
+    Group,
 }
 
 impl Rehearsal {
@@ -24,7 +26,7 @@ impl Rehearsal {
         let domain = key_of(owner).map(|key| key.jid().domain().to_owned()).unwrap_or_default();
         let mut host = Host::new("rehearsal.invalid", profile.clone());
         match owner {
-            Owner::Account(_) | Owner::Host(_) => host = Host::new(&domain, profile),
+            Owner::Account(_) | Owner::Host(_) | Owner::Group(_) => host = Host::new(&domain, profile),
             Owner::Room(_) => host.rooms = domain.into(),
             Owner::Node { .. } => host.nodes = domain.into(),
         }
@@ -37,6 +39,7 @@ impl Rehearsal {
         Some(Self(match key {
             Key::Room(_) => Stand::Room(Box::new(Room::new(key, Epoch(1), hosts).0)),
             Key::Node(_) => Stand::Node(Box::new(ServiceNode::new(key, Epoch(1), hosts).0)),
+            Key::Service(_) => Stand::Group,
             _ => Stand::User(Box::new(User::new(key, Epoch(1), hosts).0)),
         }))
     }
@@ -48,6 +51,7 @@ impl Rehearsal {
             Stand::User(user) => take(&mut **user, now, portion, &mut remarks, effects),
             Stand::Room(room) => take(&mut **room, now, portion, &mut remarks, effects),
             Stand::Node(node) => take(&mut **node, now, portion, &mut remarks, effects),
+            Stand::Group => return remarks,
         };
         remarks
     }

@@ -367,6 +367,30 @@ fn request(now: Now, origin: Origin, stanza: &Stanza) -> Option<Request<'_>> {
     Some(Request { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
 }
 
+/// Continues after a part of a request has ended. It gets the error, if that part was refused.
+pub(crate) type Afterwards =
+    Box<dyn FnOnce(&mut User, &Request<'_>, Option<StanzaError>, &mut Effects) -> Answer + Send>;
+
+impl User {
+    /// Lets `answer` ask the store until it is finished, and then continues with `afterwards`.
+    pub(crate) fn after(
+        &mut self,
+        request: &Request<'_>,
+        answer: Answer,
+        afterwards: Afterwards,
+        effects: &mut Effects,
+    ) -> Answer {
+        let Ok(Reply::Ask(queries, next)) = answer else {
+            return afterwards(self, request, answer.err(), effects);
+        };
+        let next: Next = Box::new(move |user, request, rows, effects| {
+            let answer = next(user, request, rows, effects);
+            user.after(request, answer, afterwards, effects)
+        });
+        Ok(Reply::Ask(queries, next))
+    }
+}
+
 /// Refuses a `set` for data that can only be read.
 pub(crate) fn only_get(request: &Request<'_>) -> Result<(), Condition> {
     if request.kind == IqType::Get { Ok(()) } else { Err(Condition::NotAllowed) }

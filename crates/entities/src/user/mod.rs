@@ -35,7 +35,7 @@ use crate::{Hosts, Profile};
 use account::{Account, Disabled, PasswordChange};
 use chores::Chores;
 use components::Components;
-use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
+use contacts::{Blocked, Expected, Gone, Joined, Online, Owed, Roster};
 use iq::Waiting;
 use load::Over;
 use messages::{Inbox, Preferences, Uncopied};
@@ -105,6 +105,8 @@ pub struct User {
     /// Set if the account was imported, or is being imported.
     imported: Option<Box<crate::transfer::Imported>>,
     roster: Roster,
+    /// The groups that it is in.
+    joined: Seldom<Joined>,
     resources: Vec<Resource>,
     /// Set while sessions of the previous user are expected to attach.
     gathering: Option<Box<Gathering>>,
@@ -136,7 +138,7 @@ pub struct User {
     chores: Seldom<Chores>,
     uncopied: Seldom<Uncopied>,
     /// Tokens of people whom the user has invited (XEP-0379).
-    expected: Expected,
+    expected: Seldom<Expected>,
     is_settle_due: bool,
     is_sent_settle_due: bool,
     /// Streams that have ended.
@@ -173,6 +175,7 @@ impl Entity for User {
             has_role: false,
             imported: None,
             roster: Roster::default(),
+            joined: Seldom::default(),
             resources: Vec::new(),
             gathering: None,
             given_at: None,
@@ -193,7 +196,7 @@ impl Entity for User {
             push: Seldom::default(),
             chores: Seldom::default(),
             uncopied: Seldom::default(),
-            expected: Expected::default(),
+            expected: Seldom::default(),
             is_settle_due: false,
             is_sent_settle_due: false,
             streams: BTreeMap::new(),

@@ -59,6 +59,8 @@ const STEPS: &[(Option<Kind>, Take)] = &[
     (MESSAGE, User::take_rights_message),
     // Before the guards: a user who blocks the component still gets its answers in the server's name.
     (IQ, User::take_delegated_answer),
+    // Before the guards: a user who blocks the server's domain is still in its groups.
+    (IQ, User::take_group_update),
     (ANY, User::apply_guards),
     // Before the check for an account: a component may also speak for the server.
     (MESSAGE, User::send_on_behalf),

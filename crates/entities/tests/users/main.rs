@@ -22,6 +22,7 @@ mod delivery;
 mod directories;
 mod domains;
 mod errors;
+mod groups;
 mod guests;
 mod incoming;
 mod internal;

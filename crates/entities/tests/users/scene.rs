@@ -148,7 +148,12 @@ impl Scene {
     }
 
     pub(crate) fn command(&mut self, jid: &str, command: Command) -> Reply {
-        self.give(key(jid), Event::Command(Ask(1), command));
+        self.commands(key(jid), command)
+    }
+
+    /// The same for an entity of any kind.
+    pub(crate) fn commands(&mut self, key: Key, command: Command) -> Reply {
+        self.give(key, Event::Command(Ask(1), command));
         self.replies.pop().expect("a reply")
     }
 

@@ -1,13 +1,13 @@
 //! The file of `ejabberdctl dump`. Its first term names the fields of each table, and each further one is a row.
 
 use super::accounts::{self, OTHER_RULE};
-use super::groups::Groups;
 use super::nodes::Nodes;
 use super::rooms;
 use super::terms::{account, address, microseconds, text, values, xml_of};
 use crate::collector::Collector;
 use crate::erlang::{Reader, Term};
 use crate::error::{Error, Result};
+use crate::groups::SharedGroups;
 use crate::xml::INVALID;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -43,7 +43,7 @@ pub(crate) fn read_dump(path: &Path, collector: &Collector<'_>) -> Result {
     let header = header.ok_or_else(|| Error::unreadable(path.display(), "this is no dump of ejabberd"))?;
     let fields = |table: &Term| (text(table.at(0)), values(table.at(1).get("attributes")));
     let tables: BTreeMap<String, Vec<String>> = header.at(1).parts().iter().map(fields).collect();
-    let mut groups = Groups::default();
+    let mut groups = SharedGroups::default();
     while let Some(term) = next()? {
         let table = text(term.at(0));
         let row = Row { fields: tables.get(&table).map_or(&[], Vec::as_slice), term: &term };

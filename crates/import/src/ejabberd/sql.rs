@@ -1,12 +1,12 @@
 //! The database, in both schemas: the newer one has the column `server_host`, the older one serves a single domain.
 
 use super::accounts::{self, OTHER_RULE};
-use super::groups::Groups;
 use super::nodes::Nodes;
 use super::rooms;
 use crate::collector::Collector;
 use crate::erlang::Term;
 use crate::error::{Error, Result};
+use crate::groups::SharedGroups;
 use crate::sql::{Database, Row};
 use stentor_transfer::{Contact, Keys, Owner, Piece};
 
@@ -55,7 +55,7 @@ pub(crate) fn read_database(
     domain: Option<&str>,
     collector: &Collector<'_>,
 ) -> Result {
-    let (place, mut groups) = (database.place(), Groups::default());
+    let (place, mut groups) = (database.place(), SharedGroups::default());
     let host_of = |row: Row<'_>| {
         let host = Some(row.get("server_host")).filter(|host| !host.is_empty()).or(domain).map(str::to_owned);
         host.ok_or_else(|| {

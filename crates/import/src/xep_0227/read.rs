@@ -23,7 +23,7 @@ enum Within {
     Top,
     Server,
     Host,
-    /// A user, a room, or the node of a service.
+    /// A user, a room, a group, or the node of a service.
     Owner,
     Roster,
     Private,
@@ -108,6 +108,7 @@ impl Export<'_> {
             (Within::Server, "host", _) => (Within::Host, Owner::Host(attribute("jid"))),
             (Within::Host, "user", _) => (Within::Owner, self.user(start, owner.domain())?),
             (Within::Host, "room", OWN) => (Within::Owner, Owner::Room(attribute("jid"))),
+            (Within::Host, "group", OWN) => (Within::Owner, Owner::Group(attribute("jid"))),
             (Within::Host, "node", OWN) => {
                 (Within::Owner, Owner::Node { service: attribute("service"), name: attribute("name") })
             }

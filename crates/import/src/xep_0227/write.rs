@@ -28,6 +28,7 @@ pub fn write_export(spool: &Spool, domain: &str, out: &mut dyn Write, path: &Pat
             Owner::Account(jid) => Some(tag("user", &[("name", jid.split('@').next())])),
             Owner::Host(_) => None,
             Owner::Room(jid) => Some(tag("stentor:room", &[("jid", Some(jid))])),
+            Owner::Group(jid) => Some(tag("stentor:group", &[("jid", Some(jid))])),
             Owner::Node { service, name } => {
                 Some(tag("stentor:node", &[("service", Some(service)), ("name", Some(name))]))
             }

@@ -36,7 +36,8 @@ fn of(all: &[(String, Value)], owner: &str, kind: &str) -> Vec<Value> {
 const TABLES: &str = "{tables,[{passwd,[{attributes,[us,password]}]},{motd,[{attributes,[server,packet]}]},
     {roster,[{attributes,[usj,us,jid,name,subscription,ask,groups,askmessage,xs]}]},
     {archive_msg,[{attributes,[us,id,timestamp,peer,bare_peer,packet,nick,type,origin_id]}]},
-    {muc_room,[{attributes,[name_host,opts]}]},{sr_group,[{attributes,[group_host,opts]}]}]}.\n";
+    {muc_room,[{attributes,[name_host,opts]}]},{sr_group,[{attributes,[group_host,opts]}]},
+    {sr_user,[{attributes,[us,group_host]}]}]}.\n";
 
 #[test]
 fn cut_and_empty_sources_are_errors() {
@@ -113,11 +114,7 @@ fn ejabberd_dump_keeps_rooms_anonymous() {
     );
     assert_eq!(of(&all, "a@h", "disabled"), [json!({ "reason": "spam" })]);
     assert_eq!(of(&all, "b@h", "request")[0]["jid"], "c@h");
-    let contacts = of(&all, "b@h", "contact");
-    assert_eq!(
-        (contacts.len(), &contacts[0]["jid"], &contacts[0]["groups"]),
-        (1, &json!("a@h"), &json!(["all"]))
-    );
+    assert_eq!(of(&all, "all@h", "group")[0]["members"], json!({ "a@h": null, "b@h": null }));
     let names: Vec<_> = report.left_out.values().flat_map(|finding| &finding.names).collect();
     assert_eq!(names, ["motd", "hall@r", "gone@r"]);
 }
@@ -145,4 +142,35 @@ fn xep_0227_of_other_servers_is_read() {
     assert_eq!(of(&all, "a@h", "item").len(), 2, "the picture becomes the avatar");
     assert_eq!(of(&all, "b@h", "credentials")[0]["password"], Value::Null);
     assert_eq!(report.left_out.len(), 2, "{report:?}");
+}
+
+#[test]
+fn only_people_who_see_each_other_become_a_group() {
+    let group = |name: &str, displayed: &str, members: &[(&str, &str)]| {
+        let key = format!(r#"{{<<"{name}">>,<<"h">>}}"#);
+        let member =
+            |(user, host): &(&str, &str)| format!(r#"{{sr_user,{{<<"{user}">>,<<"{host}">>}},{key}}}."#);
+        let members: String = members.iter().map(member).collect();
+        format!(r#"{{sr_group,{key},[{{displayed_groups,[<<"{displayed}">>]}}]}}. {members}"#)
+    };
+    let accounts =
+        ["a", "b", "c", "d"].map(|name| format!(r#"{{passwd,{{<<"{name}">>,<<"h">>}},<<"x">>}}."#));
+    let groups = [
+        group("Help Desk", "Help Desk", &[("a", "h"), ("b", "h"), ("far", "other")]),
+        group("help-desk", "help-desk", &[("a", "h")]),
+        group("customers", "help-desk", &[("c", "h"), ("d", "h")]),
+    ];
+    let (all, report) =
+        pieces(&[("dump", &[TABLES, &accounts.concat(), &groups.concat()].concat())], "dump").unwrap();
+    let desk = &of(&all, "help-desk@h", "group")[0];
+    assert_eq!(
+        (&desk["name"], &desk["members"]),
+        (&json!("Help Desk"), &json!({ "a@h": null, "b@h": null }))
+    );
+    assert_eq!(of(&all, "help-desk-2@h", "group")[0]["members"], json!({ "a@h": null }));
+    let contacts = |owner| of(&all, owner, "contact").iter().map(|it| it["jid"].clone()).collect::<Vec<_>>();
+    assert_eq!(contacts("a@h"), ["c@h", "d@h", "far@other"]);
+    assert_eq!(contacts("b@h"), ["far@other"]);
+    assert_eq!(contacts("c@h"), ["a@h"]);
+    assert_eq!(report.left_out["groups: its members do not see each other"].names, ["customers@h"]);
 }

@@ -20,6 +20,8 @@ pub(super) struct Claim {
     token: Option<Box<str>>,
     /// The address that becomes a contact of the account.
     contact: Option<BareJid>,
+    /// The ids of the groups that the account joins, with a space between them.
+    groups: String,
 }
 
 impl Session {
@@ -94,7 +96,8 @@ impl Claim {
         let invitation = ask(administration, &host, &claim).await?;
         let contact = invitation.as_ref().and_then(|invitation| invitation.attribute("contact"));
         let contact = contact.and_then(|contact| BareJid::parse(contact).ok());
-        Ok(Self { host, token, contact })
+        let groups = invitation.as_ref().and_then(|it| it.attribute("groups")).unwrap_or_default().to_owned();
+        Ok(Self { host, token, contact, groups })
     }
 
     /// Must be called after the account was created or refused.
@@ -103,6 +106,11 @@ impl Claim {
         let what = if is_made { "use" } else { "release" };
         if let Err(condition) = ask(administration, &self.host, &ask_for(what, Some(token), None)).await {
             tracing::warn!(%account, condition = condition.name(), "could not mark an invitation as used");
+        }
+        for group in self.groups.split_whitespace().filter(|_| is_made) {
+            if !administration.join_group(account, group).await {
+                tracing::warn!(%account, group, "could not add an account to the group of its invitation");
+            }
         }
         let Some(contact) = self.contact.filter(|_| is_made) else { return };
         for (one, other) in [(account, &contact), (&contact, account)] {

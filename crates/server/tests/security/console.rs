@@ -151,6 +151,7 @@ fn each_page_needs_a_login_and_its_role() {
         ("accounts?domain=example.org", [200, 403]),
         ("accounts?show=juliet@example.org", [200, 403]),
         ("export/user.list?host=example.org", [200, 403]),
+        ("groups?domain=example.org", [200, 403]),
         ("rooms?domain=example.org", [200, 403]),
         ("invitations?domain=example.org", [200, 403]),
         ("reports?domain=example.org", [403, 403]),
@@ -296,6 +297,7 @@ fn markup_and_formulas_stay_text() {
         ("user.disable", format!("jid={}&reason={markup}", encoded(FORMULA))),
         ("room.create", format!("room={ROOM}&owner={JULIET}")),
         ("room.config", format!("room={ROOM}&settings=roomname%3D%3D{markup}")),
+        ("group.create", format!("group=sales@example.org&members={JULIET}&name={markup}")),
         ("token.create", format!("name={markup}")),
     ] {
         let answer = console.post(&login, &format!("do/{operation}"), &form);
@@ -312,6 +314,8 @@ fn markup_and_formulas_stay_text() {
         format!("do/room.show?room={ROOM}"),
         format!("do/user.disable?reason={markup}"),
         format!("do/{markup}"),
+        "groups".to_owned(),
+        "groups?show=sales@example.org".to_owned(),
         "rooms".to_owned(),
         "reports".to_owned(),
         "tokens".to_owned(),

@@ -229,6 +229,7 @@ fn removal_erases_all_and_returns_waiting_messages() {
     let (mut anna, mut bert) = (online(&server, "anna@a.example"), online(&server, "bert@b.example"));
     server.account("away@a.example");
     runs(&server, "user befriend anna@a.example bert@b.example");
+    runs(&server, "group create staff@a.example anna@a.example away@a.example --room");
     runs(&server, "room create hall@rooms.a.example --owner anna@a.example");
     enters(&mut anna, "hall@rooms.a.example");
     anna.send("<message to='hall@rooms.a.example' type='groupchat'><body>said</body></message>");
@@ -261,6 +262,7 @@ fn removal_erases_all_and_returns_waiting_messages() {
 
     add(&server, "a.example", "");
     assert_eq!(server.told(&["user", "list", "--host", "a.example"]), json!([]));
+    assert_eq!(server.told(&["group", "list", "a.example"]), json!([]));
     let mut next = online(&server, "anna@a.example");
     assert!(!asks(&mut next, "get", "pubsub.a.example", ITEMS).contains("<item "));
     assert!(creates_node(&mut next, "pubsub.a.example", "Node 1").contains("type='result'"));

@@ -20,6 +20,7 @@ mod counts;
 mod crowds;
 mod domains;
 mod external;
+mod groups;
 mod healthy;
 mod inactive;
 mod keystore;

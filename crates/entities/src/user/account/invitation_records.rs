@@ -33,6 +33,9 @@ pub(super) struct Invitation {
     pub name: Option<Box<str>>,
     /// The address that becomes a contact of the account.
     pub contact: Option<Box<str>>,
+    /// The ids of the groups that the account joins, with a space between them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Box<str>>,
     /// When it ends, milliseconds since 1970 UTC.
     pub ends: u64,
     /// When a session last claimed it. The copies in lists do not have this.
@@ -101,7 +104,7 @@ impl Invitation {
     /// An invitation that nobody has claimed.
     pub(super) fn new(token: &str, name: Option<&str>, contact: Option<&str>, ends: u64) -> Self {
         let (name, contact) = (name.map(Into::into), contact.map(Into::into));
-        Self { v: 1, hash: hash_of(token), name, contact, ends, claimed: None }
+        Self { v: 1, hash: hash_of(token), name, contact, groups: None, ends, claimed: None }
     }
 
     /// Asks for the invitation with this token.

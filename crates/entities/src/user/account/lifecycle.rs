@@ -5,7 +5,7 @@ use crate::submission::Submission;
 use crate::transfer::{self, Importer};
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
-use crate::user::contacts::{Item, State};
+use crate::user::contacts::State;
 use bytes::Bytes;
 use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
@@ -101,7 +101,7 @@ impl User {
         if self.account.is_none() {
             return Reply::NotFound;
         }
-        let mut item = self.roster.get(&jid).cloned().unwrap_or_else(|| Item::new(jid));
+        let mut item = self.roster.own(&jid);
         item.name = Some(name).filter(|name| !name.is_empty()).map(Into::into);
         item.is_listed = true;
         item.subscription.state = State::Both;

@@ -109,7 +109,8 @@ fn make(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
         let text = format!("{made} people whom you have invited have yet to come");
         return Err(StanzaError::from(Condition::ResourceConstraint).with_text(text));
     }
-    let invitation = Invitation::new(token, payload.attribute("name"), contact, ends);
+    let mut invitation = Invitation::new(token, payload.attribute("name"), contact, ends);
+    invitation.groups = payload.attribute("groups").filter(|_| payload.name() == "make").map(Into::into);
     if is_reserved(request, rows.first(), Some(&invitation)) {
         return Err(
             StanzaError::from(Condition::Conflict).with_text("this name is promised to somebody else")
@@ -165,7 +166,9 @@ fn show_or_finish(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -
 
 fn shown(invitation: &Invitation) -> Reply {
     let mut shown = ElementBuilder::new("invitation", ns::STENTOR_INVITATIONS);
-    for (name, value) in [("name", &invitation.name), ("contact", &invitation.contact)] {
+    for (name, value) in
+        [("name", &invitation.name), ("contact", &invitation.contact), ("groups", &invitation.groups)]
+    {
         shown = value.iter().fold(shown, |shown, value| shown.attr(name, &**value));
     }
     Reply::With(shown.build())

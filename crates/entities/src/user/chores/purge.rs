@@ -68,7 +68,7 @@ impl User {
                 effects,
             );
         }
-        if let Some(item) = self.roster.get(sender).filter(|_| purged.requests > 0).cloned() {
+        if let Some(item) = self.roster.get(sender).filter(|_| purged.requests > 0).map(|item| item.own()) {
             // RFC 6121 3.3.3: as if the sender had withdrawn the request.
             let change = item.subscription.inbound(SubscriptionType::Unsubscribe);
             self.move_to(item, change.subscription, change.push, effects);

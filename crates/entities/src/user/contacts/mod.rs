@@ -1,6 +1,7 @@
-//! Contacts: the roster, subscriptions, presence and blocking.
+//! Contacts: the roster, subscriptions, presence, blocking and groups.
 
 mod authors;
+mod groups;
 mod online;
 mod presence_resync;
 mod rfc_6121_presence;
@@ -14,6 +15,7 @@ mod xep_0191_blocking;
 mod xep_0377_reports;
 mod xep_0379_preauth;
 
+pub(crate) use groups::Joined;
 pub(crate) use online::Online;
 pub(crate) use presence_resync::{GIVEN_LATELY, Gone, Owed, unmarked};
 pub(crate) use rfc_6121_presence::bare_presence;

@@ -1,5 +1,6 @@
 //! RFC 6121 section 4: presence. Broadcast, probes, directed presence, priorities.
 
+use super::groups::GROUPED;
 use super::presence_resync::{AGAIN, THERE};
 use crate::Responsible;
 use crate::user::User;
@@ -171,6 +172,9 @@ impl User {
     /// Answers a probe from a contact (4.3.2), or from a recipient of directed presence (4.6.6).
     pub(crate) fn probed(&mut self, now: Now, probe: &Stanza, effects: &mut Effects) {
         let Some(from) = probe.from() else { return };
+        if probe.id() == Some(GROUPED) {
+            return self.greet_member(from, effects);
+        }
         let asked = probe.to().and_then(Jid::resource);
         let answers = if self.sees_presence(from) {
             match asked {

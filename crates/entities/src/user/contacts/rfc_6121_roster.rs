@@ -1,13 +1,15 @@
 //! RFC 6121 section 2: the roster. Get, set, push, versioning (2.6).
 
+use super::groups::{self, JOINED};
 use super::rfc_6121_subscription::State;
 use super::roster::Item;
+use crate::stored;
 use crate::user::User;
 use crate::user::collection::{ROSTER, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use stentor_engine::{Effects, Now};
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
 /// See the module.
@@ -15,10 +17,13 @@ pub(crate) const FEATURE: Feature = Feature {
     requests: &[
         (Asked::OwnAccount, ns::ROSTER, User::roster_iq),
         (Asked::Account, ns::ROSTER, |user, request, _| user.foreign_roster_iq(request)),
+        (Asked::Operator, ns::STENTOR_GROUPS, groups::answer),
         // Appendix E.1.3: clients of RFC 3921 establish a session. There is nothing left to do for that.
         (Asked::OwnAccount, ns::SESSION, |_, _, _| Ok(Reply::Done)),
         (Asked::Server, ns::SESSION, |_, _, _| Ok(Reply::Done)),
     ],
+    records: &[(JOINED, |user, record| *user.joined = stored::read(record).unwrap_or_default())],
+    on_removed: User::leave_groups,
     ..Feature::named("RFC 6121", "XMPP: Instant Messaging and Presence", "")
 };
 
@@ -93,18 +98,25 @@ impl User {
             return self.roster_remove(request.now, &jid, effects);
         }
         let mut item = match self.roster.get(&jid) {
-            Some(item) => item.clone(),
+            Some(item) => item.own(),
             None if self.roster.visible() >= self.hosts.limits.roster_items_max => {
                 return Err(self.roster_full());
             }
             None => Item::new(jid),
         };
-        item.name = given.attribute("name").filter(|name| !name.is_empty()).map(Into::into);
-        item.set_groups(groups(given)?);
+        // A client repeats the name and the groups that it was shown. Those of a group do not become the user's own.
+        let (shares, mut groups) = (self.roster.shares(&item.jid), groups(given)?);
+        let shared_name = shares.iter().find_map(|share| share.name.as_deref());
+        let name = given.attribute("name").filter(|name| !name.is_empty());
+        if item.name.is_some() || name != shared_name {
+            item.name = name.map(Into::into);
+        }
+        groups.retain(|group| item.more.groups.contains(group) || shares.iter().all(|it| it.label != *group));
+        item.is_listed |= shares.is_empty() || !groups.is_empty();
+        item.set_groups(groups);
         if item.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES_MAX) {
             return Err(beyond(format!("the name of a contact may have {NAME_BYTES_MAX} bytes")));
         }
-        item.is_listed = true;
         // A component (XEP-0356) decides for its own addresses, so nobody has to approve.
         if request.from.domain() == item.jid.domain() && self.roster_right(request.stanza) == Some(true) {
             item.subscription.state = match given.attribute("subscription") {
@@ -123,28 +135,42 @@ impl User {
         let Some(item) = self.roster.get(jid).filter(|item| item.is_visible()).cloned() else {
             return Err(Condition::ItemNotFound.into());
         };
-        self.leave(now, &item.jid, effects);
-        self.relation_changes(jid);
-        self.roster.remove(jid);
-        effects.delete(ROSTER, jid.as_str());
-        let query = ElementBuilder::new("query", ns::ROSTER);
-        let removed = |query: ElementBuilder| {
-            query.open("item", ns::ROSTER).attr("jid", jid.as_str()).attr("subscription", "remove").close()
-        };
-        self.push(|version| removed(query.attr("ver", version)).build(), effects);
+        if let Some(share) = item.shares().first() {
+            // The push is for a client that has removed the contact without waiting for the answer.
+            self.change_item(item.own(), true, effects);
+            let text = format!("this contact is in your group {}", share.label);
+            return Err(StanzaError::new(Condition::NotAllowed).with_text(text));
+        }
+        self.leave(now, jid, effects);
+        self.replace_item(Item::new(item.jid), effects);
+        self.put_roster_version(effects);
         Ok(Reply::Done)
     }
 
-    /// Stores an item, and pushes it to the clients that see it.
-    pub(crate) fn change_item(&mut self, item: Item, is_pushed: bool, effects: &mut Effects) {
+    /// Stores the user's own item of a contact, and pushes it to the clients that see it. The contact's groups stay.
+    pub(crate) fn change_item(&mut self, own: Item, is_pushed: bool, effects: &mut Effects) {
+        let (jid, shares) = (own.jid.clone(), self.roster.shares(&own.jid).to_vec());
+        self.put_item_of_roster(own.with_shares(shares), effects);
+        if is_pushed {
+            self.push(&jid, false, effects);
+            self.put_roster_version(effects);
+        }
+    }
+
+    /// Replaces and pushes a whole item, also with its groups. The caller stores the roster's version.
+    pub(super) fn replace_item(&mut self, item: Item, effects: &mut Effects) {
+        let (jid, is_removed) = (item.jid.clone(), !item.is_visible());
+        match item.is_empty() {
+            true => self.forget_item(&jid, effects),
+            false => self.put_item_of_roster(item, effects),
+        }
+        self.push(&jid, is_removed, effects);
+    }
+
+    fn put_item_of_roster(&mut self, item: Item, effects: &mut Effects) {
         effects.put(ROSTER, item.jid.as_str(), item.to_json());
         self.relation_changes(&item.jid);
-        let pushed = item.clone();
         self.roster.put(item);
-        if is_pushed {
-            let query = ElementBuilder::new("query", ns::ROSTER);
-            self.push(|version| pushed.write(query.attr("ver", version)).build(), effects);
-        }
     }
 
     /// Removes an item that has no content any more.
@@ -160,10 +186,14 @@ impl User {
     }
 
     /// Sends a roster push (2.1.6) with the next version, to every resource that asked for the roster.
-    fn push(&mut self, query: impl FnOnce(&str) -> Element, effects: &mut Effects) {
+    fn push(&mut self, jid: &BareJid, is_removed: bool, effects: &mut Effects) {
         self.roster.version += 1;
-        self.put_roster_version(effects);
-        let query = query(&self.roster.version.to_string());
+        let query = ElementBuilder::new("query", ns::ROSTER).attr("ver", self.roster.version.to_string());
+        let query = match self.roster.get(jid).filter(|_| !is_removed) {
+            Some(item) => item.write(query),
+            None => query.open("item", ns::ROSTER).attr("jid", jid.as_str()).attr("subscription", "remove"),
+        };
+        let query = query.build();
         self.push_to_components(&query, effects);
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get_mut(index).filter(|r| r.is_interested) else { continue };

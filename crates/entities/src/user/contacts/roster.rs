@@ -1,6 +1,9 @@
 //! The roster as data: contacts and their items, as they are loaded, stored and shown.
+//!
+//! The item of a contact from a group has two layers. Its fields show it with everything that groups add, and all readers
+//! use those. Whoever changes an item begins with the user's own layer ([`Roster::own`]).
 
-use super::rfc_6121_subscription::Subscription;
+use super::rfc_6121_subscription::{State, Subscription};
 use crate::seldom::{Empty, Seldom};
 use crate::stored;
 use serde::{Deserialize, Serialize};
@@ -32,10 +35,34 @@ pub(crate) struct More {
     pub groups: Vec<Box<str>>,
     /// The complete subscription request that waits for the user's answer (RFC 6121 3.1.3).
     pub request: Option<Box<str>>,
+    /// Set if the contact is in a group with the user.
+    shared: Option<Box<Shared>>,
+}
+
+/// The groups that give an item, and the fields that it has without them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Shared {
+    shares: Box<[Share]>,
+    name: Option<Box<str>>,
+    groups: Box<[Box<str>]>,
+    subscription: Subscription,
+    is_listed: bool,
+}
+
+/// The part of an item that one group gives.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Share {
+    /// The group's id.
+    pub id: Box<str>,
+    /// The group's name, which clients see as a group of the roster.
+    pub label: Box<str>,
+    /// The contact's name in that group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<Box<str>>,
 }
 
 impl Empty for More {
-    const EMPTY: &'static Self = &Self { groups: Vec::new(), request: None };
+    const EMPTY: &'static Self = &Self { groups: Vec::new(), request: None, shared: None };
 }
 
 /// An item as it is stored.
@@ -57,6 +84,8 @@ struct Stored {
     approved: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     request: Option<Box<str>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    shares: Vec<Share>,
 }
 
 impl Item {
@@ -81,18 +110,61 @@ impl Item {
         self.more = More { request, ..(*self.more).clone() }.into();
     }
 
-    /// As stored.
+    /// The groups that give this item.
+    pub(crate) fn shares(&self) -> &[Share] {
+        self.more.shared.as_ref().map_or(&[], |shared| &shared.shares)
+    }
+
+    /// The item as it would be without groups.
+    pub(crate) fn own(&self) -> Self {
+        let Some(own) = &self.more.shared else { return self.clone() };
+        let more =
+            More { groups: own.groups.to_vec(), request: self.more.request.clone(), shared: None }.into();
+        let (jid, name) = (self.jid.clone(), own.name.clone());
+        Self { jid, name, subscription: own.subscription, is_listed: own.is_listed, more }
+    }
+
+    /// The user's own item with what these groups add: subscriptions in both directions, their names as groups of the
+    /// roster, and a name unless the user has chosen one.
+    pub(crate) fn with_shares(self, shares: Vec<Share>) -> Self {
+        if shares.is_empty() {
+            return self;
+        }
+        let Self { jid, name, subscription, is_listed, more } = self;
+        let mut groups = more.groups.clone();
+        for share in &shares {
+            if !groups.contains(&share.label) {
+                groups.push(share.label.clone());
+            }
+        }
+        groups.shrink_to_fit();
+        let shown = name.clone().or_else(|| shares.iter().find_map(|share| share.name.clone()));
+        let shared = Shared {
+            shares: shares.into(),
+            name,
+            groups: more.groups.clone().into(),
+            subscription,
+            is_listed,
+        };
+        let more = More { groups, request: more.request.clone(), shared: Some(Box::new(shared)) }.into();
+        let subscription = Subscription { state: State::Both, approved: false };
+        Self { jid, name: shown, subscription, is_listed: true, more }
+    }
+
+    /// As stored: the user's own item, and the groups beside it.
     pub(crate) fn to_json(&self) -> Vec<u8> {
+        let own = self.own();
         let stored = Stored {
             v: 1,
-            name: self.name.clone(),
-            groups: self.more.groups.clone(),
-            subscription: self.subscription.attribute().to_owned(),
-            listed: self.is_listed,
-            ask: self.subscription.state.is_pending_out(),
-            pending_in: self.subscription.state.is_pending_in(),
-            approved: self.subscription.approved,
-            request: self.more.request.clone(),
+            name: own.name,
+            groups: own.more.groups.clone(),
+            subscription: own.subscription.attribute().to_owned(),
+            listed: own.is_listed,
+            ask: own.subscription.state.is_pending_out(),
+            pending_in: own.subscription.state.is_pending_in(),
+            approved: own.subscription.approved,
+            request: own.more.request.clone(),
+            shares: self.shares().to_vec(),
         };
         serde_json::to_vec(&stored).unwrap_or_default()
     }
@@ -103,13 +175,14 @@ impl Item {
         let subscription =
             Subscription::from_stored(&stored.subscription, stored.ask, stored.approved, stored.pending_in)?;
         let jid = BareJid::parse(jid).ok()?;
-        Some(Self {
+        let own = Self {
             jid,
             name: stored.name,
             subscription,
             is_listed: stored.listed,
-            more: More { groups: stored.groups, request: stored.request }.into(),
-        })
+            more: More { groups: stored.groups, request: stored.request, shared: None }.into(),
+        };
+        Some(own.with_shares(stored.shares))
     }
 
     /// True if clients see the item. They do not if there is only a request from the contact (RFC 6121 3.1.3).
@@ -156,6 +229,16 @@ impl Roster {
     /// The item of a contact.
     pub(crate) fn get(&self, jid: &BareJid) -> Option<&Item> {
         self.items.binary_search_by(|item| item.jid.cmp(jid)).ok().and_then(|at| self.items.get(at))
+    }
+
+    /// The item of a contact as it would be without groups. It is empty if there is none.
+    pub(crate) fn own(&self, jid: &BareJid) -> Item {
+        self.get(jid).map_or_else(|| Item::new(jid.clone()), Item::own)
+    }
+
+    /// The groups that put a contact on the roster.
+    pub(crate) fn shares(&self, jid: &BareJid) -> &[Share] {
+        self.get(jid).map_or(&[], Item::shares)
     }
 
     /// Sets the item of a contact.

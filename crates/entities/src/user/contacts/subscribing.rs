@@ -39,9 +39,8 @@ impl User {
                 return self.refuse(index, &stanza, Condition::RemoteServerNotFound, effects);
             }
         };
-        let known = self.roster.get(&contact);
-        let is_new = known.is_none_or(|item| !item.is_visible());
-        let item = known.cloned().unwrap_or_else(|| Item::new(contact.clone()));
+        let is_new = self.roster.get(&contact).is_none_or(|item| !item.is_visible());
+        let (item, is_shared) = (self.roster.own(&contact), !self.roster.shares(&contact).is_empty());
         let change = item.subscription.outbound(kind);
         let limits = &self.hosts.limits;
         let is_full =
@@ -58,7 +57,7 @@ impl User {
         // stanza (RFC 6120 8.3.1).
         stanza.set_from(Some(self.jid.to_jid()));
         stanza.set_to(Some(contact.to_jid()));
-        if change.notify == Some(Notify::Unavailable) {
+        if change.notify == Some(Notify::Unavailable) && !is_shared {
             self.show_to(&contact, false, effects);
         }
         if change.route {
@@ -94,7 +93,7 @@ impl User {
         let mut stanza = stanza.clone();
         // 3.1.3: it is treated as if it were sent to the bare JID.
         stanza.set_to(Some(self.jid.to_jid()));
-        let mut item = self.roster.get(&contact).cloned().unwrap_or_else(|| Item::new(contact.clone()));
+        let (mut item, is_shared) = (self.roster.own(&contact), !self.roster.shares(&contact).is_empty());
         let is_expected = kind == SubscriptionType::Subscribe && self.use_token(now, &stanza, effects);
         // The token works like a pre-approval by the user (3.4).
         item.subscription.approved |= is_expected;
@@ -110,7 +109,7 @@ impl User {
             }
             item.set_request(Some(text(&stanza)));
         }
-        if change.notify == Some(Notify::Unavailable) {
+        if change.notify == Some(Notify::Unavailable) && !is_shared {
             self.show_to(&contact, false, effects);
         }
         if let Some(reply) = change.reply {
@@ -121,6 +120,8 @@ impl User {
                 self.reply_to_available(&stanza, effects);
                 self.wake_for(now.unix, &stanza, effects);
             }
+            // For clients, nothing ends as long as the contact is in a group with the user.
+            (true, SubscriptionType::Unsubscribe | SubscriptionType::Unsubscribed) if is_shared => {}
             (true, _) => self.reply_to_interested(&stanza, effects),
             (false, _) => {}
         }
@@ -137,6 +138,7 @@ impl User {
         }
     }
 
+    /// Gives the user's own item of a contact another subscription.
     pub(crate) fn move_to(
         &mut self,
         mut item: Item,
@@ -151,7 +153,7 @@ impl User {
         if !next.state.is_pending_in() {
             item.set_request(None);
         }
-        if item.is_empty() {
+        if item.is_empty() && self.roster.shares(&item.jid).is_empty() {
             if self.roster.get(&item.jid).is_some() {
                 self.forget_item(&item.jid, effects);
             }
@@ -162,8 +164,9 @@ impl User {
 
     /// Ends both subscriptions of a contact that is removed from the roster (2.5.2).
     pub(crate) fn leave(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
-        let Some(subscription) = self.roster.get(contact).map(|item| item.subscription) else { return };
-        if subscription.state.is_from() {
+        let Some(item) = self.roster.get(contact) else { return };
+        let subscription = item.own().subscription;
+        if item.subscription.state.is_from() {
             self.show_to(contact, false, effects);
         }
         for kind in subscription.removal() {

@@ -9,9 +9,9 @@ use stentor_engine::{Effects, Record};
 use stentor_transfer::{Contact, Piece};
 use stentor_xmpp::{BareJid, Kind, PresenceType, Stanza};
 
-/// The contact and the request in a record of the roster.
+/// The contact and the request in a record of the roster. Groups are exported by themselves.
 pub(crate) fn exported_contact(record: &Record) -> Option<Vec<(u64, Piece)>> {
-    let item = Item::parse(&record.key, &record.value)?;
+    let item = Item::parse(&record.key, &record.value)?.own();
     let contact = Contact {
         name: item.name.as_deref().map(Into::into),
         groups: item.more.groups.iter().map(ToString::to_string).collect(),

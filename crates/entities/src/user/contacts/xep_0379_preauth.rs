@@ -2,9 +2,9 @@
 //! without a question. The person's request has the token from the invitation link. Each token works once.
 
 use super::rfc_6121_subscription::SubscriptionType;
-use super::roster::Item;
 use crate::chores::{Invitations, Invited, invitation_id};
 use crate::limit;
+use crate::seldom::{Empty, Seldom};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -18,8 +18,8 @@ use subtle::ConstantTimeEq;
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[(Asked::Operator, ns::PARS, expect)],
-    records: &[(EXPECTED, |user, record| user.expected = Expected::recover(record))],
-    on_removed: |user, _, _| user.expected = Expected::default(),
+    records: &[(EXPECTED, |user, record| *user.expected = Expected::recover(record))],
+    on_removed: |user, _, _| user.expected = Seldom::default(),
     ..Feature::named("XEP-0379", "Pre-Authenticated Roster Subscription", "0.3.3")
 };
 
@@ -33,6 +33,10 @@ const TOKENS_MAX: usize = 1_000;
 pub(crate) struct Expected {
     v: u8,
     tokens: Vec<(Box<str>, u64)>,
+}
+
+impl Empty for Expected {
+    const EMPTY: &'static Self = &Self { v: 0, tokens: Vec::new() };
 }
 
 impl Expected {
@@ -107,7 +111,7 @@ impl User {
 
     fn record_expected(&mut self, effects: &mut Effects) {
         self.expected.v = 1;
-        effects.put(STATE, EXPECTED, serde_json::to_vec(&self.expected).unwrap_or_default());
+        effects.put(STATE, EXPECTED, serde_json::to_vec(&*self.expected).unwrap_or_default());
     }
 
     /// True if a subscription request has one of the account's tokens. This uses up the token. A request with an
@@ -129,7 +133,7 @@ impl User {
 
     /// 3.5: the account also asks for the contact's presence.
     pub(super) fn subscribe_back(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
-        let item = self.roster.get(contact).cloned().unwrap_or_else(|| Item::new(contact.clone()));
+        let item = self.roster.own(contact);
         let change = item.subscription.outbound(SubscriptionType::Subscribe);
         if change.route {
             self.tell(now, contact, SubscriptionType::Subscribe, effects);

@@ -46,7 +46,7 @@ pub(crate) use xep_0115_interests::{Capabilities, KnownHashes};
 pub(crate) use xep_0163_pep::FEATURE as PEP;
 pub(crate) use xep_0292_vcard4::FEATURE as VCARD4;
 pub(crate) use xep_0398_avatars::FEATURE as AVATARS;
-pub(crate) use xep_0402_bookmarks::FEATURE as BOOKMARKS;
+pub(crate) use xep_0402_bookmarks::{FEATURE as BOOKMARKS, add_bookmark, remove_bookmark};
 pub(crate) use xep_0490_displayed::FEATURE as DISPLAYED;
 
 /// Nodes of one account. Each client that encrypts needs one.

@@ -68,6 +68,37 @@ pub(crate) fn tell_old_clients(user: &mut User, node: &str, reply: Reply, effect
     ))
 }
 
+/// Bookmarks a room for the server, so that clients enter it. A bookmark that exists stays as it is. With `old_name`,
+/// none is added, but one that has this name is renamed. The request must have its turn.
+pub(crate) fn add_bookmark(room: &str, name: &str, old_name: Option<&str>) -> Answer {
+    let (id, old_name): (Box<str>, _) = (room.into(), old_name.map(str::to_owned));
+    let (query, new) =
+        (item::query(BOOKMARKS, room), ElementBuilder::new("conference", BOOKMARKS).attr("name", name));
+    let next = move |_: &mut User, _: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
+        let new = match (item::read(rows.first()).and_then(|item| item.payload()), old_name) {
+            (None, None) => new.attr("autojoin", "true"),
+            (Some(old), Some(name)) if old.attribute("name") == Some(&name) => {
+                let new = old.attribute("autojoin").into_iter().fold(new, |new, it| new.attr("autojoin", it));
+                old.children().fold(new, ElementBuilder::child)
+            }
+            _ => return Ok(Reply::Done),
+        };
+        let xml = item::text_of(new.build().root());
+        let publication =
+            pep::publish::Publication { node: BOOKMARKS.into(), id: Some(id), xml, options: None };
+        pep::publish::put(
+            publication,
+            Box::new(|user, _, _, effects| tell_old_clients(user, BOOKMARKS, Reply::Done, effects)),
+        )
+    };
+    Ok(Reply::Ask(vec![query], Box::new(next)))
+}
+
+/// Removes a bookmark for the server. It is an error if there is none. The request must have its turn.
+pub(crate) fn remove_bookmark(room: &str) -> Answer {
+    pep::publish::remove(BOOKMARKS.into(), vec![room.into()], true)
+}
+
 /// Continues until the store has no more answers, and then answers with `reply`.
 fn then(answer: Answer, reply: Reply) -> Answer {
     match answer {

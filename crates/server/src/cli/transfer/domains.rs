@@ -51,7 +51,7 @@ impl Domains {
     /// The domain of an owner, whose address is valid.
     pub(super) fn of(&mut self, owner: &Owner, terminal: &mut Terminal) -> Result<&mut Domain, Failure> {
         let role = match owner {
-            Owner::Account(_) | Owner::Host(_) => "accounts",
+            Owner::Account(_) | Owner::Host(_) | Owner::Group(_) => "accounts",
             Owner::Room(_) => "rooms",
             Owner::Node { .. } => "nodes",
         };

@@ -11,7 +11,7 @@ use clap::Args;
 use serde_json::json;
 use stentor_admin::cli::{Failure, Terminal};
 use stentor_admin::inputs::{Account, Domain, Person};
-use stentor_admin::operations::{transfer, user_list};
+use stentor_admin::operations::{group_list, transfer, user_list};
 use stentor_import::{FILES, Spool, write_export};
 use stentor_transfer::{Cursor, FileAnswer, FileRequest, Owner, Page, Piece};
 
@@ -22,7 +22,7 @@ use crate::cli::files::{create_private_folder, failure};
 /// `stentor export`
 #[derive(Debug, Args)]
 pub struct ExportArguments {
-    /// An account, or a domain with all its accounts, rooms and nodes
+    /// An account, or a domain with all its accounts, groups, rooms and nodes
     #[arg(value_name = "JID|DOMAIN")]
     address: Person,
     /// The folder to write, which must not exist yet [default: the address]
@@ -99,6 +99,11 @@ impl Run<'_> {
             if !page.has_more {
                 break;
             }
+        }
+        let mut groups =
+            group_list::List { host: Some(domain.clone()), prefix: None, limit: None, after: None };
+        for entry in self.terminal.pages(&mut groups, |list, last| list.after = last.group.parse().ok())? {
+            self.owner(&Owner::Group(entry.group))?;
         }
         for is_nodes in [false, true] {
             let mut listed = transfer::Listed { domain: domain.clone(), is_nodes, after: None };

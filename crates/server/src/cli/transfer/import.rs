@@ -25,7 +25,7 @@ use crate::cli::files::failure;
 /// `stentor import`
 #[derive(Debug, Args)]
 pub struct ImportArguments {
-    /// Prosody's data folder or SQLite file, a dump of ejabberd, the postgresql:// URL of either's database, or a file
+    /// Prosody's data folder, SQLite file or groups file, a dump of ejabberd, the postgresql:// URL of either's database, or a file
     /// or folder of XEP-0227
     #[arg(value_name = "SOURCE", required = true)]
     sources: Vec<PathBuf>,

@@ -1,0 +1,177 @@
+//! `stentor group list` and `stentor group show`.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_entities::groups::{CONTACTS_MAX, Head};
+use stentor_xmpp::BareJid;
+
+use crate::cli::{Failure, Terminal, table};
+use crate::inputs::{Domain, Group};
+use crate::range::Range;
+use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};
+
+/// List the groups of a domain
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    /// The domain [default: the caller's, else the first]
+    #[arg(value_name = "DOMAIN")]
+    pub host: Option<Domain>,
+    /// List only the ids that begin with this text
+    #[arg(long, value_name = "TEXT")]
+    pub prefix: Option<String>,
+    /// The most entries of the page, up to 500
+    #[arg(skip)]
+    pub limit: Option<u16>,
+    /// The last group of the previous page
+    #[arg(skip)]
+    pub after: Option<Group>,
+}
+
+/// A group in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GroupEntry {
+    /// Its id and domain.
+    pub group: String,
+    /// The name that people see.
+    pub name: String,
+    /// The number of its members.
+    pub size: usize,
+    /// False if it is too large to put its members on each other's contact lists.
+    pub has_contacts: bool,
+    /// The address of its room.
+    pub room: Option<String>,
+    /// True if the directory keeps it.
+    pub is_directory: bool,
+}
+
+impl GroupEntry {
+    fn new(context: &Context, group: &BareJid, head: &Head) -> Self {
+        Self {
+            group: group.to_string(),
+            name: head.name.clone(),
+            size: head.size,
+            has_contacts: head.has_contacts(),
+            room: context.room_of_group(group).filter(|_| head.has_room).map(|room| room.to_string()),
+            is_directory: head.is_directory,
+        }
+    }
+
+    /// Who keeps the group, in a word or two.
+    pub fn source(&self) -> &'static str {
+        if self.is_directory { "the directory" } else { "administrators" }
+    }
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("group.list", Role::Read, Effect::Reads).level(1);
+    type Output = Page<GroupEntry>;
+
+    fn target(&self) -> Target {
+        Target::filtered(self.host.as_deref().map(String::as_str))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+        let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
+        let after = self.after.and_then(|after| after.local().map(str::to_owned));
+        let range = Range::new(self.prefix, after, self.limit)?;
+        let mut found = context.groups(&host, range.after.as_deref(), range.limit + 1).await?;
+        found.retain(|(id, _)| range.contains(id));
+        let entry = |(id, head): &(String, Head)| {
+            Some(GroupEntry::new(context, &BareJid::new(Some(id), &host).ok()?, head))
+        };
+        Ok(Page {
+            entries: found.iter().take(range.limit).filter_map(entry).collect(),
+            has_more: found.len() > range.limit,
+        })
+    }
+
+    fn lines(&self, page: &Self::Output) -> Vec<String> {
+        let row = |it: &GroupEntry| {
+            let room = it.room.as_deref().unwrap_or("-");
+            [&it.group, &it.name, &it.size.to_string(), room, it.source()].map(str::to_owned).to_vec()
+        };
+        table(
+            &["GROUP", "NAME", "MEMBERS", "ROOM", "KEPT BY"],
+            &page.entries.iter().map(row).collect::<Vec<_>>(),
+        )
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_pages(self, |list, last| list.after = last.group.parse().ok())
+    }
+}
+
+/// Show one group, with its members
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Show {
+    /// The group's id and domain, such as sales@example.org
+    pub group: Group,
+}
+
+/// One group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GroupDetails {
+    /// The same as in a list.
+    #[serde(flatten)]
+    pub entry: GroupEntry,
+    /// Its members.
+    pub members: Vec<GroupMember>,
+    /// The number of accounts that changes under way concern. It is zero once all have them.
+    pub pending: usize,
+}
+
+/// A member of a group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GroupMember {
+    /// The account's address.
+    pub jid: String,
+    /// The name under which the others see it.
+    pub name: Option<String>,
+    /// The number of other members that it lacks, because its contact list is full.
+    pub missing: usize,
+}
+
+impl Operation for Show {
+    const ABOUT: About = About::new("group.show", Role::Read, Effect::Reads);
+    type Output = GroupDetails;
+
+    fn target(&self) -> Target {
+        Target::domain(self.group.domain())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<GroupDetails> {
+        let stored = context.group(&self.group).await?;
+        let members = stored.members().map(|(local, member)| GroupMember {
+            jid: format!("{local}@{}", self.group.domain()),
+            name: member.name.clone(),
+            missing: member.missing,
+        });
+        let entry = GroupEntry::new(context, &self.group, &stored.head);
+        Ok(GroupDetails { entry, members: members.collect(), pending: stored.pending().count() })
+    }
+
+    fn lines(&self, GroupDetails { entry, members, pending }: &GroupDetails) -> Vec<String> {
+        let mut lines = vec![
+            format!("group: {}", entry.group),
+            format!("name: {}", entry.name),
+            format!("room: {}", entry.room.as_deref().unwrap_or("none")),
+            format!("kept by: {}", entry.source()),
+        ];
+        if !entry.has_contacts {
+            lines.push(format!("contact lists: none, since it has more than {CONTACTS_MAX} members"));
+        }
+        lines.extend((*pending > 0).then(|| format!("a change is under way for {pending} accounts")));
+        lines.push(format!("members: {}", entry.size));
+        lines.extend(members.iter().map(|GroupMember { jid, name, missing }| {
+            let name = name.as_ref().map(|name| format!(" as {name}")).unwrap_or_default();
+            match missing {
+                0 => format!("  {jid}{name}"),
+                _ => format!("  {jid}{name}: the contact list is full, and lacks {missing} members"),
+            }
+        }));
+        lines
+    }
+}

@@ -1,0 +1,98 @@
+//! The request that changes a group, and its answer.
+
+use super::messages::Message;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Command, Reply};
+
+/// A request to the groups of a host. It is applied whole or not at all.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Change {
+    /// The group's id, a prepared localpart.
+    pub id: String,
+    /// True if a directory asks. It can change only its own groups, and nobody else can change those.
+    pub is_directory: bool,
+    /// The change itself.
+    pub edit: Edit,
+}
+
+/// The ways to change a group.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Edit {
+    /// Creates the group, or gives it exactly these properties and members.
+    Put {
+        /// The name that people see.
+        name: String,
+        /// True if it has a room.
+        has_room: bool,
+        /// All members.
+        members: Vec<Person>,
+        /// True if the group must not exist yet.
+        is_new: bool,
+        /// The hash of the imported data, if an import asks.
+        imported: Option<String>,
+    },
+    /// Changes the properties that are given.
+    Configure {
+        /// The name that people see.
+        name: Option<String>,
+        /// True if it has a room. A room that was destroyed is made again.
+        has_room: Option<bool>,
+    },
+    /// Adds members. One who is a member already is told again, and keeps its name unless it gets one.
+    Add(Vec<Person>),
+    /// Removes the members with these localparts.
+    Remove(Vec<String>),
+    /// Deletes the group.
+    Delete,
+}
+
+/// An account that becomes a member.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Person {
+    /// Its localpart.
+    pub local: String,
+    /// When it was created: see [`super::created_in`].
+    pub created: u64,
+    /// The name under which the others see it.
+    pub name: Option<String>,
+}
+
+/// The answer to a [`Change`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Verdict {
+    /// The change is on disk. The group has so many members now.
+    Stored(usize),
+    /// There is no such group.
+    NotFound,
+    /// The group exists already.
+    Exists,
+    /// The group is a directory's and the request is not, or the other way round.
+    OtherSource,
+    /// The group would have more than [`super::MEMBERS_MAX`] members.
+    TooLarge,
+}
+
+impl Message for Change {
+    const NAME: &str = "change";
+}
+
+impl Message for Verdict {
+    const NAME: &str = "verdict";
+}
+
+impl Change {
+    /// The command for the entity of [`super::key`].
+    pub fn command(&self) -> Command {
+        Command::Request(self.to_iq())
+    }
+}
+
+impl Verdict {
+    /// The verdict in the entity's reply. `None` if the entity has failed.
+    pub fn of(reply: &Reply) -> Option<Self> {
+        let Reply::Answer(answer) = reply else { return None };
+        Self::within(answer)
+    }
+}

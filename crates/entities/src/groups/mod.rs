@@ -1,0 +1,32 @@
+//! Groups: accounts of one host that are on each other's rosters, and may have a room.
+//!
+//! One entity for each host stores its groups ([`records`]), and decides each [`Change`]. Then it tells the room and
+//! the accounts how the group is now ([`messages`]). Every such message has a version, so it is safe to repeat, and an old
+//! one does no harm. Decision 0037 has the reasons.
+
+mod change;
+mod delivery;
+mod entity;
+mod group;
+pub(crate) mod messages;
+mod records;
+
+pub use change::{Change, Edit, Person, Verdict};
+pub(crate) use entity::Groups;
+pub(crate) use records::{BUSY, MEMBERS, ROOM_RECORD, RoomClaim};
+pub use records::{HEADS, Head, Member, Stored, account_query, created_in, is_room_free, room_queries};
+
+use stentor_engine::Key;
+use stentor_xmpp::BareJid;
+
+/// Members up to which a group puts them on each other's rosters. That many make 249,500 items.
+pub const CONTACTS_MAX: usize = 500;
+/// Members of a group. A room has no more.
+pub const MEMBERS_MAX: usize = 10_000;
+/// The localpart of the entity. An account with this name is another entity.
+pub(crate) const LOCALPART: &str = "+groups";
+
+/// The entity with the groups of the host at which an address is.
+pub fn key(address: &BareJid) -> Key {
+    Key::Service(BareJid::new(Some(LOCALPART), address.domain()).unwrap_or_else(|_| address.to_domain()))
+}

@@ -1,0 +1,185 @@
+//! Shared groups of other servers. Those whose members see each other become groups. Where people see others in another
+//! way, they become ordinary contacts.
+
+use crate::collector::Collector;
+use crate::error::Result;
+use crate::limits::{GROUP_CONTACTS_MAX, GROUP_MEMBERS_MAX, GROUP_NAME_BYTES_MAX};
+use std::collections::{BTreeMap, BTreeSet};
+use stentor_transfer::{Contact, Group, Owner, Piece};
+
+/// The shared groups of a source, by a key of its choice.
+#[derive(Default)]
+pub(crate) struct SharedGroups(BTreeMap<String, SharedGroup>);
+
+/// A group as the other server has it.
+#[derive(Default)]
+pub(crate) struct SharedGroup {
+    /// The name from which its id is made.
+    pub name: String,
+    /// The name that people see.
+    pub label: String,
+    /// Its host. Without one, it is the domain that most of its members have.
+    pub host: Option<String>,
+    /// The keys of the groups that its members see.
+    pub displayed: Vec<String>,
+    /// True if all accounts of its host are members.
+    pub has_everybody: bool,
+    /// The members, each with its name. It stops growing behind the limit.
+    members: BTreeMap<String, Option<String>>,
+}
+
+fn domain_of(jid: &str) -> &str {
+    jid.rsplit('@').next().unwrap_or_default()
+}
+
+/// True if a roster can show this name.
+fn is_fit(name: &str) -> bool {
+    !name.trim().is_empty() && name.len() <= GROUP_NAME_BYTES_MAX && !name.contains(char::is_control)
+}
+
+impl SharedGroup {
+    /// Adds a member.
+    pub(crate) fn add(&mut self, member: &str, name: Option<&str>) {
+        if self.members.len() <= GROUP_MEMBERS_MAX {
+            self.members.entry(member.to_owned()).or_insert_with(|| name.map(Into::into));
+        }
+    }
+
+    fn host(&self) -> &str {
+        let mut counts = BTreeMap::new();
+        self.members.keys().for_each(|member| *counts.entry(domain_of(member)).or_insert(0_usize) += 1);
+        let most = counts.into_iter().max_by_key(|(_, count)| *count).map(|(domain, _)| domain);
+        self.host.as_deref().or(most).unwrap_or_default()
+    }
+}
+
+impl SharedGroups {
+    /// The group with this key. It is created if it is new.
+    pub(crate) fn entry(&mut self, key: &str) -> &mut SharedGroup {
+        self.0.entry(key.to_owned()).or_default()
+    }
+
+    /// Adds the groups and contacts, once all accounts are known.
+    pub(crate) fn finish(mut self, collector: &Collector<'_>) -> Result {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let named: BTreeSet<String> =
+            self.0.values().flat_map(|group| group.members.keys().cloned()).collect();
+        let mut accounts = BTreeSet::new();
+        collector.each_account(|jid| {
+            let is_in = |group: &&mut SharedGroup| {
+                group.has_everybody && group.host.as_deref() == Some(domain_of(jid))
+            };
+            let of_all = self.0.values_mut().filter(is_in).map(|group| group.add(jid, None)).count();
+            if named.contains(jid)
+                || of_all > 0 && self.0.values().any(|group| group.members.contains_key(jid))
+            {
+                accounts.insert(jid.to_owned());
+            }
+            Ok(())
+        })?;
+        let mut import = Import { collector, accounts, addresses: BTreeSet::new() };
+        for (key, group) in &self.0 {
+            if group.members.len() > GROUP_MEMBERS_MAX {
+                collector.leave_out(key, &format!("groups: it has more than {GROUP_MEMBERS_MAX} members"))?;
+            } else if group.displayed.contains(key) {
+                import.group(key, group)?;
+            } else {
+                collector.leave_out(key, "groups: its members do not see each other")?;
+            }
+            for shown in group.displayed.iter().filter(|it| *it != key).filter_map(|it| self.0.get(it)) {
+                import.contacts(key, group, shown, |_, _| true)?;
+                // A subscription needs an item on both sides.
+                if !shown.displayed.contains(key) {
+                    import.contacts(key, shown, group, |_, _| true)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+struct Import<'a> {
+    collector: &'a Collector<'a>,
+    /// The members that have an account.
+    accounts: BTreeSet<String>,
+    /// The addresses of the groups so far.
+    addresses: BTreeSet<String>,
+}
+
+impl Import<'_> {
+    /// Adds a group whose members see each other.
+    fn group(&mut self, key: &str, shared: &SharedGroup) -> Result {
+        let (collector, host) = (self.collector, shared.host());
+        let id = Some(Group::id_of(&shared.name))
+            .filter(|id| !id.is_empty() && id.len() < GROUP_NAME_BYTES_MAX - 8);
+        let id = id.unwrap_or_else(|| "group".to_owned());
+        let mut candidates =
+            (1..).map(|n: u32| if n == 1 { format!("{id}@{host}") } else { format!("{id}-{n}@{host}") });
+        let address = candidates.find(|address| self.addresses.insert(address.clone())).unwrap_or_default();
+        let fit = |name: &String| {
+            if !is_fit(name) {
+                collector
+                    .change(key, "groups: a name is too long, or has a control character, and is dropped");
+            }
+            is_fit(name).then(|| name.clone())
+        };
+        let mut group = Group { name: fit(&shared.label).unwrap_or(id), ..Group::default() };
+        for (member, name) in shared.members.iter().filter(|(member, _)| domain_of(member) == host) {
+            match self.accounts.contains(member) {
+                true => drop(group.members.insert(member.clone(), name.as_ref().and_then(fit))),
+                false => {
+                    collector.leave_out(format!("{key} {member}"), "members of groups: it has no account")?
+                }
+            }
+        }
+        if group.members.len() > GROUP_CONTACTS_MAX {
+            let reason = format!("groups: with more than {GROUP_CONTACTS_MAX} members, it gives no contacts");
+            collector.change(&address, &reason);
+        }
+        if shared.has_everybody {
+            collector.change(
+                &address,
+                "groups: it has all accounts of today, and later ones do not join by themselves",
+            );
+        }
+        if shared.members.keys().any(|member| domain_of(member) != host) {
+            self.contacts(key, shared, shared, |one, other| {
+                domain_of(one) != host || domain_of(other) != host
+            })?;
+        }
+        if group.members.is_empty() && shared.host.is_none() {
+            return collector.leave_out(key, "groups: no member has an account in the sources before it");
+        }
+        collector.add(&Owner::Group(address), Piece::Group(group))
+    }
+
+    /// Puts the members of `shown` on the rosters of those members of `group` who have an account, for the pairs that
+    /// `is_meant` chooses.
+    fn contacts(
+        &self,
+        key: &str,
+        group: &SharedGroup,
+        shown: &SharedGroup,
+        is_meant: impl Fn(&str, &str) -> bool,
+    ) -> Result {
+        let what = "groups: those whom it shows from another group or domain";
+        if group.members.len().max(shown.members.len()) > GROUP_CONTACTS_MAX {
+            return self
+                .collector
+                .leave_out(key, &format!("{what}: a group has more than {GROUP_CONTACTS_MAX} members"));
+        }
+        self.collector.change(key, &format!("{what} become ordinary contacts"));
+        for member in group.members.keys().filter(|member| self.accounts.contains(*member)) {
+            for (other, name) in
+                shown.members.iter().filter(|(other, _)| *other != member && is_meant(member, other))
+            {
+                let (name, groups) = (name.clone(), vec![shown.label.clone()]);
+                let contact = Contact { name, groups, ..Contact::new(other, "both") };
+                self.collector.add(&Owner::Account(member.clone()), Piece::Contact(contact))?;
+            }
+        }
+        Ok(())
+    }
+}
