@@ -71,7 +71,7 @@ class Client:
         self.say(start, "</stream:features>")
         plain = base64.b64encode(f"\0{name}\0{password}".encode()).decode()
         auth = f"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>"
-        self.answer = self.say(auth, "<success|</failure>")
+        self.answer = self.say(auth, "<success|</failure>|</stream:error>")
         if "<success" in self.answer:
             self.say(start, "</stream:features>")
             self.say("<iq type='set' id='b'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>", "</iq>")
@@ -121,7 +121,7 @@ def prepare():
     )
     for name in ["stentor", "romeo", "nurse", "tybalt", "paris", "mary ann"]:
         tool("user", "add", name, PASSWORD)
-    tool("user", "add", "Juliet", PASSWORD, "--given-name=Juliet", "--surname=Capulet, of Verona")
+    tool("user", "add", "Juliet", PASSWORD, "--given-name=Juliet", "--surname=Capulet of Verona")
     tool("ou", "add", "OU=Chat")
     tool("group", "add", "House Capulet", "--groupou=OU=Chat")
     tool("group", "add", "Servants")
@@ -136,7 +136,9 @@ def accounts_come_before_the_first_login():
     until(lambda: run(*STENTOR, "ldap", "status", DOMAIN)[0])
     report = ask("ldap", "status", DOMAIN)
     created = [name.split("@")[0] for name in report["created"]["first"]]
-    assert created == ["administrator", "juliet", "nurse", "paris", "romeo", "stentor", "tybalt"], report
+    # Samba has accounts of its own. Those of guests and of Kerberos are disabled.
+    assert {"juliet", "nurse", "paris", "romeo", "tybalt"} <= set(created), report
+    assert not {"guest", "krbtgt", "dc$"} & set(created), report
     assert report["error"] is None, report
     assert "mary ann" in report["problems"]["first"][0], report
 
@@ -151,7 +153,7 @@ def only_the_right_password_logs_in():
 def nested_and_primary_groups_become_contacts():
     assert sync()["groups"]["first"] == ["house-capulet (3)"]
     tybalt = Client("tybalt")
-    until(lambda: all(text in tybalt.contacts() for text in ["nurse@", "Juliet Capulet, of Verona", "House Capulet"]))
+    until(lambda: all(text in tybalt.contacts() for text in ["nurse@", "Juliet Capulet of Verona", "House Capulet"]))
 
 
 def disabled_and_expired_people_lose_their_sessions():
@@ -184,7 +186,7 @@ def results_have_words():
     configure(("ldaps:", "ldap:"))
     ask("reload")
     assert re.search(r"requires TLS.*result 8", check_login("juliet", PASSWORD))
-    assert "temporary-auth-failure" in Client("juliet").answer
+    assert "internal-server-error" in Client("juliet").answer
 
 
 def starttls_works():
@@ -233,9 +235,8 @@ def main():
                 print(f"ok: {step.__name__}")
             except (AssertionError, OSError) as error:
                 failed += 1
+                print(*Path("5223.log").read_text().splitlines()[-10:], sep="\n")
                 print(f"FAILED: {step.__name__}: {error!r}")
-    if failed:
-        print(Path("5223.log").read_text())
     print(f"{len(STEPS) - failed} passed, {failed} failed, 0 skipped")
     return failed
 

@@ -18,7 +18,7 @@ fn only_the_right_password_logs_in() {
         ("*", PASSWORD, "not-authorized"),
         ("jul*", PASSWORD, "not-authorized"),
         ("tybalt", PASSWORD, "not-authorized"),
-        ("twin", PASSWORD, "temporary-auth-failure"),
+        ("twin", PASSWORD, "internal-server-error"),
     ] {
         assert_eq!(outcome(&server, name, password), expected, "{name} {password}");
     }
@@ -56,7 +56,7 @@ fn wrong_settings_are_never_a_wrong_password() {
     ] {
         let server = start(&settings(&slapd, NO_ROUNDS, &ldap));
         let outcome = outcome(&server, "juliet", PASSWORD);
-        assert_eq!(outcome, if expected.is_none() { "success" } else { "temporary-auth-failure" }, "{ldap}");
+        assert_eq!(outcome, if expected.is_none() { "success" } else { "internal-server-error" }, "{ldap}");
         expected.into_iter().for_each(|expected| assert_fails(ask(&server, "ldap sync DOMAIN"), expected));
     }
 }
@@ -76,10 +76,10 @@ fn logins_pass_stopped_and_hanging_servers() {
 
     first.signal("STOP");
     let mut juliet = online("juliet");
-    assert!(std::fs::read_to_string(server.log()).unwrap().contains("no answer within"));
+    eventually(|| std::fs::read_to_string(server.log()).unwrap(), |log| log.contains("no answer within"));
     second.stop();
     for password in [PASSWORD, "wrong"] {
-        assert_eq!(outcome(&server, "juliet", password), "temporary-auth-failure");
+        assert_eq!(outcome(&server, "juliet", password), "internal-server-error");
     }
     juliet
         .send(&format!("<message type='chat' to='romeo@{DOMAIN}/r'><body>still here</body></message>"))

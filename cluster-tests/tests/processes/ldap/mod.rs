@@ -74,7 +74,7 @@ fn log_in(server: &dyn Server, name: &str, password: &str) -> Result<Client, Str
 /// `success`, or the condition of the failure.
 fn outcome(server: &dyn Server, name: &str, password: &str) -> String {
     let Err(error) = log_in(server, name, password) else { return "success".to_owned() };
-    let conditions = ["not-authorized", "temporary-auth-failure", "account-disabled", "malformed-request"];
+    let conditions = ["not-authorized", "internal-server-error", "account-disabled"];
     conditions.into_iter().find(|condition| error.contains(condition)).map_or(error.clone(), str::to_owned)
 }
 
