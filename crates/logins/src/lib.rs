@@ -8,6 +8,8 @@ mod http;
 mod jwt;
 pub mod ldap;
 mod limits;
+#[cfg(test)]
+mod mock_service;
 mod provider;
 mod settings;
 mod steps;

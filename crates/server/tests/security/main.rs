@@ -33,6 +33,7 @@ mod peers;
 mod process;
 #[path = "../../../xml/tests/support/programs.rs"]
 mod programs;
+mod providers;
 mod released;
 mod reloads;
 mod restored;
