@@ -1,5 +1,6 @@
 //! `stentor group`, invitations into groups, and their import and export.
 
+use std::cell::RefCell;
 use std::fs;
 use std::path::Path;
 
@@ -28,9 +29,17 @@ fn refused(server: &Server, command: &str, expected: &str) {
 
 /// Waits until all accounts have the last change of a group, and returns its members.
 fn settled(server: &Server, group: &str) -> Vec<String> {
-    let show = || told(server, &format!("group show {group}"));
-    wait_for("the accounts have the change", || show()["pending"] == 0);
-    show()["members"].as_array().unwrap().iter().map(|it| it["jid"].as_str().unwrap().to_owned()).collect()
+    let shown = RefCell::new(Value::Null);
+    wait_for("the accounts have the change", || {
+        shown.replace(told(server, &format!("group show {group}")));
+        shown.borrow()["pending"] == 0
+    });
+    shown.take()["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| it["jid"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 fn contacts(server: &Server, account: &str) -> Value {
