@@ -44,9 +44,15 @@ fn nested_groups_become_contacts() {
     assert_eq!(names(&sync(&server), "groups"), ["house-capulet (2)"]);
     expect_contacts(&mut juliet, &["nurse/Dear nurse/House Capulet"]);
 
-    // An empty list of groups removes none.
-    slapd.change(&delete(outer));
-    assert_eq!(sync(&server)["groups_removed"]["count"], 0);
+    // Groups without people, or no groups at all, change nothing.
+    for change in [delete(outer) + &group(outer, &[&dn("nobody")]), delete(outer)] {
+        slapd.change(&change);
+        let report = sync(&server);
+        assert_eq!(
+            ["groups_changed", "groups_removed", "problems"].map(|list| names(&report, list).len()),
+            [0, 0, 1]
+        );
+    }
     slapd.change(&group("cn=Lovers,ou=groups,dc=test", &[&dn("juliet"), &dn("romeo")]));
     assert_eq!(names(&sync(&server), "groups_removed"), ["house-capulet"]);
     expect_contacts(&mut juliet, &["romeo/Dear romeo/Lovers"]);

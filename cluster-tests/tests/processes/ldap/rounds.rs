@@ -2,7 +2,7 @@
 
 use stentor_cluster_tests::server;
 
-use super::slapd::{Slapd, delete, dn, lock, person};
+use super::slapd::{Slapd, delete, dn, lock, person, person_with};
 use super::*;
 
 #[test]
@@ -131,4 +131,32 @@ fn reused_name_opens_no_old_account() {
     for name in ["juliet", "romeo"] {
         assert_eq!(outcome(&server, name, PASSWORD), "success");
     }
+}
+
+#[test]
+fn stored_domains_share_a_directory() {
+    let _turn = crate::turn::wait(module_path!());
+    let people = [("juliet", "JC@s.example"), ("romeo", "rm@t.example")];
+    let people = people.map(|(name, mail)| person_with(name, &format!("mail: {mail}\n")));
+    let Some(slapd) = Slapd::start("", &people.concat()) else { return };
+    let settings =
+        settings(&slapd, "recheck_seconds = 1", "name_attribute = 'mail'\nname_suffix = '@{domain}'");
+    let server =
+        Stentor::with_host(&format!("[[profile]]\n{}", settings.replace("[host.", "[profile."))).unwrap();
+    ask(&server, "domain add s.example t.example").unwrap();
+    for (domain, account) in [("s.example", "jc@s.example"), ("t.example", "rm@t.example")] {
+        let status = || ask(&server, &format!("ldap status {domain}"));
+        eventually(status, |report| report.as_ref().is_ok_and(|report| report["error"].is_null())).unwrap();
+        let accounts = ask(&server, &format!("user list --host {domain}")).unwrap();
+        assert_eq!(Vec::from_iter(accounts.as_array().unwrap().iter().map(|it| &it["jid"])), [account]);
+    }
+    assert_fails(ask(&server, "ldap sync DOMAIN"), "has no directory");
+
+    // A later domain with this name does not see the report of the removed one.
+    ask(&server, "domain remove s.example --yes").unwrap();
+    eventually(|| ask(&server, "domain list").unwrap(), |list| !list.to_string().contains("s.example"));
+    let backup = slapd.file("backup");
+    server.operate(&["backup", backup.to_str().unwrap()]).unwrap();
+    let backup = std::fs::read_to_string(backup).unwrap();
+    assert!(backup.contains("ldap t.example") && !backup.contains("ldap s.example"));
 }

@@ -28,7 +28,7 @@ pub struct Synchronise {
     #[arg(long)]
     #[serde(default)]
     pub dry_run: bool,
-    /// Disable more accounts than `disable_percent_max` allows, and remove the groups if the directory has none
+    /// Disable more accounts than `disable_percent_max` allows, and accept that no group has people
     #[arg(long)]
     #[serde(default)]
     pub force: bool,

@@ -230,6 +230,13 @@ async fn list_server(
             schema.people(None)
         )));
     }
+    // Lost rights to an attribute would empty all groups.
+    if !people.by_name.values().any(|listed| matches!(listed, Listed::Enabled { .. }))
+        && let Some(Listed::Unclear(why)) =
+            people.by_name.values().find(|listed| **listed != Listed::Disabled)
+    {
+        return Err(Failure::Question(format!("no entry can be used: {why}")));
+    }
     let mut groups = None;
     if !schema.group_base.is_empty() {
         let listed = groups::list(&mut connection, schema, &people).await;

@@ -10,6 +10,12 @@ use crate::groups::{DirectoryGroup, group_id};
 
 impl Round<'_> {
     pub(super) async fn set_groups(&mut self, groups: &[Group], people: &People) -> Answer<()> {
+        // Lost rights to the groups, or to their members, look like this.
+        if groups.iter().all(|group| group.members.is_empty()) && !self.options.is_forced {
+            let problem = "no group below group_base has people, so no group is changed without --force";
+            self.report.problems.add(problem.to_owned());
+            return Ok(());
+        }
         let mut by_id = BTreeMap::<_, Vec<_>>::new();
         for group in groups {
             match group_id(&group.name) {
@@ -33,12 +39,6 @@ impl Round<'_> {
         }
         let mut gone = self.context.directory_groups(self.domain).await?;
         gone.retain(|id| !by_id.contains_key(id));
-        if by_id.is_empty() && !self.options.is_forced {
-            let kept =
-                if gone.is_empty() { "" } else { "; the old ones stay until `stentor ldap sync --force`" };
-            self.report.problems.add(format!("no group below group_base matches group_filter{kept}"));
-            return Ok(());
-        }
         for id in gone {
             if !self.options.is_dry_run
                 && let Err(error) = self.context.remove_directory_group(self.domain, &id).await
