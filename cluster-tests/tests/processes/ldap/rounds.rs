@@ -153,8 +153,7 @@ fn stored_domains_share_a_directory() {
     assert_fails(ask(&server, "ldap sync DOMAIN"), "has no directory");
 
     // A later domain with this name does not see the report of the removed one.
-    ask(&server, "domain remove s.example --yes").unwrap();
-    eventually(|| ask(&server, "domain list").unwrap(), |list| !list.to_string().contains("s.example"));
+    ask(&server, "domain remove s.example --wait").unwrap();
     let backup = slapd.file("backup");
     server.operate(&["backup", backup.to_str().unwrap()]).unwrap();
     let backup = std::fs::read_to_string(backup).unwrap();

@@ -13,6 +13,7 @@ use super::Round;
 use super::limits::DISABLING_MAX;
 use super::memory::Settled;
 use super::plan::{Cause, Change, Plan, decide};
+use super::round::expect_open;
 use crate::limits::{WALK_FAILURES_MAX, WALK_PAGE, WALK_RETRY_PAUSE};
 use crate::providers::Admission;
 use crate::walk::{Owners, Walk};
@@ -77,6 +78,7 @@ impl Round<'_> {
         let (disabled, others): (Vec<_>, Vec<_>) =
             plan.changes.into_iter().partition(|(_, change)| matches!(change, Change::Disable(_)));
         for page in disabled.chunks(DISABLING_MAX).chain(others.chunks(WALK_PAGE)) {
+            expect_open(self.context, self.domain)?;
             let begun = Instant::now();
             let results = join_all(page.iter().map(|(jid, change)| self.change(jid, *change, people))).await;
             for ((jid, change), result) in page.iter().zip(results) {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use stentor_logins::ldap::{Group, Listed, People};
 
 use super::Round;
+use super::round::expect_open;
 use crate::Answer;
 use crate::groups::{DirectoryGroup, group_id};
 
@@ -27,6 +28,7 @@ impl Round<'_> {
             }
         }
         for (id, groups) in &by_id {
+            expect_open(self.context, self.domain)?;
             match groups[..] {
                 [group] => self.set_group(id, group, people).await?,
                 // Neither gets the id, so that the people of one never see the room of the other.

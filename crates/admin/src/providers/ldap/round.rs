@@ -84,7 +84,6 @@ impl<'a> Round<'a> {
         let listing = self.ldap.list(domain).await.map_err(ControlError::unavailable)?;
         let people = &listing.people;
         self.report.server = Some(listing.server);
-        expect_open(context, domain)?;
 
         self.progress(format!("comparing {} people with the accounts", people.by_name.len()));
         // An operator's round reads every account.
@@ -181,7 +180,7 @@ async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> 
 }
 
 /// A domain can be closed or removed during a round.
-fn expect_open(context: &Context, domain: &str) -> Answer<()> {
+pub(super) fn expect_open(context: &Context, domain: &str) -> Answer<()> {
     context.expect_served(domain)?;
     context.expect_open(domain)
 }
