@@ -200,10 +200,12 @@ modules:
         # It opens its ports long before it answers.
         return super().is_ready() and bool(self.call("registered_vhosts"))
 
-    def finish(self):
+    def add_group(self):
         self.call("srg_create", group="guards", host=DOMAIN, label="Guards", description="", display="guards")
         for name in ["tybalt", "stranger"]:
             self.call("srg_user_add", user=name, host=DOMAIN, group="guards", grouphost=DOMAIN)
+
+    def finish(self):
         if not self.database:
             self.call("dump", file=str(self.folder / "dump.txt"))
             (self.folder / "xep-0227").mkdir()

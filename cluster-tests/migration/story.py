@@ -249,7 +249,7 @@ async def look(server, url):
     seen = {"file": WEB.open(url).read() == FILE}
     async with (Client(server, "juliet") as juliet, Client(server, "romeo") as romeo, Client(server, "nurse") as nurse,
                 Client(server, "tybalt") as tybalt, Client(server, "stranger") as stranger):
-        for name, client in [("juliet", juliet), ("nurse", nurse)]:
+        for name, client in [("juliet", juliet), ("nurse", nurse), ("stranger", stranger)]:
             roster = await client.ask("get", "<query xmlns='jabber:iq:roster'/>")
             seen[f"contacts of {name}"] = sorted(
                 (item.get("jid"), item.get("name"), item.get("subscription", "none"), item.get("ask"),

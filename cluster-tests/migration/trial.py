@@ -70,6 +70,10 @@ def check_move(folder, name, old, keys, url, before):
         done = json.loads(new.run("import", *old.source, "--json"))
         assert done == planned and done["settings"] == [] and done["counts"]["accounts"] == 5, done
         assert json.loads(new.run("import", *old.source, "--json"))["counts"] == done["counts"]
+        if isinstance(old, Ejabberd):
+            while (group := json.loads(new.run("group", "show", f"guards@{DOMAIN}", "--json")))["pending"]:
+                pass
+            assert (group["name"], group["size"]) == ("Guards", 2), group
         compare(before, asyncio.run(story.look(new, url)), old)
         check_export(folder, name, new)
         archive = asyncio.run(story.go_on(new, keys))
@@ -89,6 +93,8 @@ def move(folder, name, create):
     keys = {jid: story.Keys() for jid in [story.JULIET, story.ROMEO] if has_omemo}
     with old.running():
         url = asyncio.run(story.fill(old, keys))
+        if isinstance(old, Ejabberd):
+            old.add_group()
         before = asyncio.run(story.look(old, url))
         old.finish()
     check_move(folder, name, old, keys, url, before)

@@ -26,6 +26,10 @@ impl Context {
         let named = group.members.iter().filter_map(|(jid, name)| Some((BareJid::parse(jid).ok()?, name)));
         let (accounts, names): (Vec<_>, Vec<_>) = named.unzip();
         let people = self.people(address, &accounts.iter().collect::<Vec<_>>()).await?;
+        let absent = group.members.len() - people.iter().flatten().count();
+        if absent > 0 {
+            tracing::warn!(group = %address, absent, "an imported group lacks the members that have no account");
+        }
         let members =
             people.into_iter().zip(names).filter_map(|(it, name)| Some(Person { name: name.clone(), ..it? }));
         let (name, has_room, imported) = (group.name.clone(), group.has_room, Some(portion.source.clone()));
