@@ -111,7 +111,8 @@ def prepare():
     must(*request, "-subj", "/CN=Authority", "-keyout", "ca.key", "-out", "ldap-ca.crt")
     must(
         *request,
-        *("-subj", "/CN=server", "-keyout", "server.key", "-out", "server.crt", "-CA", "ldap-ca.crt", "-CAkey", "ca.key"),
+        *("-subj", "/CN=server", "-keyout", "server.key", "-out", "server.crt"),
+        *("-CA", "ldap-ca.crt", "-CAkey", "ca.key"),
         *("-addext", f"subjectAltName=IP:127.0.0.1,DNS:{DOMAIN}", "-addext", "basicConstraints=CA:FALSE"),
     )
     Path("ldap.password").write_text(PASSWORD + "\n")
