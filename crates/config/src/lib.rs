@@ -23,6 +23,7 @@ mod federation;
 pub mod fuzz;
 mod host;
 mod http;
+mod ldap;
 pub mod limits;
 mod limits_section;
 mod listen;

@@ -31,6 +31,12 @@ pub const SOCKET_PATH_BYTES_MAX: usize = 107 - SOCKET_NEW.len();
 /// The ending of a control socket's name until its mode is set.
 pub const SOCKET_NEW: &str = ".new";
 
+/// The servers of one directory. A login may have to try each.
+pub(crate) const LDAP_SERVERS_MAX: usize = 8;
+
+/// A DN or a filter in the settings. The parser of filters recurses by their depth.
+pub(crate) const LDAP_TEXT_BYTES_MAX: usize = 4_096;
+
 /// The number of further domains of one component. For example, a bridge has one domain for people and one for rooms.
 pub(crate) const COMPONENT_NAMES_MAX: usize = 16;
 /// The number of connections of one component. An account recognises repeats from so many streams of one domain.

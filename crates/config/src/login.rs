@@ -11,8 +11,12 @@ use super::setting::{At, Component, Reader, Rule, Section, Setting, live};
 use super::tree::{Node, Table};
 use super::{Config, HostConfig, Registration};
 
-const PROVIDERS: &[(&str, ProviderKind)] =
-    &[("local", ProviderKind::Local), ("jwt", ProviderKind::Jwt), ("http", ProviderKind::Http)];
+const PROVIDERS: &[(&str, ProviderKind)] = &[
+    ("local", ProviderKind::Local),
+    ("ldap", ProviderKind::Ldap),
+    ("jwt", ProviderKind::Jwt),
+    ("http", ProviderKind::Http),
+];
 
 const fn seconds(max: u64) -> Integer {
     Integer { min: 1, max, unit: "seconds" }
@@ -28,6 +32,7 @@ impl Component for LoginSettings {
             &At(|it: &mut Self| &mut it.calls_max, Integer { min: 1, max: 1_024, unit: "calls" }),
         ),
         live("recheck_seconds", &At(|it: &mut Self| &mut it.recheck_seconds, seconds(24 * 3_600))),
+        live("ldap", &At(|it: &mut Self| &mut it.ldap, Section)),
         live("jwt", &At(|it: &mut Self| &mut it.jwt, Section)),
         live("http", &At(|it: &mut Self| &mut it.http, Section)),
     ];
@@ -106,6 +111,11 @@ impl HostConfig {
         if !self.login.has_provider() {
             return;
         }
+        if let Some(login) =
+            written.get("login").filter(|_| self.login.provider == ProviderKind::Ldap && !reader.is_partial)
+        {
+            reader.within("login", |reader| super::ldap::check(&self.login.ldap, login, reader));
+        }
         let is_wrong = [
             ("registration", self.registration != Registration::Off),
             ("users_invite", self.users_invite),
@@ -125,6 +135,7 @@ impl HostConfig {
 pub(super) fn resolve(login: &mut LoginSettings, base: &Path) {
     let paths = [
         &mut login.authority,
+        &mut login.ldap.bind_password_file,
         &mut login.jwt.secret_file,
         &mut login.jwt.key_file,
         &mut login.http.secret_file,
@@ -146,14 +157,17 @@ pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
 
 fn check_provider(login: &LoginSettings, name: &str, written: Option<&Node>) -> Vec<Mistake> {
     let secret = match login.provider {
-        ProviderKind::Jwt => login.jwt.secret_file.as_ref().map(|path| ("jwt", path)),
-        ProviderKind::Http => login.http.secret_file.as_ref().map(|path| ("http", path)),
-        _ => None,
+        ProviderKind::Ldap => {
+            login.ldap.bind_password_file.as_ref().map(|path| ("ldap", "bind_password_file", path))
+        }
+        ProviderKind::Jwt => login.jwt.secret_file.as_ref().map(|path| ("jwt", "secret_file", path)),
+        ProviderKind::Http => login.http.secret_file.as_ref().map(|path| ("http", "secret_file", path)),
+        ProviderKind::Local => None,
     };
-    if let Some((table, path)) = secret {
+    if let Some((table, key, path)) = secret {
         let name = format!("{name}.{table}");
         let mut check = Check::new(&name, written.and_then(|written| written.get(table)));
-        check.read("secret_file", path, Content::Private, "a file whose first line is the secret");
+        check.read(key, path, Content::Private, "a file whose first line is the secret");
         if !check.mistakes.is_empty() {
             return check.mistakes;
         }

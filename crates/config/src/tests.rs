@@ -63,6 +63,9 @@ fn with_examples_of(given: LoginSettings) -> LoginSettings {
     let (user_claim, session_seconds) = (login.jwt.user_claim, login.jwt.session_seconds);
     login.jwt = stentor_logins::JwtSettings { user_claim, session_seconds, ..given.jwt };
     login.http = stentor_logins::HttpSettings { protocol: login.http.protocol, ..given.http };
+    login.ldap.bind_dn = given.ldap.bind_dn;
+    login.ldap.bind_password_file = given.ldap.bind_password_file;
+    login.ldap.schema.base = given.ldap.schema.base;
     login
 }
 

@@ -6,6 +6,7 @@
 mod files;
 mod http;
 mod jwt;
+pub mod ldap;
 mod limits;
 #[cfg(test)]
 mod mock_service;
@@ -15,6 +16,7 @@ mod steps;
 
 pub use http::{HttpProtocol, HttpSettings, WebService};
 pub use jwt::{Jwt, JwtSettings};
+pub use ldap::{Ldap, LdapSettings};
 pub use provider::{Login, Person, Provider, Refusal, Standing, Unavailable};
 pub use settings::{LoginSettings, ProviderKind, is_service_url};
 pub use steps::Steps;

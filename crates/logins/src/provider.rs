@@ -1,6 +1,6 @@
 //! The questions to a provider, and its answers. Reasons are words for the operator, and never reach a client.
 
-use crate::{Jwt, LoginSettings, ProviderKind, Steps, WebService};
+use crate::{Jwt, Ldap, LoginSettings, ProviderKind, Steps, WebService};
 
 /// What a client has sent. It has no `Debug`, because of the secret.
 #[derive(Clone, Copy)]
@@ -54,6 +54,8 @@ pub enum Standing {
 /// A service that checks logins. Each future may be dropped at any time.
 #[derive(Debug)]
 pub enum Provider {
+    /// A directory.
+    Ldap(Box<Ldap>),
     /// Signed tokens.
     Jwt(Box<Jwt>),
     /// A web service.
@@ -68,7 +70,7 @@ impl Provider {
     pub fn new(settings: &LoginSettings) -> Result<Option<Self>, String> {
         Ok(Some(match settings.provider {
             ProviderKind::Local => return Ok(None),
-            ProviderKind::Ldap => return Err("this program cannot ask a directory".to_owned()),
+            ProviderKind::Ldap => Self::Ldap(Box::new(Ldap::new(settings)?)),
             ProviderKind::Jwt => Self::Jwt(Box::new(Jwt::new(settings)?)),
             ProviderKind::Http => Self::Http(Box::new(WebService::new(settings)?)),
         }))
@@ -84,6 +86,7 @@ impl Provider {
     /// Its kind, as the subject of a sentence.
     pub fn noun(&self) -> &'static str {
         match self {
+            Self::Ldap(_) => "a directory (LDAP)",
             Self::Jwt(_) => "a signed token (JWT)",
             Self::Http(_) => "a web service",
         }
@@ -95,6 +98,7 @@ impl Provider {
     /// See [`Refusal`].
     pub async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
         match self {
+            Self::Ldap(ldap) => ldap.verify(login, steps).await,
             Self::Jwt(jwt) => jwt.verify(login, steps).await,
             Self::Http(service) => service.verify(login, steps).await,
         }
@@ -111,6 +115,7 @@ impl Provider {
         steps: &mut Steps,
     ) -> Result<Standing, Unavailable> {
         match self {
+            Self::Ldap(ldap) => ldap.standing(user, domain, steps).await,
             Self::Jwt(_) => Ok(Standing::Unknown),
             Self::Http(service) => service.standing(user, domain, steps).await,
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stentor_outbound::Uri;
 
-use crate::{HttpSettings, JwtSettings};
+use crate::{HttpSettings, JwtSettings, LdapSettings};
 
 /// The kinds of [`Provider`](crate::Provider).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub struct LoginSettings {
     pub calls_max: u64,
     /// The time between two searches for people whom the provider has disabled.
     pub recheck_seconds: u64,
+    /// For [`ProviderKind::Ldap`].
+    pub ldap: LdapSettings,
     /// For [`ProviderKind::Jwt`].
     pub jwt: JwtSettings,
     /// For [`ProviderKind::Http`].
@@ -48,6 +50,7 @@ impl Default for LoginSettings {
             timeout_seconds: 10,
             calls_max: 32,
             recheck_seconds: 300,
+            ldap: LdapSettings::default(),
             jwt: JwtSettings::default(),
             http: HttpSettings::default(),
         }

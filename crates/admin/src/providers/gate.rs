@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use stentor_logins::{Login, LoginSettings, Person, Provider, Refusal, Standing, Steps, Unavailable};
+use stentor_logins::{Ldap, Login, LoginSettings, Person, Provider, Refusal, Standing, Steps, Unavailable};
 use stentor_runtime::Rarely;
 use tokio::sync::Semaphore;
 
@@ -37,6 +37,14 @@ impl Gate {
             calls: Semaphore::new(calls_max),
             questions: Semaphore::new(PROVIDER_QUESTIONS_MAX),
             outages: Mutex::default(),
+        }
+    }
+
+    /// The provider, if it is a directory.
+    pub(crate) fn ldap(&self) -> Option<&Ldap> {
+        match &self.provider {
+            Provider::Ldap(ldap) => Some(ldap),
+            _ => None,
         }
     }
 

@@ -1,10 +1,12 @@
 //! The services that check logins in place of the server, for each host or profile that names one.
 //!
 //! `gate.rs` bounds the calls to one of them. `login.rs` decides a login, and `accounts.rs` stores what follows from
-//! it. `recheck.rs` finds people who were disabled there. Nothing on the way of a message comes here.
+//! it. `recheck.rs` finds people who were disabled there. `ldap/` follows a directory. Nothing on the way
+//! of a message comes here.
 
 mod accounts;
 mod gate;
+pub mod ldap;
 mod login;
 mod recheck;
 
@@ -29,6 +31,7 @@ pub struct Providers {
     table: watch::Sender<Arc<ProviderTable>>,
     /// The number of each [`Outcome`] since the start.
     counts: [AtomicU64; 5],
+    directories: ldap::Directories,
 }
 
 /// The providers of one configuration.
@@ -91,6 +94,7 @@ impl Providers {
             administration,
             table: watch::Sender::new(Arc::new(table)),
             counts: Default::default(),
+            directories: ldap::Directories::default(),
         })
     }
 
@@ -132,7 +136,7 @@ impl Providers {
             Metric { name, help, kind: Kind::Counter, samples: outcomes.iter().map(sample).collect() }
         };
         let calls: usize = table.0.values().map(|gate| gate.under_way()).sum();
-        vec![
+        let mut metrics = vec![
             counter(
                 "stentor_provider_logins_total",
                 "Logins that a provider had to check",
@@ -153,7 +157,9 @@ impl Providers {
                 kind: Kind::Gauge,
                 samples: vec![(None, calls as f64)],
             },
-        ]
+        ];
+        metrics.extend(self.directories.metrics(table.0.values().filter_map(|gate| gate.ldap())));
+        metrics
     }
 }
 

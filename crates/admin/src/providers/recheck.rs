@@ -138,6 +138,7 @@ async fn rounds(context: &Context, table: &ProviderTable) {
 async fn round(context: Context, owner: Owner, gate: Arc<Gate>, accounts: Vec<BareJid>) {
     let providers = &context.providers;
     let result = match &gate.provider {
+        Provider::Ldap(ldap) => super::ldap::follow(&context, &owner, ldap).await,
         Provider::Jwt(jwt) => providers.end_lapsed(jwt, accounts).await,
         Provider::Http(_) => providers.ask_about_each(&gate, accounts).await,
     };

@@ -26,6 +26,7 @@ mod directory;
 mod domains;
 mod entering;
 mod foreign;
+mod group;
 mod history;
 mod invitations;
 mod iq_relay;
@@ -164,6 +165,8 @@ pub struct Room {
     imported: Option<Box<crate::transfer::Imported>>,
     /// Set once a backend has submitted a stanza with an idempotency key.
     receipts: Option<Box<crate::submission::Latest>>,
+    /// Set if the room belongs to a group.
+    claim: Option<Box<crate::groups::RoomClaim>>,
     expiry: Expiry,
     /// When it was created, in milliseconds since 1970 UTC.
     founded: u64,
@@ -218,6 +221,7 @@ impl Entity for Room {
             stage: Stage::Vacant,
             imported: None,
             receipts: None,
+            claim: None,
             expiry: Expiry::default(),
             founded: 0,
             config: Config::default(),

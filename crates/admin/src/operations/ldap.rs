@@ -1,0 +1,177 @@
+//! `stentor ldap`: follows a domain's directory now, and shows the last round.
+
+use std::sync::Arc;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_logins::{Standing, Steps};
+
+use crate::inputs::{Account, Domain};
+use crate::providers::Gate;
+use crate::providers::ldap::{Options, Report, Round};
+use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+
+/// The names of each kind that a command prints. `--json` has more.
+const SHOWN_MAX: usize = 20;
+
+/// Make the accounts and groups of a domain follow its directory now
+///
+/// The server also does this by itself, every `recheck_seconds`. It creates, disables and enables accounts, and never
+/// removes one.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Synchronise {
+    /// The domain, such as example.org
+    pub domain: Domain,
+    /// Only show what would change
+    #[arg(long)]
+    #[serde(default)]
+    pub dry_run: bool,
+    /// Disable more accounts than `disable_percent_max` allows, and accept that no group has people
+    #[arg(long)]
+    #[serde(default)]
+    pub force: bool,
+    /// Give every account to the person who has its name now, as after a move to another directory
+    #[arg(long)]
+    #[serde(default)]
+    pub relink: bool,
+}
+
+impl Operation for Synchronise {
+    const ABOUT: About = About::new("ldap.sync", Role::Administer, Effect::Changes).long();
+    type Output = Report;
+
+    fn target(&self) -> Target {
+        let flags = [("dry run", self.dry_run), ("force", self.force), ("relink", self.relink)];
+        let flags: Vec<_> = flags.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect();
+        Target::domain(&self.domain).detail((!flags.is_empty()).then(|| flags.join(", ")))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Report> {
+        let gate = gate(context, &self.domain)?;
+        let ldap = gate.ldap().ok_or_else(|| no_directory(&self.domain))?;
+        context.expect_open(&self.domain)?;
+        let options = Options {
+            is_dry_run: self.dry_run,
+            is_forced: self.force,
+            relinks: self.relink,
+            caller: Some(caller),
+        };
+        let report = Round::run(context, &self.domain, ldap, options).await;
+        match &report.error {
+            Some(error) if report.server.is_none() => Err(ControlError::unavailable(error)),
+            Some(error) if !self.dry_run => Err(ControlError::refused(error)),
+            _ => Ok(report),
+        }
+    }
+
+    fn lines(&self, report: &Report) -> Vec<String> {
+        lines(report)
+            .into_iter()
+            .chain(self.dry_run.then(|| "this was a dry run: nothing has changed".to_owned()))
+            .collect()
+    }
+}
+
+/// Show the last round in which a domain followed its directory
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Status {
+    /// The domain, such as example.org
+    pub domain: Domain,
+}
+
+impl Operation for Status {
+    const ABOUT: About = About::new("ldap.status", Role::Read, Effect::Reads);
+    type Output = Report;
+
+    fn target(&self) -> Target {
+        Target::domain(&self.domain)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Report> {
+        gate(context, &self.domain)?;
+        let none = || ControlError::not_found("no round has ended yet; `stentor ldap sync` runs one");
+        Report::last(context, &self.domain).await?.ok_or_else(none)
+    }
+
+    fn lines(&self, report: &Report) -> Vec<String> {
+        lines(report)
+    }
+}
+
+/// Give an account to the person who has its name in the directory now
+///
+/// That person gets all its data. Use it for somebody whose entry was deleted and created again.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Relink {
+    /// The account's address
+    pub jid: Account,
+}
+
+impl Operation for Relink {
+    const ABOUT: About = About::new("ldap.relink", Role::Administer, Effect::Changes).long();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        let (jid, domain) = (&self.jid.0, self.jid.domain());
+        let gate = gate(context, domain)?;
+        if context.providers.external_state(jid).await?.is_none() {
+            return Err(ControlError::not_found(format!("there is no account {jid}")));
+        }
+        let standing = gate.standing(jid.local().unwrap_or_default(), domain, &mut Steps::default()).await;
+        match standing.map_err(ControlError::unavailable)? {
+            Standing::Enabled(person) => context.providers.relink(jid, &person).await.and(Done::OK),
+            Standing::Disabled(why) => Err(ControlError::refused(why)),
+            Standing::Unknown => Err(no_directory(domain)),
+        }
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the account belongs to the person who has its name now".to_owned()]
+    }
+}
+
+/// The provider of a domain that has a directory.
+fn gate(context: &Context, domain: &str) -> Answer<Arc<Gate>> {
+    context.expect_served(domain)?;
+    context.providers.of(domain).filter(|gate| gate.ldap().is_some()).ok_or_else(|| no_directory(domain))
+}
+
+fn no_directory(domain: &str) -> ControlError {
+    ControlError::not_configured(format!("{domain} has no directory: its login.provider is not \"ldap\""))
+}
+
+fn lines(report: &Report) -> Vec<String> {
+    let line = |label: &str, value: &dyn std::fmt::Display| format!("{:<16}{value}", format!("{label}:"));
+    let seconds = report.milliseconds as f64 / 1_000.0;
+    let mut lines = vec![line("ended", &format!("{}, after {seconds:.1} seconds", report.ended))];
+    if let Some(server) = &report.server {
+        lines.extend([line("server", server), line("people", &report.people)]);
+    }
+    for (label, names) in [
+        ("created", &report.created),
+        ("linked", &report.linked),
+        ("enabled", &report.enabled),
+        ("disabled", &report.disabled),
+        ("groups", &report.groups),
+        ("groups changed", &report.groups_changed),
+        ("groups removed", &report.groups_removed),
+        ("problems", &report.problems),
+    ] {
+        if names.count > 0 {
+            lines.push(line(label, &names.count));
+            lines.extend(names.first.iter().take(SHOWN_MAX).map(|name| format!("  {name}")));
+            let more = names.count.saturating_sub(SHOWN_MAX as u64);
+            lines.extend((more > 0).then(|| format!("  and {more} more")));
+        }
+    }
+    lines.extend(report.error.iter().map(|error| line("error", error)));
+    lines
+}
