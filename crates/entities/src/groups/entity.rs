@@ -43,10 +43,10 @@ pub(crate) struct Groups {
     /// The ids in [`BUSY`].
     busy: BTreeSet<String>,
     open: BTreeMap<String, Group>,
-    /// The groups that are being loaded, each with the token of its question and with its tasks.
+    /// The groups that are being loaded, each with the number of its question and with its tasks.
     loading: BTreeMap<String, (u64, Vec<Task>)>,
     waiting: usize,
-    last_token: u64,
+    last_question: u64,
     is_timed: bool,
 }
 
@@ -59,15 +59,15 @@ impl Groups {
         }
         self.waiting += 1;
         let (_, tasks) = self.loading.entry(id).or_insert_with_key(|id| {
-            self.last_token += 1;
-            effects.query(self.last_token, Stored::queries(id));
-            (self.last_token, Vec::new())
+            self.last_question += 1;
+            effects.query(self.last_question, Stored::queries(id));
+            (self.last_question, Vec::new())
         });
         tasks.push(task);
     }
 
-    fn found(&mut self, token: u64, rows: &[Rows], effects: &mut Effects) {
-        let Some((id, (_, tasks))) = self.loading.extract_if(.., |_, (it, _)| *it == token).next() else {
+    fn found(&mut self, question: u64, rows: &[Rows], effects: &mut Effects) {
+        let Some((id, (_, tasks))) = self.loading.extract_if(.., |_, (it, _)| *it == question).next() else {
             return;
         };
         self.waiting -= tasks.len();
@@ -245,7 +245,7 @@ impl Entity for Groups {
             open: BTreeMap::new(),
             loading: BTreeMap::new(),
             waiting: 0,
-            last_token: 0,
+            last_question: 0,
             is_timed: false,
         };
         (groups, vec![Query::Tail, Query::Records { collection: BUSY, after: None, limit: ROWS_MAX }])
@@ -268,7 +268,7 @@ impl Entity for Groups {
             Event::Command(ask, command) => self.command(ask, command, effects),
             Event::Forward(forward) => self.forwarded(forward, effects),
             Event::Relay(stanza) => self.answered(&stanza, effects),
-            Event::Rows(token, rows) => self.found(token, &rows, effects),
+            Event::Rows(question, rows) => self.found(question, &rows, effects),
             Event::Timer(_) => {
                 self.is_timed = false;
                 self.tick(now, effects);
