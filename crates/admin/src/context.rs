@@ -56,6 +56,8 @@ pub struct Context {
     pub keystore: Arc<Keystore>,
     /// Sends events to their receivers.
     pub webhooks: Arc<crate::webhooks::Webhooks>,
+    /// The services that check logins.
+    pub providers: Arc<crate::providers::Providers>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
     /// Records the last minutes, for the overview.

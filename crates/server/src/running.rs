@@ -7,6 +7,7 @@ use std::time::Duration;
 use stentor_admin::certificates::{Keystore, Settings};
 use stentor_admin::domains::{Keeper, check_configuration};
 use stentor_admin::operations::server::ReloadReport;
+use stentor_admin::providers::{ProviderTable, Providers};
 use stentor_admin::webhooks::{Endpoints, Webhooks};
 use stentor_admin::{Answer, ControlError, ControlErrorKind, Phase, Process};
 use stentor_config::{Config, Diff, settings_digest};
@@ -43,6 +44,8 @@ pub(crate) struct Connections {
     pub(crate) federation: Option<Arc<Federation>>,
     /// The stored certificates.
     pub(crate) keystore: Arc<Keystore>,
+    /// The services that check logins.
+    pub(crate) providers: Arc<Providers>,
 }
 
 impl Server {
@@ -113,6 +116,7 @@ impl Server {
         check_configuration(&hosts, &hosts.domains.clone().instead_of(&self.hosts().domains))
             .map_err(refused)?;
         let endpoints = Endpoints::new(&next).map_err(refused)?;
+        let provider_table = ProviderTable::new(&next).map_err(refused)?;
         let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
         let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
         if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
@@ -120,8 +124,9 @@ impl Server {
         }
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
-        let Connections { services, webhooks, federation, keystore } = &self.connections;
+        let Connections { services, webhooks, federation, keystore, providers } = &self.connections;
         webhooks.reconfigure(endpoints);
+        providers.replace(provider_table);
         keystore.reconfigure(key_settings);
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {

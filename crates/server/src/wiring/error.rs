@@ -61,6 +61,9 @@ pub(crate) enum ServeError {
     /// The stored certificates cannot be read, or their secret is missing.
     #[error("certificates: {0}")]
     Keystore(String),
+    /// A login provider cannot be built from its settings.
+    #[error("{0}")]
+    Provider(String),
     /// The cluster has removed this member.
     #[error("cluster: {0}")]
     NoMember(Ending),
@@ -117,6 +120,7 @@ impl ServeError {
             | Self::Domains(_)
             | Self::Webhook(_)
             | Self::Keystore(_)
+            | Self::Provider(_)
             | Self::Level(_)
             | Self::NoMember(_)
             | Self::Anew(_)

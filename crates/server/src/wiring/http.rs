@@ -73,6 +73,7 @@ pub(crate) struct Running {
     pub(crate) services: Arc<Services>,
     pub(crate) keystore: Arc<Keystore>,
     pub(crate) webhooks: Arc<Webhooks>,
+    pub(crate) providers: Arc<stentor_admin::providers::Providers>,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) federation: Option<Arc<Federation>>,
     pub(crate) cluster: Option<ClusterHandle>,
@@ -128,6 +129,7 @@ impl Running {
             },
         ];
         metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
+        metrics.extend(self.providers.metrics());
         metrics.extend(super::uploads::metrics(administration));
         metrics.extend(super::webhooks::metrics(&self.webhooks));
         metrics.push(super::federation::metric(self.federation.as_deref()));

@@ -197,7 +197,7 @@ fn cost(prepare: impl FnOnce(&mut Scene)) -> (u64, String) {
 #[test]
 fn message_without_webhook_costs_the_same() {
     let without = cost(|_| {});
-    // Two for each message, and some that settle several messages together.
+    // Two for each message, and some that settle several messages together. It was 414 before webhooks too.
     assert_eq!(without.0, 2 * 200 + 14);
     let elsewhere =
         Webhook { domains: ["memory.example".to_owned()].into(), ..webhook("elsewhere", &all_kinds()) };
