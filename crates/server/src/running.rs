@@ -115,8 +115,8 @@ impl Server {
         let hosts = wiring::hosts(&next, &slots).map_err(|error| refused(error.to_string()))?;
         check_configuration(&hosts, &hosts.domains.clone().instead_of(&self.hosts().domains))
             .map_err(refused)?;
-        let provider_table = ProviderTable::new(&next).map_err(refused)?;
         let endpoints = Endpoints::new(&next).map_err(refused)?;
+        let provider_table = ProviderTable::new(&next).map_err(refused)?;
         let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
         let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
         if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
@@ -125,8 +125,8 @@ impl Server {
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
         let Connections { services, webhooks, federation, keystore, providers } = &self.connections;
-        providers.replace(provider_table);
         webhooks.reconfigure(endpoints);
+        providers.replace(provider_table);
         keystore.reconfigure(key_settings);
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {

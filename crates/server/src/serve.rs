@@ -129,8 +129,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         keeper,
         files,
         keystore: Arc::clone(&keystore),
-        providers: Arc::clone(&providers),
         webhooks: Arc::clone(&webhooks),
+        providers: Arc::clone(&providers),
         process: Arc::clone(&server) as _,
         monitor,
         phase: sender,
@@ -143,7 +143,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, keystore, providers, webhooks, phase, federation, cluster, somebody });
+        http.tell(Running { services, keystore, webhooks, providers, phase, federation, cluster, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));

@@ -72,8 +72,8 @@ fn open(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
 pub(crate) struct Running {
     pub(crate) services: Arc<Services>,
     pub(crate) keystore: Arc<Keystore>,
-    pub(crate) providers: Arc<stentor_admin::providers::Providers>,
     pub(crate) webhooks: Arc<Webhooks>,
+    pub(crate) providers: Arc<stentor_admin::providers::Providers>,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) federation: Option<Arc<Federation>>,
     pub(crate) cluster: Option<ClusterHandle>,
