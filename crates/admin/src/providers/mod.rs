@@ -31,7 +31,7 @@ pub struct Providers {
     table: watch::Sender<Arc<ProviderTable>>,
     /// The number of each [`Outcome`] since the start.
     counts: [AtomicU64; 5],
-    directories: ldap::Directories,
+    ldap_changes: ldap::Changes,
 }
 
 /// The providers of one configuration.
@@ -94,7 +94,7 @@ impl Providers {
             administration,
             table: watch::Sender::new(Arc::new(table)),
             counts: Default::default(),
-            directories: ldap::Directories::default(),
+            ldap_changes: ldap::Changes::default(),
         })
     }
 
@@ -158,7 +158,7 @@ impl Providers {
                 samples: vec![(None, calls as f64)],
             },
         ];
-        metrics.extend(self.directories.metrics(table.0.values().filter_map(|gate| gate.ldap())));
+        metrics.extend(self.ldap_changes.metrics(table.0.values().filter_map(|gate| gate.ldap())));
         metrics
     }
 }

@@ -11,7 +11,6 @@ use tokio::time::sleep;
 
 use super::Round;
 use super::limits::DISABLING_MAX;
-use super::memory::Settled;
 use super::plan::{Cause, Change, Plan, decide};
 use super::round::expect_open;
 use crate::limits::{WALK_FAILURES_MAX, WALK_PAGE, WALK_RETRY_PAUSE};
@@ -20,52 +19,29 @@ use crate::walk::{Owners, Walk};
 use crate::{Answer, ControlError, ControlErrorKind as Kind};
 
 impl Round<'_> {
-    /// Loads no account. It reads the store only for those that are not settled.
-    pub(super) async fn compare(&mut self, people: &People, settled: &mut Settled) -> Answer<Plan> {
+    /// Reads the store, and loads no account.
+    pub(super) async fn compare(&mut self, people: &People) -> Answer<Plan> {
         let (context, mut plan, mut seen) = (self.context, Plan::default(), HashSet::new());
-        let mut before = std::mem::take(&mut settled.ids);
         let mut walk = Walk::new(context, Owners::Accounts, Some(self.domain));
         while let Some(page) = walk.next().await? {
-            let mut unsettled = Vec::new();
-            for jid in page.iter().map(|key| key.jid()) {
-                let name = jid.local().unwrap_or_default();
-                let listed = people.by_name.get_key_value(name).map(|(name, listed)| {
-                    seen.insert(name);
-                    listed
-                });
-                match (listed, before.remove_entry(name)) {
-                    (Some(Listed::Enabled { person, .. }), Some((name, id))) if id == person.id => {
-                        settled.ids.insert(name, id);
-                    }
-                    _ => unsettled.push((jid, name, listed)),
-                }
-            }
             let accounts =
-                try_join_all(unsettled.iter().map(|(jid, ..)| context.providers.external_state(jid))).await?;
-            for ((jid, name, listed), account) in unsettled.into_iter().zip(accounts) {
-                let is_taken = matches!((listed, &account), (Some(Listed::Enabled { person, .. }), Some(account)) if account.is_of_another(person));
-                let change = if is_taken && self.options.relinks {
-                    Some(Change::Relink)
-                } else {
-                    decide(listed, account.as_ref())
-                };
-                plan.changes.extend(change.map(|change| (jid.clone(), change)));
-                let Some(account) = account else { continue };
-                match listed {
-                    _ if is_taken && !self.options.relinks => {
-                        self.taken.insert(name.to_owned());
+                try_join_all(page.iter().map(|key| context.providers.external_state(key.jid()))).await?;
+            for (key, account) in page.iter().zip(accounts) {
+                let (jid, Some(account)) = (key.jid(), account) else { continue };
+                let (name, listed) = jid.local().and_then(|name| people.by_name.get_key_value(name)).unzip();
+                seen.extend(name);
+                let mut change = decide(listed, Some(&account));
+                if matches!(listed, Some(Listed::Enabled { person, .. }) if account.is_of_another(person)) {
+                    match self.options.relinks {
+                        true => change = Some(Change::Relink),
+                        false => self.taken.extend(name.cloned()),
                     }
-                    Some(Listed::Enabled { person, .. }) if change.is_none() && !account.is_disabled => {
-                        settled.ids.insert(name.to_owned(), person.id.clone());
-                        continue;
-                    }
-                    _ => {}
                 }
+                plan.changes.extend(change.map(|change| (jid.clone(), change)));
                 plan.enabled +=
                     usize::from(!account.is_disabled && (account.is_external || listed.is_some()));
             }
         }
-        plan.enabled += settled.ids.len();
         for (name, listed) in people.by_name.iter().filter(|(name, _)| !seen.contains(name)) {
             plan.changes.extend(self.jid(name).zip(decide(Some(listed), None)));
         }

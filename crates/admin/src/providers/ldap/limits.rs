@@ -1,7 +1,5 @@
 //! The limits of a round, with their reasons.
 
-use std::time::Duration;
-
 /// Accounts that a round may disable whatever their share. In a small domain, a few people are a large share.
 pub(super) const DISABLED_ANYWAY: usize = 10;
 
@@ -13,6 +11,3 @@ pub(super) const NAMES_MAX: usize = 100;
 
 /// The characters of one such name or problem.
 pub(super) const NAME_CHARACTERS_MAX: usize = 400;
-
-/// How long a member trusts its memory of the accounts that agree with the directory. Then it reads all again.
-pub(super) const MEMORY_TIME: Duration = Duration::from_secs(3_600);

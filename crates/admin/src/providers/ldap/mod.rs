@@ -6,12 +6,12 @@
 mod accounts;
 mod groups;
 mod limits;
-mod memory;
+mod metrics;
 mod plan;
 mod report;
 mod round;
 
-pub(super) use memory::Directories;
+pub(super) use metrics::Changes;
 pub(crate) use report::erase;
 pub use report::{Names, Report};
 pub(super) use round::follow;

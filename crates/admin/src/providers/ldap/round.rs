@@ -8,7 +8,6 @@ use stentor_logins::ldap::{Ldap, Listed, People};
 use stentor_xmpp::BareJid;
 
 use super::Report;
-use super::memory::Settled;
 use crate::providers::Owner;
 use crate::{Answer, Caller, Context, ControlError};
 
@@ -70,7 +69,7 @@ impl<'a> Round<'a> {
         let (ended, milliseconds) = (Context::timestamp(Context::now()), begun.elapsed().as_millis() as u64);
         let mut report = Report { ended, milliseconds, error, ..round.report };
         if !options.is_dry_run {
-            context.providers.directories.count(&report);
+            context.providers.ldap_changes.count(&report);
             if let Err(error) = record(context, domain, &report).await {
                 report.error.get_or_insert(error.message);
             }
@@ -86,14 +85,7 @@ impl<'a> Round<'a> {
         self.report.server = Some(listing.server);
 
         self.progress(format!("comparing {} people with the accounts", people.by_name.len()));
-        // An operator's round reads every account.
-        let mut settled = if options.caller.is_some() {
-            Settled::default()
-        } else {
-            context.providers.directories.take(domain)
-        };
-        let mut plan = self.compare(people, &mut settled).await?;
-        context.providers.directories.keep(domain, settled);
+        let mut plan = self.compare(people).await?;
         self.describe(people);
         if options.is_dry_run {
             plan.changes.iter().for_each(|(jid, change)| self.report.note(jid, *change));

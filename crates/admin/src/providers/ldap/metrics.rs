@@ -1,0 +1,44 @@
+//! The metrics of directories.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use stentor_http::{Kind, Metric};
+use stentor_logins::Ldap;
+
+use super::Report;
+
+/// The accounts that this member's rounds have created, enabled and disabled.
+#[derive(Debug, Default)]
+pub(crate) struct Changes([AtomicU64; 3]);
+
+impl Changes {
+    /// None without a directory.
+    pub(crate) fn metrics<'a>(&self, directories: impl Iterator<Item = &'a Ldap>) -> Vec<Metric> {
+        let Some(down) = directories.map(Ldap::servers_down).reduce(|sum, down| sum + down) else {
+            return Vec::new();
+        };
+        let changes = ["created", "enabled", "disabled"].into_iter().zip(&self.0);
+        let sample = |(change, count): (&str, &AtomicU64)| {
+            (Some(("change", change.to_owned())), count.load(Ordering::Relaxed) as f64)
+        };
+        vec![
+            Metric::gauge(
+                "stentor_ldap_servers_down",
+                "LDAP servers whose last question has failed",
+                down as f64,
+            ),
+            Metric {
+                name: "stentor_ldap_changes_total",
+                help: "Accounts that were changed to follow a directory",
+                kind: Kind::Counter,
+                samples: changes.map(sample).collect(),
+            },
+        ]
+    }
+
+    pub(super) fn count(&self, report: &Report) {
+        for (count, names) in self.0.iter().zip([&report.created, &report.enabled, &report.disabled]) {
+            count.fetch_add(names.count, Ordering::Relaxed);
+        }
+    }
+}
