@@ -78,7 +78,7 @@ impl<'a> Round<'a> {
     }
 
     async fn work(&mut self) -> Answer<()> {
-        let (context, domain, options) = (self.context, self.domain, self.options);
+        let (domain, options) = (self.domain, self.options);
         self.progress("listing the directory".to_owned());
         let listing = self.ldap.list(domain).await.map_err(ControlError::unavailable)?;
         let people = &listing.people;
