@@ -1,17 +1,21 @@
-//! Counts for each IP address: connections, failed authentications and registrations.
+//! Limits for each IP address. This file counts its connections.
 
-use crate::limits::{
-    ACCOUNT_DELAY, ACCOUNT_FAILURES_MAX, ADDRESSES_MAX, FAILURES_FORGOTTEN, FAILURES_MAX, FRUITLESS_WINDOW,
-    KNOWN_FOR, PAIR_FAILURES_COUNTED, PAIR_FAILURES_MAX, REGISTRATIONS_WINDOW, TAKEN_NAMES_MAX,
-};
+mod logins;
+mod registrations;
+
+pub(crate) use logins::Attempt;
+
+use crate::limits::{ADDRESSES_MAX, FRUITLESS_WINDOW};
 use crate::places::Places;
 use crate::tally::Tallies;
+use logins::Logins;
+use registrations::Registrations;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use stentor_xmpp::BareJid;
 use tokio::sync::oneshot;
 
@@ -26,13 +30,6 @@ pub struct AddressLimits {
     pub streams_max: usize,
     /// Accounts that one address may register in an hour.
     pub registrations_per_hour_max: u32,
-}
-
-impl AddressLimits {
-    /// The number of pairs of an account and an address that are remembered. Half of them survive a full table.
-    fn known_max(self) -> usize {
-        ADDRESSES_MAX.max(self.streams_max.saturating_mul(2))
-    }
 }
 
 impl Default for AddressLimits {
@@ -60,15 +57,8 @@ struct Counts {
     waiting: usize,
     /// Connections that have ended without authentication.
     fruitless: Tallies<IpAddr>,
-    failures: Tallies<IpAddr>,
-    /// Failures for an account from one address. `accounts` has those from all addresses.
-    pairs: Tallies<(BareJid, IpAddr)>,
-    accounts: Tallies<BareJid>,
-    /// The addresses from which an account has authenticated.
-    known: Tallies<(BareJid, IpAddr)>,
-    registrations: Tallies<IpAddr>,
-    /// Attempts to register a name that exists.
-    taken: Tallies<IpAddr>,
+    logins: Logins,
+    registrations: Registrations,
 }
 
 /// A connection. It counts until this is dropped.
@@ -101,15 +91,6 @@ enum Place {
     Slow,
 }
 
-/// The decision about a connection that wants to authenticate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Attempt {
-    /// Yes, after this time.
-    After(Duration),
-    /// No, for a while.
-    Barred,
-}
-
 impl Default for Addresses {
     fn default() -> Self {
         Self::new(AddressLimits::default())
@@ -125,12 +106,8 @@ impl Addresses {
             unauthenticated: HashMap::new(),
             waiting: 0,
             fruitless: Tallies::new(FRUITLESS_WINDOW, ADDRESSES_MAX),
-            failures: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
-            pairs: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
-            accounts: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
-            known: Tallies::new(KNOWN_FOR, limits.known_max()),
-            registrations: Tallies::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
-            taken: Tallies::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
+            logins: Logins::new(limits),
+            registrations: Registrations::default(),
         }))
     }
 
@@ -138,7 +115,7 @@ impl Addresses {
     pub fn set_limits(&self, limits: AddressLimits) {
         let mut counts = self.counts();
         counts.limits = limits;
-        counts.known.set_keys_max(limits.known_max());
+        counts.logins.set_limits(limits);
     }
 
     /// The number of open streams of all addresses.
@@ -249,82 +226,6 @@ impl Unauthenticated {
     pub(crate) fn excuse(&mut self) {
         self.is_excused = true;
     }
-
-    /// Decides if this connection may try to authenticate as `account`.
-    ///
-    /// A stranger can never lock an account. Only a pair of account and address can be barred, or an address for
-    /// accounts that have not authenticated from it before. If many addresses try one account, attempts from unknown
-    /// addresses are delayed, and those from known ones are not.
-    fn attempt(&self, account: &BareJid, now: Instant) -> Attempt {
-        let counts = self.addresses.counts();
-        let pair = (account.clone(), self.address);
-        let is_known = counts.known.count(&pair, now) > 0;
-        let is_barred = !is_known && counts.failures.count(&self.address, now) >= FAILURES_MAX;
-        if is_barred || counts.pairs.count(&pair, now) >= PAIR_FAILURES_MAX {
-            return Attempt::Barred;
-        }
-        let is_attacked = counts.accounts.count(account, now) >= ACCOUNT_FAILURES_MAX;
-        Attempt::After(if is_attacked && !is_known { ACCOUNT_DELAY } else { Duration::ZERO })
-    }
-
-    /// Begins an attempt with the password of `account`, if [`Self::attempt`] allows it.
-    pub(crate) fn begin_attempt(&mut self, account: &BareJid, now: Instant) -> Attempt {
-        let attempt = self.attempt(account, now);
-        self.trying = (attempt != Attempt::Barred).then(|| Box::new(account.clone()));
-        attempt
-    }
-
-    /// True if the attempt under way could not begin any more.
-    pub(crate) fn is_barred(&self, now: Instant) -> bool {
-        self.trying.as_ref().is_some_and(|account| self.attempt(account, now) == Attempt::Barred)
-    }
-
-    /// No password is being tried any more.
-    pub(crate) fn end_attempt(&mut self) {
-        self.trying = None;
-    }
-
-    /// Counts a failed authentication with wrong credentials. Other failures, such as an attempt while barred, reveal
-    /// nothing and are not counted.
-    pub(crate) fn failed(&self, account: Option<&BareJid>, now: Instant) {
-        let mut counts = self.addresses.counts();
-        let mut is_counted = true;
-        if let Some(account) = account {
-            let pair = (account.clone(), self.address);
-            is_counted = counts.pairs.count(&pair, now) < PAIR_FAILURES_COUNTED;
-            counts.pairs.add(pair, now);
-            counts.accounts.add(account.clone(), now);
-        }
-        if is_counted {
-            counts.failures.add(self.address, now);
-        }
-    }
-
-    /// The authentication succeeded.
-    pub(crate) fn succeeded(mut self, account: &BareJid, now: Instant) {
-        self.is_excused = true;
-        self.addresses.counts().known.add((account.clone(), self.address), now);
-    }
-
-    /// Counts a registration. Returns false if the address has reached its limit.
-    pub(crate) fn register(&self, now: Instant) -> bool {
-        let mut counts = self.addresses.counts();
-        if counts.registrations.count(&self.address, now) >= counts.limits.registrations_per_hour_max
-            || counts.taken.count(&self.address, now) >= TAKEN_NAMES_MAX
-        {
-            return false;
-        }
-        counts.registrations.add(self.address, now);
-        true
-    }
-
-    /// The name existed already. So the registration does not count against that limit, but against the one for such
-    /// names.
-    pub(crate) fn name_was_taken(&self, now: Instant) {
-        let mut counts = self.addresses.counts();
-        counts.registrations.take_back(&self.address);
-        counts.taken.add(self.address, now);
-    }
 }
 
 impl Drop for Entered {
@@ -377,7 +278,7 @@ pub(crate) fn network(address: IpAddr) -> IpAddr {
 mod tests {
     use super::*;
 
-    fn addresses(unauthenticated_max: usize, streams_max: usize) -> Arc<Addresses> {
+    pub(super) fn addresses(unauthenticated_max: usize, streams_max: usize) -> Arc<Addresses> {
         Arc::new(Addresses::new(AddressLimits {
             unauthenticated_max,
             streams_max,
@@ -385,7 +286,7 @@ mod tests {
         }))
     }
 
-    fn enter(addresses: &Arc<Addresses>, address: &str) -> Option<(Entered, Unauthenticated)> {
+    pub(super) fn enter(addresses: &Arc<Addresses>, address: &str) -> Option<(Entered, Unauthenticated)> {
         addresses.enter(address.parse().unwrap(), Instant::now())
     }
 
@@ -459,78 +360,5 @@ mod tests {
         assert!(enter(&addresses, "192.0.2.3").is_none());
         drop(one);
         assert!(enter(&addresses, "192.0.2.3").is_some());
-    }
-
-    #[test]
-    fn failed_logins_block_the_address_not_the_account() {
-        let addresses = addresses(100, 100);
-        let now = Instant::now();
-        let account = |name: &str| BareJid::parse(&format!("{name}@example.org")).unwrap();
-        let juliet = account("juliet");
-        let now_allowed = Attempt::After(Duration::ZERO);
-        let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
-        home.succeeded(&juliet, now);
-        let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
-        // One stranger: after some failures, this account is barred from this address. Nothing else is.
-        let (_, stranger) = enter(&addresses, "198.51.100.1").unwrap();
-        for _ in 0..PAIR_FAILURES_MAX {
-            assert_eq!(stranger.attempt(&juliet, now), now_allowed);
-            stranger.failed(Some(&juliet), now);
-        }
-        assert_eq!(stranger.attempt(&juliet, now), Attempt::Barred);
-        assert_eq!(stranger.attempt(&account("romeo"), now), now_allowed);
-        assert_eq!(home.attempt(&juliet, now), now_allowed);
-        // Many strangers: an unknown address is delayed, a known one is not.
-        for n in 0..ACCOUNT_FAILURES_MAX {
-            let (_, stranger) = enter(&addresses, &format!("203.0.113.{n}")).unwrap();
-            stranger.failed(Some(&juliet), now);
-        }
-        let (_, new) = enter(&addresses, "192.0.2.99").unwrap();
-        assert_eq!(new.attempt(&juliet, now), Attempt::After(ACCOUNT_DELAY));
-        assert_eq!(home.attempt(&juliet, now), now_allowed);
-        // One address that tries many accounts.
-        for n in 0..FAILURES_MAX {
-            new.failed(Some(&account(&n.to_string())), now);
-        }
-        assert_eq!(new.attempt(&account("romeo"), now), Attempt::Barred);
-        assert_eq!(new.attempt(&account("romeo"), now + FAILURES_FORGOTTEN), now_allowed);
-        assert_eq!(stranger.attempt(&juliet, now + FAILURES_FORGOTTEN), now_allowed);
-    }
-
-    #[test]
-    fn old_password_does_not_block_other_accounts() {
-        let addresses = addresses(100, 100);
-        let now = Instant::now();
-        let account = |name: &str| BareJid::parse(&format!("{name}@example.org")).unwrap();
-        let now_allowed = Attempt::After(Duration::ZERO);
-        let (_, colleague) = enter(&addresses, "192.0.2.1").unwrap();
-        colleague.succeeded(&account("colleague"), now);
-        let (_, office) = enter(&addresses, "192.0.2.1").unwrap();
-        for _ in 0..100 {
-            office.failed(Some(&account("old")), now);
-        }
-        assert_eq!(office.attempt(&account("new"), now), now_allowed);
-        // Many old passwords: accounts that are known at this address can still log in.
-        for n in 0..FAILURES_MAX {
-            office.failed(Some(&account(&n.to_string())), now);
-        }
-        assert_eq!(office.attempt(&account("new"), now), Attempt::Barred);
-        assert_eq!(office.attempt(&account("colleague"), now), now_allowed);
-    }
-
-    #[test]
-    fn registrations_of_an_address_are_limited() {
-        let addresses = addresses(10, 10);
-        let (_, entered) = enter(&addresses, "192.0.2.1").unwrap();
-        let now = Instant::now();
-        assert_eq!([0; 4].map(|_| entered.register(now)), [true, true, true, false]);
-        let later = now + REGISTRATIONS_WINDOW;
-        assert!(entered.register(later));
-        // Names that exist do not use up the limit for registrations, until there are many.
-        for _ in 0..TAKEN_NAMES_MAX {
-            assert!(entered.register(later));
-            entered.name_was_taken(later);
-        }
-        assert!(!entered.register(later));
     }
 }
