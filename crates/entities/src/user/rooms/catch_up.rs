@@ -147,7 +147,10 @@ impl User {
         };
         match (signal, resource.map(|resource| resource.address_in(room).is_some())) {
             // The error removes the client from the room.
-            (Signal::Said { .. }, None) => self.pass_to_client(now, stanza, effects),
+            (Signal::Said { .. }, None) => {
+                self.announce_for_lost_client(now, stanza, room, effects);
+                self.pass_to_client(now, stanza, effects);
+            }
             // The client entered before a restart, with a version of the server that had no stays.
             (Signal::Said { .. }, Some(true)) => self.pass_to_client(now, stanza, effects),
             (Signal::Said { .. } | Signal::Last(Some(_)), None | Some(false)) => {

@@ -24,6 +24,23 @@ impl User {
         }
     }
 
+    /// A room's message is for a client that no longer exists, as after a crash. The room has counted it as present.
+    pub(crate) fn announce_for_lost_client(
+        &mut self,
+        now: Now,
+        message: &Stanza,
+        room: &str,
+        effects: &mut Effects,
+    ) {
+        if self.has_webhook(Kind::RoomMessageOffline)
+            && self.account.is_some()
+            && self.resources.iter().all(|resource| resource.address_in(room).is_none())
+            && !self.is_of_blocked(message)
+        {
+            self.announce_in_room(now, &crate::stay::plain(message), effects);
+        }
+    }
+
     /// The resource at `index` is losing its connection. Its client may not have what it has not acknowledged.
     pub(crate) fn announce_lost_in_rooms(&mut self, now: Now, index: usize, effects: &mut Effects) {
         let Some(resource) = self.resources.get(index).filter(|_| self.has_webhook(Kind::RoomMessageOffline))

@@ -122,6 +122,25 @@ fn occupant_without_connection_counts_as_absent() {
 }
 
 #[test]
+fn occupant_lost_in_a_crash_counts_as_absent() {
+    let mut scene = ball(&[Kind::RoomMessageOffline]);
+    comes_managed(&mut scene, ROMEO);
+    enters(&mut scene, ROMEO, "r");
+    scene.drops(ROMEO);
+    scene.forgets(ROMEOS);
+    says(&mut scene, JULIET, "while the room has him");
+    says(&mut scene, JULIET, "after that");
+    let events = scene.receives(HOOK);
+    // His account makes one event, and the room the other.
+    let ids = each(&events, "/data/message_id");
+    assert!(
+        ["while the room has him", "after that"].iter().all(|id| ids.iter().any(|it| it == id)),
+        "{ids:?}"
+    );
+    assert_eq!(each(&events, "/data/absent/0"), [ROMEOS; 2]);
+}
+
+#[test]
 fn blocked_occupant_causes_no_event_for_sleeper() {
     let mut scene = ball(&[Kind::RoomMessageOffline]);
     comes_managed(&mut scene, ROMEO);
