@@ -104,8 +104,14 @@ fn metrics_do_not_name_users() {
     ] {
         assert!(metrics.lines().any(|found| found == line), "{line} in {metrics}");
     }
-    // This server has no cluster and no uploads.
-    let documented = documented(&["stentor_cluster_", "stentor_uploads_"]);
+    // This server has no cluster, login provider, uploads or webhook.
+    let documented = documented(&[
+        "stentor_cluster_",
+        "stentor_ldap_",
+        "stentor_provider_",
+        "stentor_uploads_",
+        "stentor_webhook_",
+    ]);
     assert_eq!(documented, named(&metrics), "docs/metrics.md names each metric");
     assert!(!metrics.contains("metered") && !metrics.contains("example"), "{metrics}");
 
