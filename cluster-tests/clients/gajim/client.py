@@ -9,6 +9,7 @@ import hashlib
 import json
 import os
 import pathlib
+import pwd
 import queue
 import re
 import sqlite3
@@ -224,6 +225,8 @@ def main():
     version = subprocess.run(["dpkg-query", "-Wf", "${Version}", "gajim"], capture_output=True, text=True).stdout
     emit("hello", client="gajim", version=version, cannot=CANNOT)
     home = pathlib.Path.home()
+    if home == pathlib.Path(pwd.getpwuid(os.getuid()).pw_dir):
+        sys.exit("set HOME to an empty folder: all files in it are given to the user nobody")
     write_settings(home, host, port, jid, password, tls)
     gajim = Gajim(home, jid, ca_file)
     happened = queue.Queue()
