@@ -71,7 +71,7 @@ pub struct About {
     pub name: &'static str,
     /// The lowest role that may call it.
     pub role: Role,
-    /// Whether it reads, changes or destroys data.
+    /// The operation's effect on data: it reads, changes or destroys.
     pub effect: Effect,
     /// The format level that it needs. It is refused until the cluster has that level.
     pub level: u16,

@@ -158,7 +158,7 @@ impl Rule<ServerUrl> for Url {
         let text = reader.text(node, || self.allowed())?;
         let url = ServerUrl::parse(text);
         if url.is_none() {
-            // What stands before an @ may be a password.
+            // The text before an @ may be a password, so the error does not quote it.
             let what = if text.contains('@') { "has a user name".to_owned() } else { format!("is {text:?}") };
             reader.mistake(&node.place, what, self.allowed());
         }

@@ -24,7 +24,7 @@ pub enum ProviderKind {
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginSettings {
-    /// Who checks logins. Only its table counts.
+    /// The service that checks logins. The tables of the other providers are ignored.
     pub provider: ProviderKind,
     /// PEM file of the authorities that sign the provider's certificate, in place of the system's.
     pub authority: Option<PathBuf>,

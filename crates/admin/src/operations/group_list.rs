@@ -58,7 +58,7 @@ impl GroupEntry {
         }
     }
 
-    /// Who keeps the group, in a word or two.
+    /// The group's source, as lists show it.
     pub fn source(&self) -> &'static str {
         if self.is_directory { "the directory" } else { "administrators" }
     }

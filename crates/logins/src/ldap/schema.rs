@@ -36,7 +36,7 @@ pub struct Schema {
     pub disabled_filter: String,
     /// Holds the localpart.
     pub name_attribute: String,
-    /// What follows the localpart in that attribute, such as `@example.org`.
+    /// The text after the localpart in that attribute, such as `@example.org`.
     pub name_suffix: String,
     /// Holds a value that no other person ever gets.
     pub id_attribute: String,

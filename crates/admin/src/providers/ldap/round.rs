@@ -20,7 +20,7 @@ pub(crate) struct Options<'a> {
     pub(crate) is_forced: bool,
     /// Accounts take the ids of the people who have their names now.
     pub(crate) relinks: bool,
-    /// Who waits for it. `None` for a round that was due.
+    /// The operator who waits for the round. `None` for a periodic round.
     pub(crate) caller: Option<&'a Caller>,
 }
 

@@ -68,7 +68,7 @@ pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
                 kind != "message.sent" && may_repeat(history, message, Site::Cluster, event.at);
             expect(is_refused || is_permitted, "came before with another id");
         } else if !is_refused && kind != "message.offline" {
-            // That event comes when a device is found to be away, which differs from device to device.
+            // `message.offline` has no such order. It is made when a device turns out to be away.
             let before = latest.insert((kind, conversation(message)), *number);
             expect(before.flatten() <= *number, "came behind that of a later message of the same client");
         }
