@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use stentor_entities::webhooks::backlog::Head;
-use stentor_runtime::limits::SAID_AGAIN;
+use stentor_runtime::Rarely;
 
 /// The figures of each webhook, by name.
 #[derive(Default)]
@@ -18,8 +18,8 @@ struct OfWebhook {
     delivered: u64,
     failures: u64,
     dropped: u64,
-    /// When the log last had a failure, and a drop.
-    logged: [Option<Instant>; 2],
+    logged_failures: Rarely,
+    logged_drops: Rarely,
     /// True if the log has a failure, and no success after it.
     is_failing: bool,
 }
@@ -46,15 +46,6 @@ pub struct Counts {
     pub failures: u64,
     /// The events that were dropped.
     pub dropped: u64,
-}
-
-/// Returns true if the log has been silent about something for long enough, and notes that it speaks now.
-fn take_turn(logged: &mut Option<Instant>) -> bool {
-    let is_due = logged.is_none_or(|at| at.elapsed() >= SAID_AGAIN);
-    if is_due {
-        *logged = Some(Instant::now());
-    }
-    is_due
 }
 
 impl Figures {
@@ -89,7 +80,7 @@ impl Figures {
     pub(super) fn note_failure(&self, name: &str) -> bool {
         self.with(name, |it| {
             it.failures += 1;
-            let is_logged = take_turn(&mut it.logged[0]);
+            let is_logged = it.logged_failures.happened(Instant::now()).is_some();
             it.is_failing |= is_logged;
             is_logged
         })
@@ -99,7 +90,7 @@ impl Figures {
     pub(super) fn note_dropped(&self, name: &str, events: u64) -> bool {
         self.with(name, |it| {
             it.dropped += events;
-            take_turn(&mut it.logged[1])
+            it.logged_drops.happened(Instant::now()).is_some()
         })
     }
 

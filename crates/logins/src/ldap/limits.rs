@@ -28,6 +28,3 @@ pub(super) const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// The longest such pause. After it, one login tries the server, and may have to wait for its time limit.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
-
-/// The characters of a server's own text that an error quotes.
-pub(super) const QUOTED_CHARACTERS_MAX: usize = 200;

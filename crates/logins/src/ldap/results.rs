@@ -2,7 +2,7 @@
 
 use ldap3::LdapResult;
 
-use super::limits::QUOTED_CHARACTERS_MAX;
+use crate::limits::QUOTED_MAX;
 
 pub(super) const SUCCESS: u32 = 0;
 pub(super) const REFERRAL: u32 = 10;
@@ -52,8 +52,7 @@ pub(super) fn describe(result: &LdapResult) -> String {
         53 => "the directory is unwilling to do it",
         _ => "the directory reports an error",
     };
-    let text: String =
-        result.text.chars().filter(|it| !it.is_control()).take(QUOTED_CHARACTERS_MAX).collect();
+    let text: String = result.text.chars().filter(|it| !it.is_control()).take(QUOTED_MAX).collect();
     format!("{words} (result {}{}{text})", result.rc, if text.is_empty() { "" } else { ": " })
 }
 
