@@ -5,13 +5,11 @@ use std::io::Write as _;
 
 use crate::Row;
 use crate::client::{Client, TlsSetup, connect};
+use crate::healthy::Healthy;
 use crate::scram;
 use crate::server::{Server, address, many, wait_for};
 
-pub(crate) const ROWS: &[Row] = &[
-    ("S020 connections that come and go", come_and_go),
-    ("S022 many connections with partial stanzas", partial_stanzas),
-];
+pub(crate) const ROWS: &[Row] = &[("S020 connections that come and go", come_and_go)];
 
 /// Opens connections and ends them, each in another stage.
 fn come_and_go(server: &Server) {
@@ -71,12 +69,17 @@ fn come_and_go(server: &Server) {
     assert!(least < 32 * 1_024 + 40 * count as u64, "{later:?} bytes for {count} connections that are gone");
 }
 
-/// Each connection may hold its unfinished stanza and little more. The memory of the first group is used again for
-/// later ones, although the allocator does not return all of it to the system. What is not free at the right place
+/// S022: each connection may hold its unfinished stanza and little more. The memory of the first group is used again
+/// for later ones, although the allocator does not return all of it to the system. What is not free at the right place
 /// differs from group to group. So one of the later groups must add almost nothing.
-fn partial_stanzas(server: &Server) {
+///
+/// The test has its own server, because the memory that it leaves free would hide the leaks of later rows.
+#[test]
+fn s022_partial_stanzas_need_bounded_memory() {
     const BYTES: usize = 262_000;
     const RESOURCES: usize = 20;
+    let server = &Server::start(&[]);
+    let _healthy = Healthy::start(server);
     let accounts = many(2, 50);
     let base = server.descriptors();
     let crowd = || {

@@ -267,17 +267,19 @@ impl Server {
         matches!(self.process.0.try_wait(), Ok(None))
     }
 
-    /// Resident memory in bytes.
+    /// Resident memory in bytes, without the pages of the program's file. These grow with the code that has run, by
+    /// several megabytes, and the system drops them when it likes.
     pub(crate) fn resident(&self) -> u64 {
-        self.memory("VmRSS:")
+        self.memory("RssAnon:")
     }
 
-    /// The maximum of resident memory while `run` runs, in bytes.
-    pub(crate) fn peak(&self, run: impl FnOnce()) -> u64 {
+    /// The largest growth of resident memory while `run` runs, in bytes.
+    pub(crate) fn peak_growth(&self, run: impl FnOnce()) -> u64 {
+        let before = self.memory("VmRSS:");
         // proc(5): writing 5 resets the maximum.
         fs::write(format!("/proc/{}/clear_refs", self.process.0.id()), "5").expect("it is ours");
         run();
-        self.memory("VmHWM:")
+        self.memory("VmHWM:").saturating_sub(before)
     }
 
     fn memory(&self, name: &str) -> u64 {

@@ -239,10 +239,9 @@ fn endless_stanza(server: &Server) {
     server.account("s017@example.org");
     let mut client = Client::bound(server, from, "s017@example.org/a");
     client.send("<message to='s017@example.org'><body>");
-    let before = server.resident();
     let mut sent = 0_u64;
     // The client tries to send a gigabyte, byte by byte.
-    let peak = server.peak(|| {
+    let grown = server.peak_growth(|| {
         while sent < 1 << 30 && client.send_bytes(b"x").is_ok() {
             sent += 1;
         }
@@ -250,7 +249,6 @@ fn endless_stanza(server: &Server) {
         assert!(end.is_empty() || end.contains("<policy-violation"), "{end}");
     });
     assert!(sent < 16 * 1024 * 1024, "read on beyond the limit: {sent}");
-    let grown = peak.saturating_sub(before);
     println!("S017: {grown} bytes at most for one stanza, of which {sent} were sent");
     assert!(grown < 1024 * 1024, "{grown} bytes for one stanza");
     let (mut client, _) = Client::starttls(server, from, "example.org");
