@@ -49,13 +49,16 @@ counted() {
     return "$status"
 }
 
-# failures_of LOG: how what each failed test has printed begins. Few lines, for some places show the end of a log alone.
+# failures_of LOG: the first lines that each failed test has printed, and those of its first three panics. They are few,
+# because some places show only the end of a log.
 failures_of() {
     awk '
         /^(failures|successes):$/ || /^test result: / { lines = 0 }
         /^failures:$/ { failing = 1 }
         /^test result: / { failing = 0 }
-        failing && /^---- / { lines = 12 }
+        failing && /^---- / { lines = 4; panics = 0 }
+        failing && /^thread .* panicked at / && panics++ < 3 { lines = 10 }
+        /^stack backtrace:$/ { lines = 0 }
         /./ && lines-- > 0 { print substr($0, 1, 400) }' "$1"
 }
 
