@@ -126,6 +126,9 @@ pub trait Reader: Send {
         }
     }
 
+    /// Closes this reader's own connection to a database, if it has one. The next question opens another.
+    fn disconnect(&self) {}
+
     /// How this engine is read best.
     fn reading(&self) -> Reading {
         Reading::default()

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// A queue with a limit for the number of items, and one for their weight in bytes. Producers never wait.
 #[derive(Debug)]
@@ -88,6 +88,13 @@ impl<T> Queue<T> {
         }
         (state.wanted, state.is_interrupted) = (1, false);
         !state.is_closed
+    }
+
+    /// Waits until [`Queue::take`] would not wait. Returns false if the time is over first.
+    pub(crate) fn fills_within(&self, time: Duration) -> bool {
+        let is_empty = |state: &mut State<T>| state.items.is_empty() && !state.is_closed;
+        let waited = self.filled.wait_timeout_while(self.lock(), time, is_empty);
+        !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
     /// When the last item was added that did not end a [`Queue::wait`].

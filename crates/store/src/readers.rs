@@ -2,12 +2,12 @@
 //!
 //! If the engine is a database, a reader takes all questions that wait, and asks them together. Meanwhile the next
 //! reader takes those that arrive. So neither the number of statements nor the distance of the database limits how
-//! many questions are answered.
+//! many questions are answered. After a storm, all readers but one of each kind close their connections.
 
 use crate::backend::Reader;
 use crate::limits::{
     GATHER_FROM, GATHER_TIME, LOOKUP_ENTRIES_MAX, LOOKUPS_TOGETHER_MAX, QUESTIONS_WAITING_MAX,
-    READERS_BY_CORES, SEARCHES_TOGETHER_MAX,
+    READERS_BY_CORES, SEARCHES_TOGETHER_MAX, SPARE_READER_TIME,
 };
 use crate::queue::Queue;
 use crate::store::{Arbiters, Question, shielded};
@@ -52,7 +52,7 @@ impl Readers {
         let pool = |count: usize, together_max, gather_time| {
             Arc::new(Pool {
                 questions: Queue::new(QUESTIONS_WAITING_MAX, usize::MAX),
-                idle: Mutex::new((0..count.max(1)).map(|_| reader()).collect()),
+                idle: Mutex::new((0..count.max(1)).map(|_| (reader(), None)).collect()),
                 count: count.max(1),
                 together_max: if reading.is_batched { together_max } else { 1 },
                 gather_time,
@@ -98,11 +98,14 @@ fn is_search(owner: &Key, queries: &[Query]) -> bool {
     matches!(owner, Key::Service(_)) || queries.iter().any(searches)
 }
 
+/// A reader without work, and the time of its last answer. That is `None` if it has no connection.
+type Idle = (Box<dyn Reader>, Option<Instant>);
+
 /// The readers for one kind of question. It has a thread for each.
 pub(crate) struct Pool {
     questions: Queue<Question>,
     /// The one that was used last is used next. So a server only opens the connections that it needs at the same time.
-    idle: Mutex<Vec<Box<dyn Reader>>>,
+    idle: Mutex<Vec<Idle>>,
     count: usize,
     together_max: usize,
     gather_time: Duration,
@@ -115,9 +118,9 @@ impl Pool {
     pub(crate) fn run(&self, arbiters: &Arbiters) {
         while let Some(questions) = self.next_batch(arbiters) {
             // No thread uses more than one reader, so there is one.
-            let Some(reader) = locked(&self.idle).pop() else { return };
+            let Some((reader, _)) = locked(&self.idle).pop() else { return };
             answer(&*reader, questions);
-            locked(&self.idle).push(reader);
+            locked(&self.idle).push((reader, Some(Instant::now())));
         }
         // An engine is only closed when its readers are dropped.
         drop(locked(&self.idle).pop());
@@ -131,6 +134,12 @@ impl Pool {
     fn next_batch(&self, arbiters: &Arbiters) -> Option<Vec<Question>> {
         let mut taken = Vec::new();
         let last = (self.together_max > 1).then(|| locked(&self.last));
+        while last.is_some() {
+            self.disconnect_spare();
+            if self.questions.fills_within(SPARE_READER_TIME / 4) {
+                break;
+            }
+        }
         arbiters.room(self.questions.take(self.together_max, true, &mut taken)?);
         let Some(mut last) = last else { return Some(taken) };
         let is_busy = last.1 >= GATHER_FROM || locked(&self.idle).len() < self.count;
@@ -142,6 +151,15 @@ impl Pool {
         }
         *last = (Instant::now(), taken.len());
         Some(taken)
+    }
+
+    /// Closes the connections that were not needed for a while, except for the one that is used next.
+    fn disconnect_spare(&self) {
+        for (reader, used) in locked(&self.idle).iter_mut().rev().skip(1) {
+            if used.take_if(|used| used.elapsed() >= SPARE_READER_TIME).is_some() {
+                shielded(|| reader.disconnect());
+            }
+        }
     }
 }
 

@@ -60,6 +60,10 @@ impl Reader for PostgresReader {
         }
     }
 
+    fn disconnect(&self) {
+        self.session.lock().unwrap_or_else(PoisonError::into_inner).take();
+    }
+
     fn reading(&self) -> Reading {
         self.target.reading
     }

@@ -156,3 +156,27 @@ fn slow_searches_and_loads_delay_no_login() {
     slow.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])])));
     store.close();
 }
+
+#[test]
+fn spare_readers_close_their_connections() {
+    let Some(server) = Server::shared() else { return };
+    let (store, lock, blocked) = with_locked_log(server, 3);
+    let answers = [1, 2, 3].map(|n| {
+        let answer = ask(&store, &n.to_string(), after(0, 1));
+        until("one more reader waits", || blocked() == n);
+        answer
+    });
+    lock.run(
+        "CREATE TEMPORARY TABLE readers AS \
+         SELECT pid FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)); COMMIT",
+    );
+    answers.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])])));
+    assert_eq!(lock.number("SELECT count(*) FROM readers"), 3);
+    // A trickle of questions needs only one of them.
+    until("two readers have closed", || {
+        assert_eq!(ask(&store, "juliet", Query::Tail).recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
+        std::thread::park_timeout(Duration::from_millis(200));
+        lock.number("SELECT count(*) FROM readers JOIN pg_stat_activity USING (pid)") == 1
+    });
+    store.close();
+}
