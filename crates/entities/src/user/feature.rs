@@ -8,6 +8,7 @@ use super::timer::Timer;
 use crate::Profile;
 use crate::mail::entry::Way;
 use crate::pubsub::model::item::Item;
+use std::sync::LazyLock;
 use stentor_engine::{Effects, Now};
 use stentor_xml::Element;
 use stentor_xmpp::{Stanza, StanzaError};
@@ -133,6 +134,11 @@ impl Feature {
     }
 }
 
+/// The few features that see each stanza. The others then cost a message nothing.
+static SEEING: LazyLock<Vec<&Feature>> = LazyLock::new(|| {
+    FEATURES.iter().copied().filter(|feature| feature.guard.is_some() || feature.messages.is_some()).collect()
+});
+
 impl User {
     /// The decisions of all features about the presence of one of the user's clients.
     pub(super) fn decide_on_presence(&self, presence: &Stanza) -> Vec<Decision> {
@@ -158,21 +164,23 @@ impl User {
         }
     }
 
-    /// The features of this account's host.
-    fn features(&self) -> impl Iterator<Item = &'static &'static Feature> {
+    /// Those of these features that this account's host has.
+    fn features(&self, all: &'static [&Feature]) -> impl Iterator<Item = &'static &'static Feature> {
         let host = self.host.as_deref();
-        FEATURES.iter().filter(move |feature| host.is_some_and(feature.is_on))
+        all.iter().filter(move |feature| host.is_some_and(feature.is_on))
     }
 
     /// The error with which a feature refuses a stanza, if one does.
     pub(crate) fn guarded(&self, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
-        self.features().filter_map(|feature| feature.guard).find_map(|guard| guard(self, passing, stanza))
+        self.features(&SEEING)
+            .filter_map(|feature| feature.guard)
+            .find_map(|guard| guard(self, passing, stanza))
     }
 
     /// The combined decisions of all features about a message.
     pub(crate) fn decide(&self, passing: Passing, stanza: &Stanza) -> Handling {
         let mut all = Handling::default();
-        for decide in self.features().filter_map(|feature| feature.messages) {
+        for decide in self.features(&SEEING).filter_map(|feature| feature.messages) {
             let Handling { is_archived, is_copied } = decide(self, passing, stanza);
             all.is_archived |= is_archived;
             all.is_copied |= is_copied;
@@ -185,7 +193,7 @@ impl User {
         if (asked, namespace) == (Asked::Operator, crate::chores::NS) {
             return Some(super::chores::answer);
         }
-        let requests = self.features().flat_map(|feature| feature.requests);
+        let requests = self.features(FEATURES).flat_map(|feature| feature.requests);
         let mut answering = requests.filter(|(whom, of, _)| *whom == asked && *of == namespace);
         answering.next().map(|(_, _, handler)| *handler)
     }
