@@ -40,7 +40,8 @@ impl Affiliated {
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Affiliations {
-    people: BTreeMap<BareJid, Affiliated>,
+    /// Boxed, because the map has room for eleven, and most rooms have only their owner.
+    people: BTreeMap<BareJid, Box<Affiliated>>,
     /// The people who have reserved nicknames, by the form in which nicknames are compared.
     reserved: HashMap<Box<str>, Vec<BareJid>>,
 }
@@ -66,7 +67,7 @@ impl Affiliations {
             self.reserved.entry(compared_nickname(nick).into()).or_default().push(person.clone());
         }
         let before = match affiliated {
-            Some(affiliated) => self.people.insert(person.clone(), affiliated),
+            Some(affiliated) => self.people.insert(person.clone(), Box::new(affiliated)),
             None => self.people.remove(person),
         };
         if let Some(nick) = before.and_then(|before| before.nick)
@@ -88,7 +89,7 @@ impl Affiliations {
 
     /// The stored affiliation of a person, if there is one.
     pub(super) fn get(&self, person: &BareJid) -> Option<&Affiliated> {
-        self.people.get(person)
+        self.people.get(person).map(Box::as_ref)
     }
 
     /// Another affiliation for a person, who keeps the reserved nickname.
@@ -99,7 +100,8 @@ impl Affiliations {
 
     /// Everybody with this affiliation.
     pub(super) fn list(&self, affiliation: Affiliation) -> impl Iterator<Item = (&BareJid, &Affiliated)> {
-        self.people.iter().filter(move |(_, affiliated)| affiliated.affiliation == affiliation)
+        let people = self.people.iter().map(|(person, affiliated)| (person, &**affiliated));
+        people.filter(move |(_, affiliated)| affiliated.affiliation == affiliation)
     }
 
     /// The person for whom this nickname is reserved, or one that looks like it.

@@ -96,8 +96,8 @@ pub(super) struct Occupants {
     by_nick: Vec<Box<Occupant>>,
     /// Nicknames that differ from the form in which nicknames are compared, by that form.
     unlike: HashMap<Box<str>, Vec<Box<str>>>,
-    /// The occupant's address, for each client.
-    addresses: HashMap<FullJid, FullJid>,
+    /// Each client with its occupant's address, sorted by client.
+    addresses: Vec<(FullJid, FullJid)>,
     /// An occupant has left since the last call of [`take_left`](Occupants::take_left).
     has_left: bool,
     /// Nicknames whose presence has changed for others since the last call of
@@ -154,6 +154,20 @@ impl Occupants {
         self.by_nick.binary_search_by(|occupant| occupant.nick().cmp(nick))
     }
 
+    /// The index of a client in `addresses`. As an error, the index at which a new one belongs.
+    fn place_of(&self, client: &FullJid) -> Result<usize, usize> {
+        self.addresses.binary_search_by(|(other, _)| other.as_str().cmp(client.as_str()))
+    }
+
+    fn address_of(&self, client: &FullJid) -> Option<&FullJid> {
+        self.addresses.get(self.place_of(client).ok()?).map(|(_, address)| address)
+    }
+
+    fn take_address(&mut self, client: &FullJid) -> Option<FullJid> {
+        let at = self.place_of(client).ok()?;
+        Some(self.addresses.remove(at).1)
+    }
+
     fn get_mut(&mut self, nick: &str) -> Option<&mut Occupant> {
         let at = self.place(nick).ok()?;
         self.by_nick.get_mut(at).map(Box::as_mut)
@@ -174,7 +188,13 @@ impl Occupants {
     }
 
     fn add(&mut self, address: &FullJid, (role, is_shown): (Role, bool), client: Client, id: OccupantId) {
-        self.addresses.insert(client.jid.clone(), address.clone());
+        self.take_address(&client.jid);
+        let (Ok(at) | Err(at)) = self.place_of(&client.jid);
+        if self.addresses.len() == self.addresses.capacity() {
+            // Doubling would leave much room unused.
+            self.addresses.reserve_exact(4.max(self.addresses.len() / 8));
+        }
+        self.addresses.insert(at, (client.jid.clone(), address.clone()));
         let person = client.jid.to_bare();
         match self.place(address.resource()) {
             Ok(at) => {
@@ -222,7 +242,7 @@ impl Occupants {
 
     /// Removes a client. Returns the occupant with this client alone, and whether other clients of the person stay.
     pub(super) fn remove(&mut self, jid: &FullJid, effects: &mut Effects) -> Option<(Occupant, bool)> {
-        let address = self.addresses.remove(jid)?;
+        let address = self.take_address(jid)?;
         self.note_change(address.resource(), false);
         effects.delete(OCCUPANTS, jid.as_str());
         let occupant = self.get_mut(address.resource())?;
@@ -242,7 +262,7 @@ impl Occupants {
         self.note_change(nick, false);
         let occupant = self.take(nick)?;
         for client in &occupant.clients {
-            self.addresses.remove(&client.jid);
+            self.take_address(&client.jid);
             effects.delete(OCCUPANTS, client.jid.as_str());
         }
         Some(occupant)
@@ -272,7 +292,7 @@ impl Occupants {
 
     /// The occupant to whom a client belongs.
     pub(super) fn of(&self, client: &FullJid) -> Option<&Occupant> {
-        self.get(self.addresses.get(client)?.resource())
+        self.get(self.address_of(client)?.resource())
     }
 
     /// The stay of a client that is in the room.
@@ -282,7 +302,7 @@ impl Occupants {
 
     /// A client that is in the room begins a new stay. Returns the client.
     pub(super) fn renew(&mut self, jid: &FullJid, stay: Stay, effects: &mut Effects) -> Option<Client> {
-        let address = self.addresses.get(jid)?.clone();
+        let address = self.address_of(jid)?.clone();
         let client = self.get_mut(address.resource())?.clients.iter_mut().find(|it| it.jid == *jid)?;
         client.stay = stay;
         let client = client.clone();
