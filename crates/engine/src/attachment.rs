@@ -82,7 +82,7 @@ pub struct Attachment {
     /// Log entries that the client has, oldest first. They may still be in the log.
     taken: VecDeque<LogId>,
     /// The client's stays in rooms, with the last message that it got in each.
-    heard: Option<Box<Heard>>,
+    heard: Option<Heard>,
 }
 
 impl Attachment {

@@ -29,32 +29,39 @@ pub struct Snapshot {
 /// Data that features remember for a resource, by names of their own. So a further feature does not change the format
 /// between members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Switches(Option<Arc<BTreeMap<Box<str>, Box<str>>>>);
+pub struct Switches(Option<Arc<BTreeMap<Box<str>, Arc<String>>>>);
 
 impl Switches {
     /// The value with this name.
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.as_ref()?.get(name).map(|value| &**value)
+        self.0.as_ref()?.get(name).map(|value| value.as_str())
     }
 
     /// Sets the value with this name, or removes it.
     pub fn set(&mut self, name: &str, value: Option<&str>) {
-        if self.get(name) == value {
-            return;
-        }
-        let all = Arc::make_mut(self.0.get_or_insert_default());
         match value {
-            Some(value) => all.insert(name.into(), value.into()),
-            None => all.remove(name),
-        };
-        if all.is_empty() {
-            self.0 = None;
+            _ if self.get(name) == value => {}
+            Some(value) => self.share(name, Arc::new(value.to_owned())),
+            None => drop(self.take(name)),
         }
+    }
+
+    /// Sets a value without copying it.
+    pub(crate) fn share(&mut self, name: &str, value: Arc<String>) {
+        Arc::make_mut(self.0.get_or_insert_default()).insert(name.into(), value);
+    }
+
+    /// Removes the value with this name, and returns it.
+    pub(crate) fn take(&mut self, name: &str) -> Option<Arc<String>> {
+        let all = Arc::make_mut(self.0.as_mut().filter(|all| all.contains_key(name))?);
+        let value = all.remove(name);
+        self.0.take_if(|all| all.is_empty());
+        value
     }
 
     /// All names with their values.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().flat_map(|all| all.iter()).map(|(name, value)| (&**name, &**value))
+        self.0.iter().flat_map(|all| all.iter()).map(|(name, value)| (&**name, value.as_str()))
     }
 }
 

@@ -1,9 +1,15 @@
 //! A client's stays in rooms, each with the last message that the client got. The client's user and its session both
 //! remember them. So the user that replaces a lost one knows where each room has to continue.
+//!
+//! The stays are kept as the text in which user and session hand them to each other: a line for each, sorted by room.
+//! Both share it until one changes it. So handing it over costs the same for any number of stays.
 
 use crate::Switches;
-use core::fmt;
-use stentor_xml::written_attribute;
+use core::cmp::Ordering;
+use core::ops::Range;
+use memchr::{memchr, memchr_iter, memrchr, memrchr_iter};
+use std::sync::Arc;
+use stentor_xml::written_attributes;
 
 /// Stays of one client. It can be in half as many rooms, and a stay lasts until its room has confirmed the end.
 const STAYS_MAX: usize = 2_000;
@@ -12,113 +18,156 @@ const ID_MAX: usize = 64;
 /// The name of the switch in which user and session hand the stays to each other.
 const SWITCH: &str = "stays";
 
-/// See the module. Sorted by room.
+/// See the module. A line has the fields of a [`Stay`], with spaces between them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Heard(Vec<Stay>);
+pub struct Heard(Arc<String>);
 
 /// A client's time in one room, from its request to enter until the room has confirmed the end.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stay {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stay<'a> {
     /// The room's address.
-    pub room: Box<str>,
+    pub room: &'a str,
     /// A number that no other stay of the account has.
     pub id: u64,
     /// The room's name for the last message that the client got, or for the position at which the stay began. `None`
     /// until the room has let the client in.
-    pub last: Option<String>,
+    pub last: Option<&'a str>,
+}
+
+impl<'a> Stay<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
+        let mut fields = line.splitn(3, ' ');
+        Some(Self { room: fields.next()?, id: fields.next()?.parse().ok()?, last: fields.next() })
+    }
 }
 
 impl Heard {
     /// Removes it from the switches, and returns it. `None` if the client has no stay.
-    pub fn take(switches: &mut Switches) -> Option<Box<Self>> {
-        let stay = |line: &str| {
-            let mut words = line.split(' ');
-            let (room, id) = (words.next()?.into(), words.next()?.parse().ok()?);
-            Some(Stay { room, id, last: words.next().map(Into::into) })
-        };
-        let heard = Self(switches.get(SWITCH)?.lines().filter_map(stay).collect());
-        switches.set(SWITCH, None);
-        Some(Box::new(heard))
+    pub fn take(switches: &mut Switches) -> Option<Self> {
+        switches.take(SWITCH).map(Self)
     }
 
     /// Writes it into the switches.
     pub fn put(&self, switches: &mut Switches) {
         if !self.0.is_empty() {
-            switches.set(SWITCH, Some(&self.to_string()));
+            switches.share(SWITCH, Arc::clone(&self.0));
         }
     }
 
     /// Notes a stanza for the client, if it is a message of a room in which the client is.
     pub fn note(&mut self, stanza: &[u8]) {
-        let Some((room, id)) = read(stanza).filter(|(_, id)| id.len() <= ID_MAX) else { return };
-        if let Some(Stay { last: Some(last), .. }) = self.get_mut(room) {
-            last.clear();
-            last.push_str(id);
+        if let Some((room, id)) = read(stanza).filter(|(_, id)| is_position(id))
+            && let Some(last) = self.place_of_last(room)
+        {
+            self.replace(last, id);
         }
     }
 
+    /// Moves the stay in this room from one position to the next. Returns false if it is not at `after`.
+    pub fn advance(&mut self, room: &str, after: &str, to: &str) -> bool {
+        let last = self.place_of_last(room).filter(|last| self.0.get(last.clone()) == Some(after));
+        last.filter(|_| is_position(to)).map(|last| self.replace(last, to)).is_some()
+    }
+
     /// All stays.
-    pub fn iter(&self) -> impl Iterator<Item = &Stay> {
-        self.0.iter()
+    pub fn iter(&self) -> impl Iterator<Item = Stay<'_>> {
+        self.0.lines().filter_map(Stay::parse)
     }
 
     /// The stay in this room.
-    pub fn get(&self, room: &str) -> Option<&Stay> {
-        self.0.get(self.place(room).ok()?)
-    }
-
-    /// The same, to be changed.
-    pub fn get_mut(&mut self, room: &str) -> Option<&mut Stay> {
-        let place = self.place(room).ok()?;
-        self.0.get_mut(place)
+    pub fn get(&self, room: &str) -> Option<Stay<'_>> {
+        Stay::parse(self.0.get(self.place(room).ok()?)?)
     }
 
     /// Begins a stay. It replaces an earlier one in the room, whose messages still count until the room has answered.
     /// Returns false if there are too many stays.
     pub fn begin(&mut self, room: &str, id: u64) -> bool {
-        match self.place(room) {
-            Ok(place) => self.0.get_mut(place).into_iter().for_each(|stay| stay.id = id),
-            Err(_) if self.0.len() >= STAYS_MAX => return false,
-            Err(place) => {
-                // Most clients are in few rooms.
-                self.0.reserve_exact(1);
-                self.0.insert(place, Stay { room: room.into(), id, last: None });
-            }
+        let earlier = self.get(room);
+        if earlier.is_none() && memchr_iter(b'\n', self.0.as_bytes()).count() >= STAYS_MAX {
+            return false;
         }
+        let line = line(Stay { room, id, last: earlier.and_then(|stay| stay.last) });
+        self.write(room, &line);
         true
+    }
+
+    /// Sets the position of the stay in this room, if there is one.
+    pub fn set_last(&mut self, room: &str, last: Option<&str>) {
+        if let Some(stay) = self.get(room) {
+            let line = line(Stay { last: last.filter(|last| is_position(last)), ..stay });
+            self.write(room, &line);
+        }
     }
 
     /// Forgets the stay in this room.
     pub fn end(&mut self, room: &str) {
-        if let Ok(place) = self.place(room) {
-            self.0.remove(place);
+        self.write(room, "");
+    }
+
+    /// Replaces the room's line, including its end.
+    fn write(&mut self, room: &str, line: &str) {
+        let place = self.place(room).map_or_else(|at| at..at, |old| old.start..self.0.len().min(old.end + 1));
+        self.replace(place, line);
+    }
+
+    fn replace(&mut self, place: Range<usize>, text: &str) {
+        if self.0.get(place.clone()) != Some(text) {
+            let all = Arc::make_mut(&mut self.0);
+            // Most clients are in few rooms.
+            all.reserve_exact(text.len().saturating_sub(place.len()));
+            all.replace_range(place, text);
         }
     }
 
-    fn place(&self, room: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|stay| (*stay.room).cmp(room))
+    /// The place of the position in the room's line.
+    fn place_of_last(&self, room: &str) -> Option<Range<usize>> {
+        let line = self.place(room).ok()?;
+        let id = line.start + room.len() + 1;
+        Some(id + memchr(b' ', self.0.as_bytes().get(id..line.end)?)? + 1..line.end)
+    }
+
+    /// The place of the room's line, without its end. As an error, the place at which a new one belongs.
+    fn place(&self, room: &str) -> Result<Range<usize>, usize> {
+        let text = |place: Range<usize>| self.0.as_bytes().get(place).unwrap_or_default();
+        let (mut low, mut high) = (0, self.0.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            let start = memrchr(b'\n', text(low..middle)).map_or(low, |at| low + at + 1);
+            let end = memchr(b'\n', text(middle..high)).map_or(high, |at| middle + at);
+            let name = text(start..memchr(b' ', text(start..end)).map_or(end, |at| start + at));
+            match name.cmp(room.as_bytes()) {
+                Ordering::Less => low = high.min(end + 1),
+                Ordering::Equal => return Ok(start..end),
+                Ordering::Greater => high = start,
+            }
+        }
+        Err(low)
     }
 }
 
-impl fmt::Display for Heard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|Stay { room, id, last }| match last {
-            Some(last) => writeln!(f, "{room} {id} {last}"),
-            None => writeln!(f, "{room} {id}"),
-        })
-    }
+fn line(Stay { room, id, last }: Stay<'_>) -> String {
+    last.map_or_else(|| format!("{room} {id}\n"), |last| format!("{room} {id} {last}\n"))
+}
+
+/// True for a message's id that fits into a line.
+fn is_position(id: &str) -> bool {
+    id.len() <= ID_MAX && memchr(b'\n', id.as_bytes()).is_none()
 }
 
 /// The room's address in a message of a room, and the id that the room gave it. The room adds its id behind all others,
 /// and the stanza was written by this server, so its form is known.
 fn read(stanza: &[u8]) -> Option<(&str, &str)> {
-    if !stanza.starts_with(b"<message") || written_attribute(stanza, "type")? != "groupchat" {
+    let mut header = written_attributes(stanza.strip_prefix(b"<message")?);
+    let (_, from) = header.find(|(name, _)| *name == b"from")?;
+    if header.next()? != (b"type", b"groupchat") {
         return None;
     }
-    let from = written_attribute(stanza, "from")?;
-    let room = from.split_once('/').map_or(from, |(room, _)| room);
+    let room = str::from_utf8(from.get(..memchr(b'/', from).unwrap_or(from.len()))?).ok()?;
     // An id inside another element was written by the message's author. Behind the room's id, only the stanza ends.
-    let tags = memchr::memrchr_iter(b'<', stanza).skip(1).filter_map(|at| stanza.get(at..));
-    let id = tags.take_while(|tag| !tag.starts_with(b"</")).find(|tag| tag.starts_with(b"<stanza-id"))?;
-    Some((room, written_attribute(id, "id").filter(|_| written_attribute(id, "by") == Some(room))?))
+    let tags = memrchr_iter(b'<', stanza).skip(1).filter_map(|at| stanza.get(at..));
+    let tag = tags.take_while(|tag| !tag.starts_with(b"</")).find(|tag| tag.starts_with(b"<stanza-id"))?;
+    let mut attributes = written_attributes(tag);
+    attributes.find(|found| *found == (b"by", room.as_bytes()))?;
+    let (_, id) = attributes.find(|(name, _)| *name == b"id")?;
+    Some((room, str::from_utf8(id).ok()?))
 }

@@ -11,39 +11,38 @@ use stentor_xmpp::ns::STENTOR_ROOMS as NS;
 use stentor_xmpp::{BareJid, FullJid, MessageType, Stanza};
 
 /// An element between a room and the account of an occupant. A stanza has at most one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Signal {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Signal<'a> {
     /// In a client's presence to the room, and in the room's presence about that client: the id of the stay.
     Stay(u64),
     /// In the presence that lets a client in: the stay begins behind this position.
-    Welcome { stay: u64, position: String },
+    Welcome { stay: u64, position: &'a str },
     /// In the error that refuses a client's presence. If the client is in the room, its stay `kept` goes on.
     Refusal { stay: u64, kept: Option<u64> },
     /// In a message. It counts only at the position `after`, and moves the reader to `id`. Messages of the history have
     /// no `id`, since they were said before the stay.
-    Said { after: String, id: Option<String> },
+    Said { after: &'a str, id: Option<&'a str> },
     /// From the room, which may have failed to deliver something: the position at which the reader should be. `None` if
     /// the client is not in the room.
-    Last(Option<String>),
+    Last(Option<&'a str>),
     /// From the account: asks for the messages behind a position. Without one, the client waits to enter or to leave.
-    Ask { stay: u64, after: Option<String>, wants_changes: bool },
+    Ask { stay: u64, after: Option<&'a str>, wants_changes: bool },
     /// From the room, behind the messages that were asked for.
-    Page { stay: u64, after: String, id: String, has_more: bool },
+    Page { stay: u64, after: &'a str, id: &'a str, has_more: bool },
     /// From the room: the client is still getting the list of occupants.
     Entering(u64),
     /// From the room: it has no such stay, or the client has missed its beginning.
     Out(u64),
 }
 
-impl Signal {
+impl<'a> Signal<'a> {
     /// The signal of a stanza.
-    pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
+    pub(crate) fn of(stanza: &'a Stanza) -> Option<Self> {
         // Each occupant reads one for each message. Only this server writes them, and no value needs an escape.
         let element = stanza.children().find(|child| child.namespace == NS)?;
-        let value = |name| written_attribute(element.bytes.as_bytes(), name);
-        let text = |name| value(name).map(str::to_owned);
-        let number = |name| value(name)?.parse().ok();
-        let has = |name| value(name).is_some();
+        let text = |name| written_attribute(element.bytes.as_bytes(), name);
+        let number = |name| text(name)?.parse().ok();
+        let has = |name| text(name).is_some();
         Some(match element.name {
             "stay" => Self::Stay(number("stay")?),
             "welcome" => Self::Welcome { stay: number("stay")?, position: text("id")? },
@@ -66,22 +65,24 @@ impl Signal {
     /// Adds it to a stanza.
     pub(crate) fn add_to(self, stanza: &mut Stanza) {
         let number = |number: u64| Some(number.to_string());
+        let text = |text: &str| Some(text.to_owned());
         let element = match self {
             Self::Stay(stay) => element("stay", [("stay", number(stay))]),
             Self::Welcome { stay, position } => {
-                element("welcome", [("stay", number(stay)), ("id", Some(position))])
+                element("welcome", [("stay", number(stay)), ("id", text(position))])
             }
             Self::Refusal { stay, kept } => {
                 element("refusal", [("stay", number(stay)), ("kept", kept.and_then(number))])
             }
-            Self::Said { after, id } => element("said", [("after", Some(after)), ("id", id)]),
-            Self::Last(id) => element("last", [("id", id)]),
-            Self::Ask { stay, after, wants_changes } => {
-                element("ask", [("stay", number(stay)), ("after", after), ("changes", flag(wants_changes))])
-            }
+            Self::Said { after, id } => element("said", [("after", text(after)), ("id", id.and_then(text))]),
+            Self::Last(id) => element("last", [("id", id.and_then(text))]),
+            Self::Ask { stay, after, wants_changes } => element(
+                "ask",
+                [("stay", number(stay)), ("after", after.and_then(text)), ("changes", flag(wants_changes))],
+            ),
             Self::Page { stay, after, id, has_more } => element(
                 "page",
-                [("stay", number(stay)), ("after", Some(after)), ("id", Some(id)), ("more", flag(has_more))],
+                [("stay", number(stay)), ("after", text(after)), ("id", text(id)), ("more", flag(has_more))],
             ),
             Self::Entering(stay) => element("entering", [("stay", number(stay))]),
             Self::Out(stay) => element("out", [("stay", number(stay))]),
@@ -218,7 +219,15 @@ impl Receipt {
 /// A stanza without these elements, as a client may see it.
 pub(crate) fn plain(stanza: &Stanza) -> Stanza {
     let mut stanza = stanza.clone();
-    stanza.remove(|child| child.namespace == NS);
+    if stanza
+        .children()
+        .position(|child| child.namespace == NS)
+        .is_some_and(|at| at + 1 == stanza.children().len())
+    {
+        stanza.pop();
+    } else {
+        stanza.remove(|child| child.namespace == NS);
+    }
     stanza
 }
 

@@ -1,6 +1,6 @@
 //! Reads the attributes of a start tag from well-formed text, without building an element.
 
-use memchr::{memchr, memchr3, memrchr};
+use memchr::memchr;
 
 /// The names and values of the attributes of the tag at the beginning of `text`. Values keep their escapes, and names
 /// their prefixes. So this suits tags that the program has written itself, where each message would otherwise pay for
@@ -8,12 +8,14 @@ use memchr::{memchr, memchr3, memrchr};
 pub fn written_attributes(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut rest = text;
     std::iter::from_fn(move || {
-        let (before, quoted) = rest.split_at_checked(memchr3(b'\'', b'"', b'>', rest)?)?;
+        // Names are short, so a loop finds their ends sooner than `memchr`.
+        let (before, quoted) =
+            rest.split_at_checked(rest.iter().position(|byte| matches!(byte, b'\'' | b'"' | b'>'))?)?;
         let (quote, quoted) = quoted.split_first().filter(|(quote, _)| **quote != b'>')?;
         let (value, behind) = quoted.split_at_checked(memchr(*quote, quoted)?)?;
         rest = behind.get(1..)?;
         let name = before.strip_suffix(b"=")?;
-        Some((name.get(memrchr(b' ', name)? + 1..)?, value))
+        Some((name.get(name.iter().rposition(|byte| *byte == b' ')? + 1..)?, value))
     })
 }
 

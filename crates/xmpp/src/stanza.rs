@@ -216,14 +216,14 @@ impl Stanza {
     /// Sets or removes the identifier.
     pub fn set_id(&mut self, id: Option<&str>) {
         if self.id() != id {
-            Arc::make_mut(&mut self.content).set_id(id);
+            Content::to_change(&mut self.content).set_id(id);
         }
     }
 
     /// Sets or removes `xml:lang`.
     pub fn set_lang(&mut self, lang: Option<&str>) {
         if self.lang() != lang {
-            Arc::make_mut(&mut self.content).set_lang(lang);
+            Content::to_change(&mut self.content).set_lang(lang);
         }
     }
 
@@ -273,14 +273,19 @@ impl Stanza {
 
     /// Appends a child.
     pub fn push(&mut self, child: &Element) {
-        Arc::make_mut(&mut self.content).push(child);
+        Content::to_change(&mut self.content).push(child);
+    }
+
+    /// Removes the last child. All clones of the stanza share the result, so that many recipients need no copies.
+    pub fn pop(&mut self) {
+        self.content = self.content.without_last();
     }
 
     /// Removes the first-level children for which `f` returns true.
     pub fn remove(&mut self, mut f: impl FnMut(Child<'_>) -> bool) {
         let removed: SmallVec<[bool; 16]> = self.children().map(&mut f).collect();
         if removed.contains(&true) {
-            Arc::make_mut(&mut self.content).remove(&removed);
+            Content::to_change(&mut self.content).remove(&removed);
         }
     }
 }

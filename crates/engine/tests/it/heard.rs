@@ -1,6 +1,7 @@
 //! A client's stays in rooms, and the last message that it got in each.
 
-use stentor_engine::{Heard, Switches};
+use std::collections::BTreeMap;
+use stentor_engine::{Heard, Stay, Switches};
 
 fn message(room: &str, by: &str, id: &str) -> String {
     format!(
@@ -15,7 +16,7 @@ fn last_message_of_each_stay_is_remembered() {
     let mut heard = Heard::default();
     for (room, id) in [("x@rooms.b", 1), ("a@rooms.b", 2), ("entering@rooms.b", 3)] {
         assert!(heard.begin(room, id));
-        heard.get_mut(room).unwrap().last = (id < 3).then(|| "start".to_owned());
+        heard.set_last(room, (id < 3).then_some("start"));
     }
     for (room, id) in [("x@rooms.b", "1"), ("a@rooms.b", "2"), ("entering@rooms.b", "2"), ("y@rooms.b", "2")]
     {
@@ -29,7 +30,7 @@ fn last_message_of_each_stay_is_remembered() {
     heard.note(message("x@rooms.b", "x@rooms.b", "6").replace("</message>", "</x></message>").as_bytes());
     heard.note(b"<message to='a@b/c' from='x@rooms.b' type='groupchat'><subject/></message>");
     heard.note(b"<presence/>");
-    let stays: Vec<_> = heard.iter().map(|stay| (&*stay.room, stay.id, stay.last.as_deref())).collect();
+    let stays: Vec<_> = heard.iter().map(|stay| (stay.room, stay.id, stay.last)).collect();
     assert_eq!(
         stays,
         [("a@rooms.b", 2, Some("2")), ("entering@rooms.b", 3, None), ("x@rooms.b", 1, Some("3"))]
@@ -37,6 +38,56 @@ fn last_message_of_each_stay_is_remembered() {
 
     let mut switches = Switches::default();
     heard.put(&mut switches);
-    assert_eq!(Heard::take(&mut switches), Some(Box::new(heard)));
+    let before = heard.clone();
+    assert!(heard.advance("x@rooms.b", "3", "7"));
+    assert_ne!(heard, before);
+    assert_eq!(Heard::take(&mut switches), Some(before), "a later change is not shared");
     assert_eq!(Heard::take(&mut switches), None);
+}
+
+/// The names have different lengths, and some begin with others.
+#[test]
+fn stays_behave_like_a_map() {
+    let (mut heard, mut map) = (Heard::default(), BTreeMap::<String, (u64, Option<String>)>::new());
+    for step in 0..5_000_u64 {
+        let draw = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        let room = format!("{}@b{}", "ä".repeat(1 + draw as usize % 7), ".c".repeat(draw as usize / 7 % 3));
+        let position = "p ".repeat(draw as usize % 5) + &step.to_string();
+        match draw / 21 % 6 {
+            0 | 1 => {
+                assert!(heard.begin(&room, step));
+                map.entry(room.clone()).or_default().0 = step;
+            }
+            2 => {
+                heard.set_last(&room, Some(&position));
+                map.entry(room.clone()).and_modify(|stay| stay.1 = Some(position));
+            }
+            3 => {
+                let last = map.get_mut(&room).and_then(|stay| stay.1.as_mut());
+                assert!(!heard.advance(&room, "elsewhere", "wrong"));
+                let after = last.as_deref().cloned().unwrap_or_default();
+                assert_eq!(heard.advance(&room, &after, &position), last.is_some());
+                last.into_iter().for_each(|last| last.clone_from(&position));
+            }
+            4 => {
+                heard.set_last(&room, None);
+                map.entry(room.clone()).and_modify(|stay| stay.1 = None);
+            }
+            _ => {
+                heard.end(&room);
+                map.remove(&room);
+            }
+        }
+        let expected: Vec<_> =
+            map.iter().map(|(room, (id, last))| Stay { room, id: *id, last: last.as_deref() }).collect();
+        assert_eq!(heard.iter().collect::<Vec<_>>(), expected);
+        assert_eq!(heard.get(&room), expected.into_iter().find(|stay| stay.room == room));
+    }
+}
+
+#[test]
+fn stays_have_a_limit() {
+    let mut heard = Heard::default();
+    assert_eq!((0..3_000).filter(|n| heard.begin(&format!("r{n}@b"), *n)).count(), 2_000);
+    assert!(heard.begin("r7@b", 9), "a new stay replaces the earlier one in its room");
 }

@@ -80,12 +80,12 @@ impl Room {
                     self.show_changes(&client, effects);
                 }
                 // The last message that the client got can be one of the history.
-                let position = self.ids.parse(&after).unwrap_or_default().max(stay.start);
+                let position = self.ids.parse(after).unwrap_or_default().max(stay.start);
                 if position == self.last_said {
                     let (end, has_more) = (self.ids.text(position), false);
-                    self.signal(&client, Signal::Page { stay: id, after, id: end, has_more }, effects);
+                    self.signal(&client, Signal::Page { stay: id, after, id: &end, has_more }, effects);
                 } else {
-                    self.read_page(position, Reader::Client(client, id), after, effects);
+                    self.read_page(position, Reader::Client(client, id), after.to_owned(), effects);
                 }
             }
         }
@@ -93,7 +93,7 @@ impl Room {
     }
 
     /// Sends a client's account a signal, in a message of its own.
-    pub(super) fn signal(&self, client: &FullJid, signal: Signal, effects: &mut Effects) {
+    pub(super) fn signal(&self, client: &FullJid, signal: Signal<'_>, effects: &mut Effects) {
         let mut stanza = self.empty_message();
         signal.add_to(&mut stanza);
         self.send_to(&stanza, client, effects);
@@ -211,11 +211,11 @@ impl Room {
         }
         for said in &page.said {
             let (mut stanza, id) = (said.repeated(&self.jid), self.ids.text(said.id));
-            Signal::Said { after: std::mem::replace(&mut after, id.clone()), id: Some(id) }
-                .add_to(&mut stanza);
+            Signal::Said { after: &after, id: Some(&id) }.add_to(&mut stanza);
             self.send_to(&stanza, client, effects);
+            after = id;
         }
         let (id, has_more) = (self.ids.text(page.end), page.has_more);
-        self.signal(client, Signal::Page { stay, after, id, has_more }, effects);
+        self.signal(client, Signal::Page { stay, after: &after, id: &id, has_more }, effects);
     }
 }

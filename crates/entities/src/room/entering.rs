@@ -297,9 +297,9 @@ impl Room {
     fn show_history(&self, now: Now, client: &FullJid, request: &Stanza, effects: &mut Effects) {
         let wanted = request.child("x", ns::MUC).map(|join| Wanted::of(join.root(), now.unix));
         let has_stay = self.occupants.stay_of(client).is_some_and(|stay| stay.id != 0);
-        let start = has_stay.then(|| Signal::Said { after: self.ids.text(self.last_said), id: None });
+        let start = has_stay.then(|| self.ids.text(self.last_said));
         for mut said in self.recent.wanted(wanted.unwrap_or_default(), self.config.history_max, &self.jid) {
-            start.iter().for_each(|start| start.clone().add_to(&mut said));
+            start.iter().for_each(|after| Signal::Said { after, id: None }.add_to(&mut said));
             self.send_to(&said, client, effects);
         }
         let set = self.subject.as_ref().and_then(|subject| {

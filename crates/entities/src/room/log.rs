@@ -89,7 +89,7 @@ impl Room {
     /// the cluster become one frame.
     fn send_said(&mut self, said: &Said, effects: &mut Effects) {
         let mut stanza = said.stanza.clone();
-        Signal::Said { after: self.ids.text(said.after), id: Some(self.ids.text(said.id)) }
+        Signal::Said { after: &self.ids.text(said.after), id: Some(&self.ids.text(said.id)) }
             .add_to(&mut stanza);
         let mut domains: BTreeMap<Key, Vec<FullJid>> = BTreeMap::new();
         for client in self.occupants.clients() {

@@ -38,6 +38,6 @@ impl Room {
     /// Tells a client's account where the log ends, or that the client is not in the room.
     pub(super) fn tell_last(&self, client: &FullJid, effects: &mut Effects) {
         let last = self.occupants.of(client).map(|_| self.ids.text(self.last_said));
-        self.signal(client, Signal::Last(last), effects);
+        self.signal(client, Signal::Last(last.as_deref()), effects);
     }
 }

@@ -113,7 +113,7 @@ impl Room {
     pub(super) fn send_own(&self, own: &Stanza, client: &Client, notice: &Notice<'_>, effects: &mut Effects) {
         let mut own = own.clone();
         if notice.newcomer == Some(&client.jid) && client.stay.id != 0 {
-            Signal::Welcome { stay: client.stay.id, position: self.ids.text(client.stay.start) }
+            Signal::Welcome { stay: client.stay.id, position: &self.ids.text(client.stay.start) }
                 .add_to(&mut own);
         } else {
             client.stay.add_to(&mut own);

@@ -42,6 +42,7 @@ impl Step {
 }
 
 type Take = fn(&mut User, Received<'_>, &mut Effects) -> Step;
+type Steps = [(Option<Kind>, Take)];
 
 const ANY: Option<Kind> = None;
 const MESSAGE: Option<Kind> = Some(Kind::Message);
@@ -49,7 +50,7 @@ const PRESENCE: Option<Kind> = Some(Kind::Presence);
 const IQ: Option<Kind> = Some(Kind::Iq);
 
 /// Everything that sees a received stanza before its delivery, in order, each with the kind of stanza that it wants.
-const STEPS: &[(Option<Kind>, Take)] = &[
+const STEPS: &Steps = &[
     // These two come first, since they remove elements that no other step may store or deliver.
     (MESSAGE, User::judge_author),
     (ANY, User::follow_stay),
@@ -81,6 +82,9 @@ const STEPS: &[(Option<Kind>, Take)] = &[
     (IQ, User::take_list_ping),
 ];
 
+/// The steps behind those that remove elements.
+const LATER_STEPS: &Steps = STEPS.split_at(2).1;
+
 impl User {
     /// Decides one stanza. If `is_kept`, the sender keeps it in an outbox, and gets the outcome. Otherwise, a refusal
     /// is sent as an error stanza.
@@ -91,11 +95,20 @@ impl User {
         is_kept: bool,
         effects: &mut Effects,
     ) -> Outcome {
-        let (received, tail) = (Received { now, stanza: &stanza, is_kept }, self.mail.tail());
-        let outcome = self.outcome_of(received, effects);
+        self.received_by(STEPS, Received { now, stanza: &stanza, is_kept }, effects)
+    }
+
+    /// Decides a room's message that has passed the first two [`STEPS`].
+    pub(crate) fn received_unwrapped(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+        self.received_by(LATER_STEPS, Received { now, stanza: &stanza, is_kept: false }, effects);
+    }
+
+    fn received_by(&mut self, steps: &Steps, received: Received<'_>, effects: &mut Effects) -> Outcome {
+        let tail = self.mail.tail();
+        let outcome = self.outcome_by(steps, received, effects);
         self.watch_received(received, &outcome, tail);
-        if let (Outcome::Refused(error), false) = (&outcome, is_kept)
-            && let Some(reply) = stanza.error_reply(error.clone())
+        if let (Outcome::Refused(error), false) = (&outcome, received.is_kept)
+            && let Some(reply) = received.stanza.error_reply(error.clone())
         {
             self.route(reply, effects);
         }
@@ -104,8 +117,12 @@ impl User {
 
     /// Passes a stanza through all steps, and delivers it if none takes it.
     pub(crate) fn outcome_of(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
+        self.outcome_by(STEPS, received, effects)
+    }
+
+    fn outcome_by(&mut self, steps: &Steps, received: Received<'_>, effects: &mut Effects) -> Outcome {
         let Received { now, stanza, is_kept } = received;
-        for (_, take) in STEPS.iter().filter(|(kind, _)| kind.is_none_or(|kind| kind == stanza.kind())) {
+        for (_, take) in steps.iter().filter(|(kind, _)| kind.is_none_or(|kind| kind == stanza.kind())) {
             if let Step::Done(outcome) = take(self, received, effects) {
                 return outcome;
             }

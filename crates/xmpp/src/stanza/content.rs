@@ -4,7 +4,7 @@ use crate::ns;
 use smallvec::SmallVec;
 use std::num::NonZeroU32;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use stentor_xml::{Child, Element, RawElement, escape_attribute_to};
 
 /// A range in one of a content's two texts. It takes eight bytes, even in an `Option`.
@@ -75,6 +75,8 @@ pub(super) struct Content {
     attributes: Option<Span>,
     /// The prefixes that attributes and payload use, with their namespaces.
     declarations: Vec<(Span, Span)>,
+    /// The result of [`Content::without_last`].
+    shorter: OnceLock<Arc<Self>>,
 }
 
 /// A position in a stanza. The framer's limits keep it far below 2^31.
@@ -83,6 +85,24 @@ fn position(length: usize) -> u32 {
 }
 
 impl Content {
+    /// The content of one stanza, which is copied if others share it.
+    pub(super) fn to_change(shared: &mut Arc<Self>) -> &mut Self {
+        let content = Arc::make_mut(shared);
+        content.shorter.take();
+        content
+    }
+
+    /// The same content without its last child. It is made once.
+    pub(super) fn without_last(&self) -> Arc<Self> {
+        let make = || {
+            let count = self.children.len();
+            let mut shorter = self.clone();
+            shorter.remove(&(1..=count).map(|number| number == count).collect::<SmallVec<[bool; 16]>>());
+            Arc::new(shorter)
+        };
+        Arc::clone(self.shorter.get_or_init(make))
+    }
+
     /// Copies an element whose start tag has no prefix. The id, the language and other attributes must still be set.
     pub(super) fn take_up(&mut self, raw: &RawElement<'_>) {
         self.received = Some(raw.bytes.into());
@@ -196,6 +216,7 @@ impl Content {
         similar.map(|child| self.resolved(child)).find(|child| child.is(name, namespace))
     }
 
+    #[inline]
     fn resolved(&self, child: &ChildSpans) -> Child<'_> {
         Child {
             namespace: child.namespace.map_or(ns::CLIENT, |span| self.str(span)),

@@ -173,6 +173,24 @@ fn changing_the_header_leaves_the_rest() {
 }
 
 #[test]
+fn clones_share_the_content_without_the_last_child() {
+    let whole = read("<message><a/><b/></message>").expect("a stanza");
+    let popped = |stanza: &Stanza| {
+        let mut stanza = stanza.clone();
+        stanza.pop();
+        stanza
+    };
+    assert_eq!(written(&popped(&whole)), "<message><a/></message>");
+    assert!(popped(&whole).is_same_but_to(&popped(&whole)));
+    assert_eq!(written(&popped(&popped(&popped(&whole)))), "<message/>");
+    assert_eq!(written(&whole), "<message><a/><b/></message>");
+
+    let mut changed = whole;
+    changed.push(&ElementBuilder::new("c", ns::CLIENT).build());
+    assert_eq!(written(&popped(&changed)), "<message><a/><b/></message>");
+}
+
+#[test]
 fn replies() {
     let stanza = read("<iq to='a@b' from='c@d/e' id='1' type='get'><q:x/></iq>").expect("a stanza");
     let result = stanza.result_reply(Some(&ElementBuilder::new("x", "urn:q").build()));

@@ -52,7 +52,7 @@ impl User {
                 Some(resource) if resource.request_to(&ask.room).is_some() => {}
                 // A stream that waits to be resumed takes messages too, so that they can wake its client.
                 Some(it) if it.has_room(limits) || it.session.is_none() && !it.is_behind(limits) => {
-                    after = stay.and_then(|stay| stay.last.clone());
+                    after = stay.and_then(|stay| stay.last);
                 }
                 Some(_) => return false,
             }
@@ -76,7 +76,7 @@ impl User {
         now: Now,
         stanza: &Stanza,
         room: &str,
-        signal: Option<Signal>,
+        signal: Option<Signal<'_>>,
         effects: &mut Effects,
     ) -> Step {
         if stanza.is_error() && stanza.id() == Some(ID) {
@@ -88,10 +88,19 @@ impl User {
         }
         let index = self.named_resource(stanza);
         let resource = index.and_then(|index| self.resources.get_mut(index));
-        let Some((index, resource)) = index.zip(resource.filter(|it| it.stay(room).is_some())) else {
+        let Some((index, resource)) = index.zip(resource) else {
             return self.take_without_stay(now, stanza, room, signal, effects);
         };
-        let Some(stay) = resource.stay_mut(room) else { return Step::Continue };
+        if let Some(Signal::Said { after, id }) = signal
+            && resource.advance_stay(room, after, id.unwrap_or(after))
+        {
+            self.received_unwrapped(now, plain(stanza), effects);
+            self.wake_if_held_up(now, stanza, effects);
+            return Step::TAKEN;
+        }
+        let Some(stay) = resource.stay(room) else {
+            return self.take_without_stay(now, stanza, room, signal, effects);
+        };
         match signal {
             // The client has missed the beginning of its stay. It gets the subject when it has entered again.
             None => {
@@ -99,18 +108,10 @@ impl User {
                     stay.last.is_none() && stanza.message_type() == MessageType::Groupchat,
                 );
             }
-            Some(Signal::Said { after, id }) if stay.last.as_ref() == Some(&after) => {
-                stay.last = id.or(Some(after));
-                self.pass_to_client(now, stanza, effects);
-                self.wake_if_held_up(now, stanza, effects);
-            }
             Some(Signal::Last(last)) if last.is_some() && last == stay.last => {}
             Some(Signal::Said { .. } | Signal::Last(_)) => self.rooms.asks.note_gap(&resource.jid, room),
             Some(Signal::Page { stay: of, after, id, has_more }) if of == stay.id => {
-                let is_whole = stay.last == Some(after);
-                if is_whole {
-                    stay.last = Some(id);
-                }
+                let is_whole = resource.advance_stay(room, after, id);
                 let is_in = resource.address_in(room).is_some() && resource.request_to(room).is_none();
                 if is_in {
                     self.rooms.asks.answered(&resource.jid, room, is_whole && !has_more);
@@ -138,7 +139,7 @@ impl User {
         now: Now,
         stanza: &Stanza,
         room: &str,
-        signal: Option<Signal>,
+        signal: Option<Signal<'_>>,
         effects: &mut Effects,
     ) -> Step {
         let resource = self.named_resource(stanza).and_then(|index| self.resources.get(index));
@@ -184,7 +185,7 @@ impl User {
 
 fn doubt(asks: &mut Asks, resource: &Resource, ticks: u8, wants_changes: bool) {
     for stay in resource.heard.iter().flat_map(|heard| heard.iter()) {
-        asks.doubt(&resource.jid, &stay.room, ticks, wants_changes);
+        asks.doubt(&resource.jid, stay.room, ticks, wants_changes);
     }
 }
 

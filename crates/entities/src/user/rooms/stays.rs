@@ -21,13 +21,17 @@ const REQUEST_BYTES_MAX: usize = 16 * 1024;
 
 impl Resource {
     /// Its stay in this room.
-    pub(super) fn stay(&self, room: &str) -> Option<&Stay> {
+    pub(super) fn stay(&self, room: &str) -> Option<Stay<'_>> {
         self.heard.as_ref()?.get(room)
     }
 
-    /// The same, to be changed.
-    pub(super) fn stay_mut(&mut self, room: &str) -> Option<&mut Stay> {
-        self.heard.as_mut()?.get_mut(room)
+    /// Moves its stay in this room from one position to the next. Returns false if it is not at `after`.
+    pub(super) fn advance_stay(&mut self, room: &str, after: &str, to: &str) -> bool {
+        self.heard.as_mut().is_some_and(|heard| heard.advance(room, after, to))
+    }
+
+    fn set_position(&mut self, room: &str, last: Option<&str>) {
+        self.heard.iter_mut().for_each(|heard| heard.set_last(room, last));
     }
 
     /// Its address in this room. `None` if it has left.
@@ -118,7 +122,7 @@ impl User {
     pub(crate) fn leaves_stays(&mut self, index: usize) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let stays = resource.heard.iter().flat_map(|heard| heard.iter());
-        for room in stays.map(|stay| stay.room.clone()).collect::<Vec<_>>() {
+        for room in stays.map(|stay| stay.room.to_owned()).collect::<Vec<_>>() {
             resource.set_request(&room, None);
             self.rooms.asks.expect(&resource.jid, &room);
         }
@@ -216,27 +220,28 @@ impl User {
         now: Now,
         index: usize,
         stanza: &Stanza,
-        signal: Signal,
+        signal: Signal<'_>,
         effects: &mut Effects,
     ) {
         let Some((resource, from)) = self.resources.get_mut(index).zip(stanza.from()) else { return };
         let room = from.bare();
         let (is_leaving, is_entering) =
             (resource.address_in(room).is_none(), resource.request_to(room).is_some());
-        let Some(stay) = resource.stay_mut(room) else { return };
+        let Some(stay) = resource.stay(room) else { return };
+        let (current, has_begun) = (stay.id, stay.last.is_some());
         let is_gone = stanza.presence_type() == PresenceType::Unavailable;
         let mut is_moved = false;
         match signal {
             Signal::Welcome { stay: id, position } => {
-                stay.last = Some(position);
-                if id == stay.id && !is_leaving {
+                resource.set_position(room, Some(position));
+                if id == current && !is_leaving {
                     resource.set_request(room, None);
                     is_moved = resource.set_address(room, Some(from));
                     self.rooms.asks.forget(resource.jid.as_str(), room);
                 }
             }
-            Signal::Refusal { stay: id, kept } if id == stay.id && is_entering => {
-                let Some(kept) = kept.filter(|_| stay.last.is_some()) else {
+            Signal::Refusal { stay: id, kept } if id == current && is_entering => {
+                let Some(kept) = kept.filter(|_| has_begun) else {
                     let client = resource.jid.clone();
                     self.end_stay(now, index, room, effects);
                     if kept.is_some() {
@@ -245,20 +250,22 @@ impl User {
                     }
                     return self.pass_to_client(now, stanza, effects);
                 };
-                stay.id = kept;
+                resource.heard.get_or_insert_default().begin(room, kept);
                 resource.set_request(room, None);
             }
             // The client has missed the beginning of its stay, and enters again.
-            Signal::Stay(id) if stay.last.is_none() && id == stay.id && is_entering => return,
+            Signal::Stay(id) if !has_begun && id == current && is_entering => return,
             Signal::Stay(id) if is_gone && !is_renaming(stanza) => {
-                if id == stay.id || is_leaving {
+                if id == current || is_leaving {
                     self.pass_to_client(now, stanza, effects);
                     return self.end_stay(now, index, room, effects);
                 }
                 // The stay before the one that the client has asked for is over.
-                stay.last.take_if(|_| is_entering);
+                if is_entering {
+                    resource.set_position(room, None);
+                }
             }
-            Signal::Stay(id) if id == stay.id && !is_gone && !is_leaving => {
+            Signal::Stay(id) if id == current && !is_gone && !is_leaving => {
                 is_moved = resource.set_address(room, Some(from));
                 if !is_moved {
                     return self.pass_to_client(now, stanza, effects);

@@ -78,7 +78,7 @@ pub(crate) struct Resource {
     /// Data that features remember for it.
     pub switches: Switches,
     /// Its stays in rooms of this server. `None` if it was in no room yet.
-    pub heard: Option<Box<Heard>>,
+    pub heard: Option<Heard>,
 }
 
 /// How a resource gets stored messages.
