@@ -1,11 +1,13 @@
 """The rows that compare the CPU time and memory of this program with those of another."""
 
 import contextlib
-import statistics
+import os
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
-from bench import COMPARE, Bench, Failed, clean, cpu_per_operation, faults
+from bench import COMPARE, Bench, Failed, Report, clean, cpu_per_operation, faults
 from database import Database
 from deployment import Deployment
 from figures import Figure
@@ -24,6 +26,8 @@ ORDINARY_RATE = 200
 SLOWER_MAX = 1.1
 # These rows of scripts/compare take minutes to prepare.
 HUGE = {features.HUGE, 2_000}
+# A short run before a row of memory. It loads the code, whose pages would count as memory of the clients.
+WARM_UP = {"--clients": 22, "--seconds": 0.5}
 
 
 def archived(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
@@ -46,9 +50,10 @@ def lengths(sizes: Sizes) -> dict[str, float]:
     """The sizes for the rows of scripts/compare."""
     seconds = sizes.seconds / 5
     # A slow row needs longer, or it would mostly measure each client's first message.
-    paced = seconds if sizes.is_small else sizes.seconds
-    return {"seconds": seconds, "paced_seconds": paced, "idle_seconds": seconds, "silence": seconds,
-            "sessions": 110 if sizes.is_small else 2_002, "room": 60 if sizes.is_small else 500}
+    paced = seconds if sizes.is_small else sizes.seconds / 2
+    idle = seconds if sizes.is_small else COMPARE["QUICK"]["idle_seconds"]
+    return {"seconds": seconds, "paced_seconds": paced, "idle_seconds": idle, "silence": idle,
+            "sessions": 110 if sizes.is_small else COMPARE["FULL"]["sessions"], "room": 60 if sizes.is_small else 500}
 
 
 def previous(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
@@ -79,7 +84,8 @@ def is_of_memory(row: Any) -> bool:
 
 
 def beside(bench: Bench, sizes: Sizes, program: str | None, kind: Any, rows: list[Any]) -> Iterator[Figure]:
-    """Measures rows of scripts/compare with both programs. They run all the time, and get the load in turn."""
+    """Measures rows of scripts/compare with both programs. Both get the load at the same time, on the same core.
+    So whatever slows the machine slows both alike."""
     if not program:
         raise Failed("name the earlier program by --previous or STENTOR_PREVIOUS")
     rows = [row for row in rows if isinstance(row, Row) and kind in (row.only or [kind])]
@@ -94,7 +100,19 @@ def beside(bench: Bench, sizes: Sizes, program: str | None, kind: Any, rows: lis
         new, old = (bench.server(kind, accounts, ending, stentor) for stentor in (bench.stentor, program))
         for group in groups:
             with new.running(), old.running():
-                yield from (compared(row, new, old, 1 if is_of_memory(row) else sizes.repeat) for row in group)
+                for process in (*new.pids(), *old.pids()):
+                    confine(process, max(os.sched_getaffinity(0)))
+                yield from (compared(row, new, old, sizes.repeat) for row in group)
+
+
+def confine(process: int, core: int) -> None:
+    """Lets a process and its descendants run on only one core."""
+    for thread in Path(f"/proc/{process}/task").glob("*"):
+        # It may have ended.
+        with contextlib.suppress(ProcessLookupError, FileNotFoundError):
+            os.sched_setaffinity(int(thread.name), {core})
+            for child in (thread / "children").read_text().split():
+                confine(int(child), core)
 
 
 def accounts_of(row: Any) -> int:
@@ -103,16 +121,23 @@ def accounts_of(row: Any) -> int:
 
 
 def compared(row: Any, new: Any, old: Any, repeat: int) -> Figure:
-    """Short runs vary. So a row that misses is measured `repeat` times in all, and the medians count."""
+    """A row of CPU time runs `repeat` times, and the run with the median ratio counts."""
     title, unit, figure = row.lines[0]
-    news: list[float] = []
-    olds: list[float] = []
-    wrong: dict[str, int] = {}
-    while not news or len(news) < repeat and news[0] > SLOWER_MAX * olds[0]:
-        for server, values in ((old, olds), (new, news)):
-            report = server.load(row.scenario, *row.arguments, "--settle", 0.2)
-            values.append(figure(report))
-            wrong |= faults(report) if server is new else {}
-    ours, theirs = statistics.median(news), statistics.median(olds)
-    return Figure(f"{title} ({new.name}), against the earlier program", ours / theirs if theirs > 0 else float("inf"),
+
+    def run(*arguments: object) -> list[Report]:
+        with ThreadPoolExecutor() as threads:
+            return list(threads.map(lambda server: server.load(row.scenario, *arguments, "--settle", 0.2), (new, old)))
+
+    if is_of_memory(row):
+        run(*(WARM_UP.get(name, value) for name, value in zip(("", *row.arguments), row.arguments, strict=False)))
+    runs = [run(*row.arguments) for _ in range(1 if is_of_memory(row) else repeat)]
+    wrong = {kind: count for report, _ in runs for kind, count in faults(report).items()}
+    pairs = sorted(((figure(ours), figure(theirs)) for ours, theirs in runs), key=ratio)
+    ours, theirs = pairs[len(pairs) // 2]
+    return Figure(f"{title} ({new.name}), against the earlier program", ratio((ours, theirs)),
                   SLOWER_MAX, 1, f"{show(ours, unit)} against {show(theirs, unit)}", faults=str(wrong or ""))
+
+
+def ratio(figures: tuple[float, float]) -> float:
+    ours, theirs = figures
+    return ours / theirs if theirs > 0 else float("inf")
