@@ -105,7 +105,8 @@ impl<'a, V: View> Staged<'a, V> {
 
     /// Removes the owner's records and newest entries, and puts the floor above the other entries.
     fn erase(&mut self) -> Result<(), Fault> {
-        self.changes.values_mut().for_each(|value| *value = None);
+        // An amended entry must stay stored like the other old ones, or the sweeper would miss its row by contact.
+        self.changes.clear();
         let (changes, mut room) = (&mut self.changes, 0..ERASED_AT_ONCE);
         let log = (LogId(0), LogId(u64::MAX));
         let below = erasure::delete_entries(self.view, &self.keys, log, changes, |_| room.next().is_some())?;

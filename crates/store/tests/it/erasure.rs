@@ -156,6 +156,18 @@ fn changing_an_erased_entry_does_not_revive_it() {
     }
 }
 
+/// The entry is too old to be deleted by the erasure itself, so the sweeper must find its row by contact.
+#[test]
+fn entry_that_is_changed_beside_an_erasure_leaves_nothing() {
+    for mut bench in benches() {
+        let mut model = Memory::new();
+        write(&mut bench, &mut model, entries(1..200));
+        write(&mut bench, &mut model, vec![amend(9, "amended"), remove(8), Write::Erase]);
+        sweep(bench.backend());
+        check(&mut bench, &model);
+    }
+}
+
 #[test]
 fn another_member_finishes_the_sweep() {
     let Some(server) = Server::shared() else { return };
