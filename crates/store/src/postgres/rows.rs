@@ -27,9 +27,9 @@ pub(super) struct Rows<'a> {
     contacts: Vec<Option<&'a [u8]>>,
     named: Names,
     puts: Puts<'a>,
-    /// Ranges of entries: their first ids, and their last ones.
     removed: Numbered,
-    removed_last: Vec<i64>,
+    /// Ranges of entries: their first ids, and their last ones.
+    trimmed: (Numbered, Vec<i64>),
     amended: Valued<'a>,
     replaced: Puts<'a>,
     deleted: Named<'a>,
@@ -198,16 +198,15 @@ impl<'a> Rows<'a> {
                 self.contacts.push(contact.map(str::as_bytes));
             }
         }
-        let mut trimmed = folded.trimmed;
         for (id, value) in folded.amended {
             match value {
                 Some(value) => self.amended.push(ix, owner, id.0, value),
-                None => trimmed.push((id, id)),
+                None => self.removed.push(ix, owner, id.0),
             }
         }
-        for (first, last) in trimmed {
-            self.removed.push(ix, owner, first.0);
-            self.removed_last.push(number(last.0));
+        for (first, last) in folded.trimmed {
+            self.trimmed.0.push(ix, owner, first.0);
+            self.trimmed.1.push(number(last.0));
         }
     }
 
@@ -222,19 +221,23 @@ impl<'a> Rows<'a> {
         if is_rare {
             return Shape { has_rare: true, ..Shape::default() };
         }
-        let [tails, entries, named, puts, removed] = [
+        let [tails, entries, named, puts, removed, trimmed] = [
             self.tails.tail.len(),
             self.entries.value.len(),
             self.named.slot.len(),
             self.puts.version.len(),
             self.removed.id.len(),
+            self.trimmed.1.len(),
         ];
         Shape {
-            is_one: self.owners.len() == 1 && tails == entries && entries.max(puts).max(removed) <= 1,
+            is_one: self.owners.len() == 1
+                && tails == entries
+                && entries.max(puts).max(removed).max(trimmed) <= 1,
             has_appended: tails > 0,
             has_named: named > 0,
             has_put: puts > 0,
             has_removed: removed > 0,
+            has_trimmed: trimmed > 0,
             has_rare: false,
         }
     }
@@ -263,7 +266,10 @@ impl<'a> Rows<'a> {
         }
         if shape.has_removed || shape.has_rare {
             self.removed.give(&mut to);
-            to.column(&self.removed_last);
+        }
+        if shape.has_trimmed || shape.has_rare {
+            self.trimmed.0.give(&mut to);
+            to.column(&self.trimmed.1);
         }
         if shape.has_rare {
             self.amended.give(&mut to);

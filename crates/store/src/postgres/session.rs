@@ -288,10 +288,11 @@ async fn settle(client: &Client, target: &Target, purpose: Purpose) -> Result<()
         settings += &format!("SET idle_in_transaction_session_timeout = {};", IDLE_TIME_MAX.as_millis());
     }
     client.batch_execute(&settings).await?;
-    // Every statement finds its rows by an index, whatever the size of the tables was when it was planned. A database
-    // that does not know one of these settings does not need it.
+    // Every statement finds its rows by an index, whatever the size of the tables was when it was planned. A bitmap
+    // scan would build a hash table for each few rows. A database that does not know one of these settings does not
+    // need it.
     let planner = "SET plan_cache_mode = force_generic_plan; SET jit = off; SET enable_seqscan = off; \
-                   SET enable_hashjoin = off; SET enable_mergejoin = off";
+                   SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_bitmapscan = off";
     match client.batch_execute(planner).await {
         Err(error) if error.as_db_error().is_none() => Err(error),
         Ok(()) | Err(_) => Ok(()),

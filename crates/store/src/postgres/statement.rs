@@ -4,7 +4,7 @@
 
 use crate::limits::ERASED_AT_ONCE;
 use std::fmt::Write;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 const TEMPLATE: &str = include_str!("sql/commit.sql");
 
@@ -21,6 +21,7 @@ pub(super) struct Shape {
     pub(super) has_named: bool,
     pub(super) has_put: bool,
     pub(super) has_removed: bool,
+    pub(super) has_trimmed: bool,
     /// True if the statement has all parts, with arrays.
     pub(super) has_rare: bool,
 }
@@ -33,6 +34,7 @@ enum Group {
     Named,
     Put,
     Removed,
+    Trimmed,
     Rare,
 }
 
@@ -59,7 +61,8 @@ const PARTS: &[Part] = &[
     (Group::Appended, "entries", "e", &[IX, OWNER, ID, VALUE, ("contact", "bytea")]),
     (Group::Named, "named", "n", &[IX, OWNER, SLOT, NAME]),
     (Group::Put, "puts", "p", RECORD),
-    (Group::Removed, "removed", "a", &[IX, OWNER, ID, ("last", "bigint")]),
+    (Group::Removed, "removed", "a", &[IX, OWNER, ID]),
+    (Group::Trimmed, "trimmed", "b", &[IX, OWNER, ID, ("last", "bigint")]),
     (Group::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
     (Group::Rare, "replaced", "q", RECORD),
     (Group::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
@@ -68,34 +71,22 @@ const PARTS: &[Part] = &[
     (Group::Rare, "accounts", "k", &[IX, OWNER, ("skeleton", "bytea")]),
 ];
 
-static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| Shape::all().map(Shape::render).collect());
+/// The number of the kind that has all parts. The others are below it.
+const WHOLE: usize = 64;
+
+/// The statement of each kind, from its first use on.
+static STATEMENTS: [OnceLock<String>; WHOLE + 1] = [const { OnceLock::new() }; _];
 
 impl Shape {
-    /// All kinds, in the order of their numbers.
-    fn all() -> impl Iterator<Item = Self> {
-        let common = (0..32).map(|bits| Self {
-            is_one: bits & 1 != 0,
-            has_appended: bits & 2 != 0,
-            has_named: bits & 4 != 0,
-            has_put: bits & 8 != 0,
-            has_removed: bits & 16 != 0,
-            has_rare: false,
-        });
-        common.chain([Self { has_rare: true, ..Self::default() }])
-    }
-
     fn number(self) -> usize {
-        let bits = [self.is_one, self.has_appended, self.has_named, self.has_put, self.has_removed];
-        if self.has_rare {
-            32
-        } else {
-            bits.iter().rev().fold(0, |number, bit| number * 2 + usize::from(*bit))
-        }
+        let Self { is_one, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare } = self;
+        let bits = [is_one, has_appended, has_named, has_put, has_removed, has_trimmed];
+        if has_rare { WHOLE } else { bits.iter().rev().fold(0, |number, bit| number * 2 + usize::from(*bit)) }
     }
 
     /// The statement. `Rows::parameters` has the parameters after the first ones.
     pub(super) fn statement(self) -> &'static str {
-        STATEMENTS.get(self.number()).map_or("", |statement| statement)
+        STATEMENTS.get(self.number()).map_or("", |statement| statement.get_or_init(|| self.render()))
     }
 
     fn has(self, group: Group) -> bool {
@@ -106,6 +97,7 @@ impl Shape {
                 Group::Named => self.has_named,
                 Group::Put => self.has_put,
                 Group::Removed => self.has_removed,
+                Group::Trimmed => self.has_trimmed,
                 Group::Rare => false,
             }
     }
@@ -116,6 +108,7 @@ impl Shape {
             "named" => self.has(Group::Named),
             "put" => self.has(Group::Put),
             "removed" => self.has(Group::Removed),
+            "trimmed" => self.has(Group::Trimmed),
             "usual" => !self.has_rare,
             _ => self.has_rare,
         }
@@ -177,7 +170,11 @@ mod tests {
 
     #[test]
     fn each_statement_numbers_its_parameters_without_gaps() {
-        for (number, shape) in Shape::all().enumerate() {
+        for number in 0..=WHOLE {
+            let [is_one, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare] =
+                std::array::from_fn(|bit| number >> bit & 1 == 1);
+            let shape =
+                Shape { is_one, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare };
             assert_eq!(shape.number(), number);
             let sql = shape.statement();
             assert!(!sql.contains(['{', '}']) && !sql.contains("--"), "{sql}");

@@ -76,10 +76,19 @@ WITH lane AS (
 --[ removed
 , entries_removed AS (
     DELETE FROM log l USING {removed}
-    WHERE l.owner = a.owner AND l.id >= a.id AND l.id <= a.last AND a.ix <> ALL ((SELECT refused FROM lane)::integer[])
+    WHERE l.owner = a.owner AND l.id = a.id AND a.ix <> ALL ((SELECT refused FROM lane)::integer[])
 --[ rare
         -- Erased entries are left to `entries_erased`: a statement can change a row only once.
         AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = a.owner AND z.below > l.id)
+--]
+)
+--]
+--[ trimmed
+, entries_trimmed AS (
+    DELETE FROM log l USING {trimmed}
+    WHERE l.owner = b.owner AND l.id >= b.id AND l.id <= b.last AND b.ix <> ALL ((SELECT refused FROM lane)::integer[])
+--[ rare
+        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = b.owner AND z.below > l.id)
 --]
 )
 --]
