@@ -64,9 +64,8 @@ impl Table for Fjall {
     fn apply(&self, changes: Changes) -> Result<(), Fault> {
         self.seal_if_full()?;
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
-        // The memtable keeps all rows of a batch equally long. In one allocation, they need a sixth less memory.
-        let parts = changes.iter().flat_map(|(key, value)| [&key[..], value.as_deref().unwrap_or_default()]);
-        let (all, mut end) = (ByteView::from(parts.collect::<Vec<_>>().concat()), 0);
+        // The memtable keeps all rows of a batch equally long. In one allocation, they need no header each.
+        let (all, mut end) = (joined(&changes), 0);
         let mut next = |part: &[u8]| {
             end += part.len();
             all.slice(end - part.len()..end)
@@ -79,6 +78,18 @@ impl Table for Fjall {
         }
         Ok(batch.commit()?)
     }
+}
+
+/// All keys and values, one behind the other.
+fn joined(changes: &Changes) -> ByteView {
+    let parts = || changes.iter().flat_map(|(key, value)| [&key[..], value.as_deref().unwrap_or_default()]);
+    let mut all = ByteView::builder(parts().map(<[u8]>::len).sum());
+    parts().fold(&mut all[..], |rest, part| {
+        let (place, rest) = rest.split_at_mut(part.len());
+        place.copy_from_slice(part);
+        rest
+    });
+    all.freeze()
 }
 
 /// A snapshot of all rows.
