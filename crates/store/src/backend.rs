@@ -71,7 +71,7 @@ pub trait Backend: Send {
     /// The engine failed. Some of the rows may have been written.
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault>;
 
-    /// The further lanes of the same server, each for a thread of its own. They commit at the same time, but never the
+    /// The further lanes of the same server. They commit at the same time, but never the
     /// same slot. If the store has lost a batch of one lane, every lane fails. They may also restore at the same time,
     /// for different owners.
     fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
@@ -86,6 +86,9 @@ pub trait Backend: Send {
     fn connect(&mut self) -> Result<(), Fault> {
         Ok(())
     }
+
+    /// Closes the connection of a further lane that is not needed. [`Backend::connect`] comes before its next batch.
+    fn disconnect(&mut self) {}
 
     /// The time from one small batch to the next, while traffic is steady. It is for engines whose commit costs much
     /// more than a row.

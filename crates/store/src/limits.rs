@@ -17,8 +17,8 @@ pub const QUESTIONS_WAITING_MAX: usize = 16_384;
 /// The fewest and the most readers that follow from the number of cores. Even a small machine needs several, because
 /// they mostly wait for a disk or a database.
 pub const READERS_BY_CORES: (usize, usize) = (4, 16);
-/// The time without a question after which a further reader closes its connection. Each costs PostgreSQL about 3 MB.
-pub const SPARE_READER_TIME: std::time::Duration = std::time::Duration::from_secs(10);
+/// The time without work after which a further reader or lane closes its connection. Each costs PostgreSQL about 3 MB.
+pub const SPARE_CONNECTION_TIME: std::time::Duration = std::time::Duration::from_secs(10);
 /// Lookups in one statement. Each waits for all the others.
 pub const LOOKUPS_TOGETHER_MAX: usize = 128;
 /// Searches in one statement.

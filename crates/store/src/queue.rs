@@ -1,5 +1,6 @@
-//! A bounded queue between threads. Its consumer takes all waiting items in one go.
+//! A bounded queue between threads. A consumer takes many items in one go.
 
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -20,10 +21,8 @@ struct State<T> {
     is_closed: bool,
     /// The numbers of producers that were refused because the queue was full.
     refused: Vec<u16>,
-    /// The number of items for which a consumer waits. Fewer do not wake it.
+    /// The number of items for which a consumer waits. Only the item that completes it wakes one.
     wanted: usize,
-    /// True if the next [`Queue::wait`] returns at once.
-    is_interrupted: bool,
     joined: Option<Instant>,
 }
 
@@ -34,18 +33,20 @@ pub(crate) enum NotTaken {
     Closed,
 }
 
+/// Why a [`Queue::wait`] has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Woken {
+    Filled,
+    Late,
+    /// Items may be left.
+    Closed,
+}
+
 impl<T> Queue<T> {
     pub(crate) fn new(items_max: usize, weight_max: usize) -> Self {
         let (items, refused) = (VecDeque::new(), Vec::new());
-        let state = Mutex::new(State {
-            items,
-            weight: 0,
-            is_closed: false,
-            refused,
-            wanted: 1,
-            is_interrupted: false,
-            joined: None,
-        });
+        let state =
+            Mutex::new(State { items, weight: 0, is_closed: false, refused, wanted: 1, joined: None });
         Self { state, filled: Condvar::new(), items_max, weight_max }
     }
 
@@ -65,47 +66,41 @@ impl<T> Queue<T> {
         }
         state.weight += weight;
         state.items.push_back((weight, item));
-        if state.items.len() < state.wanted {
-            state.joined = Some(Instant::now());
-            return Ok(());
+        match state.items.len().cmp(&state.wanted) {
+            Ordering::Less => state.joined = Some(Instant::now()),
+            Ordering::Equal => self.wake_one(state),
+            Ordering::Greater => {}
         }
-        drop(state);
-        self.filled.notify_one();
         Ok(())
     }
 
-    /// Waits for `count` items, at most `until` then, or until [`Queue::interrupt`] or [`Queue::close`] is called.
-    /// Only for a queue with one consumer. Returns false if the queue is closed.
-    pub(crate) fn wait(&self, count: usize, until: Option<Instant>) -> bool {
+    /// Sets the number of items at which one consumer is woken. It is one at first.
+    pub(crate) fn want(&self, count: usize) {
         let mut state = self.lock();
         state.wanted = count;
-        while state.items.len() < count && !state.is_interrupted {
-            state = match until.map(|until| until.saturating_duration_since(Instant::now())) {
-                None => self.filled.wait(state).unwrap_or_else(PoisonError::into_inner),
-                Some(left) if left.is_zero() => break,
-                Some(left) => self.filled.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0,
-            };
+        if state.items.len() >= count {
+            self.wake_one(state);
         }
-        (state.wanted, state.is_interrupted) = (1, false);
-        !state.is_closed
     }
 
-    /// Waits until [`Queue::take`] would not wait. Returns false if the time is over first.
-    pub(crate) fn fills_within(&self, time: Duration) -> bool {
-        let is_empty = |state: &mut State<T>| state.items.is_empty() && !state.is_closed;
-        let waited = self.filled.wait_timeout_while(self.lock(), time, is_empty);
-        !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
+    /// Waits for the items that are [wanted](Queue::want), at most `until` then.
+    pub(crate) fn wait(&self, until: Option<Instant>) -> Woken {
+        let mut state = self.lock();
+        loop {
+            let left = until.map(|until| until.saturating_duration_since(Instant::now()));
+            state = match left {
+                _ if state.is_closed => return Woken::Closed,
+                _ if state.items.len() >= state.wanted => return Woken::Filled,
+                Some(Duration::ZERO) => return Woken::Late,
+                Some(left) => self.filled.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0,
+                None => self.filled.wait(state).unwrap_or_else(PoisonError::into_inner),
+            };
+        }
     }
 
     /// When the last item was added that did not end a [`Queue::wait`].
     pub(crate) fn last_joined(&self) -> Option<Instant> {
         self.lock().joined
-    }
-
-    /// Ends the current or the next [`Queue::wait`].
-    pub(crate) fn interrupt(&self) {
-        self.lock().is_interrupted = true;
-        self.filled.notify_all();
     }
 
     /// Moves up to `most` items to the end of `into`. If `waits` is set, waits for the first item. Returns the
@@ -123,17 +118,28 @@ impl<T> Queue<T> {
             state.weight -= weight;
             into.push(item);
         }
-        Some(std::mem::take(&mut state.refused))
+        let refused = std::mem::take(&mut state.refused);
+        // The items that are left have woken nobody.
+        if waits && !state.items.is_empty() {
+            self.wake_one(state);
+        }
+        Some(refused)
     }
 
     /// Closes the queue for producers. Waiting items can still be taken.
     pub(crate) fn close(&self) {
         self.lock().is_closed = true;
-        self.interrupt();
+        self.filled.notify_all();
     }
 
     pub(crate) fn len(&self) -> usize {
         self.lock().items.len()
+    }
+
+    /// Releases the lock first, so that the consumer need not wait for it.
+    fn wake_one(&self, state: MutexGuard<'_, State<T>>) {
+        drop(state);
+        self.filled.notify_one();
     }
 
     /// The state is always consistent, so a panic in another thread does no harm.
@@ -165,5 +171,31 @@ mod tests {
         assert_eq!(queue.take(9, true, &mut taken), Some(vec![]));
         assert_eq!(queue.take(9, true, &mut taken), None);
         assert_eq!(taken, ['a', 'c', 'e']);
+    }
+
+    #[test]
+    fn wait_ends_with_the_wanted_items() {
+        let (queue, now) = (Queue::new(9, 9), Some(Instant::now()));
+        queue.want(2);
+        queue.push(0, 0, 'a').unwrap();
+        assert_eq!(queue.wait(now), Woken::Late);
+        std::thread::scope(|scope| {
+            let waits = scope.spawn(|| queue.wait(None));
+            queue.want(1);
+            assert_eq!(waits.join().unwrap(), Woken::Filled);
+        });
+        queue.close();
+        assert_eq!(queue.wait(None), Woken::Closed);
+    }
+
+    #[test]
+    fn each_item_finds_a_waiting_consumer() {
+        let queue = Queue::new(9, 9);
+        std::thread::scope(|scope| {
+            let takes = [(); 4].map(|()| scope.spawn(|| queue.take(1, true, &mut Vec::new())));
+            (0..4).for_each(|item| queue.push(0, 0, item).unwrap());
+            takes.into_iter().for_each(|take| assert_eq!(take.join().unwrap(), Some(vec![])));
+        });
+        assert_eq!(queue.len(), 0);
     }
 }

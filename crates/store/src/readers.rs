@@ -7,9 +7,9 @@
 use crate::backend::Reader;
 use crate::limits::{
     GATHER_FROM, GATHER_TIME, LOOKUP_ENTRIES_MAX, LOOKUPS_TOGETHER_MAX, QUESTIONS_WAITING_MAX,
-    READERS_BY_CORES, SEARCHES_TOGETHER_MAX, SPARE_READER_TIME,
+    READERS_BY_CORES, SEARCHES_TOGETHER_MAX, SPARE_CONNECTION_TIME,
 };
-use crate::queue::Queue;
+use crate::queue::{Queue, Woken};
 use crate::store::{Arbiters, Question, shielded};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -136,7 +136,7 @@ impl Pool {
         let last = (self.together_max > 1).then(|| locked(&self.last));
         while last.is_some() {
             self.disconnect_spare();
-            if self.questions.fills_within(SPARE_READER_TIME / 4) {
+            if self.questions.wait(Some(Instant::now() + SPARE_CONNECTION_TIME / 4)) != Woken::Late {
                 break;
             }
         }
@@ -156,7 +156,7 @@ impl Pool {
     /// Closes the connections that were not needed for a while, except for the one that is used next.
     fn disconnect_spare(&self) {
         for (reader, used) in locked(&self.idle).iter_mut().rev().skip(1) {
-            if used.take_if(|used| used.elapsed() >= SPARE_READER_TIME).is_some() {
+            if used.take_if(|used| used.elapsed() >= SPARE_CONNECTION_TIME).is_some() {
                 shielded(|| reader.disconnect());
             }
         }

@@ -143,7 +143,7 @@ pub struct Committed {
     pub result: Result<(), CommitError>,
 }
 
-/// Receives the results for an arbiter. Its methods are called on the writer's thread, so they must return at once.
+/// Receives the results for an arbiter. Its methods are called on the writer's threads, so they must return at once.
 pub trait Completion: Send + Sync {
     /// The results of this arbiter's sets in one batch, in the order in which they were written. Called once for each
     /// batch that has any.

@@ -32,9 +32,11 @@ pub(crate) fn run(mut sweeper: Box<dyn Sweeper>, erasures: &Queue<()>) {
                 REST_MAX
             }
         };
-        let is_open = erasures.wait(usize::MAX, Some(Instant::now() + rest));
-        if is_open && swept == Ok(None) {
-            erasures.wait(1, Some(Instant::now() + LOOK_INTERVAL));
+        erasures.want(usize::MAX);
+        erasures.wait(Some(Instant::now() + rest));
+        if swept == Ok(None) {
+            erasures.want(1);
+            erasures.wait(Some(Instant::now() + LOOK_INTERVAL));
         }
     }
 }

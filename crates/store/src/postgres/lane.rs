@@ -219,6 +219,10 @@ impl Backend for PostgresLane {
         outside(|| self.session.run(self.target.answer_time, async |_| Ok(()))).map_err(engine)
     }
 
+    fn disconnect(&mut self) {
+        self.session.disconnect();
+    }
+
     fn gather_time(&self) -> Duration {
         self.target.gather_time
     }

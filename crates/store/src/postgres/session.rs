@@ -189,6 +189,13 @@ impl Session {
         })
     }
 
+    /// Closes the connection. The next call opens another.
+    pub(super) fn disconnect(&mut self) {
+        if let Some((live, runtime)) = self.live.take().zip(self.runtime.as_ref()) {
+            outside(|| runtime.block_on(live.end()));
+        }
+    }
+
     /// True if the database has sent a warning since the last check. It does so if a commit did not wait for all
     /// stand-bys.
     pub(super) fn was_warned(&self) -> bool {
@@ -312,11 +319,10 @@ pub(super) fn outside<R: Send>(call: impl FnOnce() -> R + Send) -> R {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        let Some(runtime) = self.runtime.take() else { return };
-        if let Some(live) = self.live.take() {
-            outside(|| runtime.block_on(live.end()));
+        self.disconnect();
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
         }
-        runtime.shutdown_background();
     }
 }
 

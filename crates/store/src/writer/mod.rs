@@ -1,114 +1,192 @@
-//! The writer's thread: takes the waiting sets, decides when a lane commits them, and reports the results.
+//! The writer: takes the waiting sets, decides when a lane commits them, and reports the results.
 //!
-//! - `lane.rs`: a lane, and its thread if there are several.
+//! - `lane.rs`: the lanes, and which of them have a connection.
 //! - `gather.rs`: when a small batch waits for more.
 //!
 //! A batch begins when no other is under way. It begins beside others only if it is full, or if the last one is slow.
 //! So further lanes do not make batches small.
+//!
+//! There are as many threads as lanes, and all do the same. The thread that decides on a batch also commits and reports
+//! it, so a lone write wakes only one of them.
 
 mod gather;
 mod lane;
 
-use crate::backend::Backend;
-use crate::queue::Queue;
+use crate::backend::{Backend, Refusal};
+use crate::queue::{Queue, Woken};
 use crate::store::{Arbiters, Committed, shielded};
 use gather::Gathering;
-use lane::{Done, Lane, Pool};
+use lane::{Lane, Pool};
+use std::sync::{Mutex, PoisonError};
+use std::thread::Builder;
 use std::time::{Duration, Instant};
 use stentor_engine::limits::BATCH_SETS_MAX;
-use stentor_engine::{Lanes, Settled, WriteSet};
+use stentor_engine::{Batch, Lanes, Settled, WriteSet};
 
-/// The time after which a batch counts as slow, and another lane takes the sets that wait.
-const SLOW_AFTER: Duration = Duration::from_millis(25);
+/// A batch is slow when it has taken so many times as long as usual. Then another lane takes the sets that wait. If all
+/// batches take long, the database is short of CPU, and more of them at once would only cost it more.
+const SLOW_FACTOR: u32 = 4;
+/// The least and the most time after which a batch is slow.
+const SLOW_AFTER: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
 
 /// Write sets, each with the number of its arbiter.
 type Sets = Queue<(u16, WriteSet)>;
 
 /// Runs until the queue is closed and empty, and every set has its result.
 pub(crate) fn run(backend: Box<dyn Backend>, sets: &Sets, erasures: &Queue<()>, arbiters: &Arbiters) {
-    let gathering = Gathering::new(backend.gather_time(), Instant::now());
-    let further = backend.further_lanes();
-    let lane = |backend| Lane { backend, erasures, arbiters };
+    let (now, further) = (Instant::now(), backend.further_lanes());
+    let count = further.len() + 1;
+    let writer = Mutex::new(Writer {
+        sets,
+        arbiters,
+        lanes: Lanes::new(count),
+        gathering: Gathering::new(backend.gather_time(), now),
+        pool: Pool::new(backend, further, now),
+        waiting_max: BATCH_SETS_MAX * count,
+        committing: 0,
+        began: now,
+        usual: Duration::ZERO,
+        is_open: true,
+    });
+    let serve = || serve(&writer, sets, erasures, arbiters);
     std::thread::scope(|scope| {
-        let pool = Pool::start(scope, lane(backend), further.into_iter().map(lane).collect(), sets);
-        let lanes = Lanes::new(pool.len());
-        Writer { sets, arbiters, lanes, pool, gathering, began: Instant::now(), is_open: true }.run();
+        let start = |_| Builder::new().name("store-writer".to_owned()).spawn_scoped(scope, serve).map(drop);
+        if let Err(error) = (1..count).try_for_each(start) {
+            tracing::warn!(%error, "could not start a thread for writes; continuing with fewer");
+        }
+        serve();
     });
 }
 
+/// The loop of each thread. It holds the lock only between its steps.
+fn serve(writer: &Mutex<Writer<'_>>, sets: &Sets, erasures: &Queue<()>, arbiters: &Arbiters) {
+    // Calls to other crates are shielded, so no thread panics with the lock.
+    let writer = || writer.lock().unwrap_or_else(PoisonError::into_inner);
+    loop {
+        let step = writer().next_step(Instant::now());
+        match step {
+            Step::Commit(mut lane, batch) => {
+                let began = Instant::now();
+                let refused = lane.commit(&batch, erasures, arbiters);
+                writer().finish(lane, &refused, began);
+            }
+            Step::Connect(mut lane) => {
+                let has_connection = lane.connect();
+                writer().pool.connected(lane, has_connection, Instant::now());
+            }
+            Step::Disconnect(mut lane) => {
+                lane.disconnect();
+                writer().pool.put_closed(lane);
+            }
+            Step::Wait(until) => {
+                if sets.wait(until) == Woken::Closed {
+                    writer().is_open = false;
+                }
+            }
+            Step::End => return,
+        }
+    }
+}
+
+/// What the threads share.
 struct Writer<'a> {
     sets: &'a Sets,
     arbiters: &'a Arbiters,
     lanes: Lanes<u16>,
-    pool: Pool<'a>,
     gathering: Gathering,
+    pool: Pool,
+    /// Sets that may wait in `lanes`: enough for a batch in each. All further sets stay in the queue, which is bounded.
+    waiting_max: usize,
+    /// The number of batches that are under way.
+    committing: usize,
     /// When the last batch began.
     began: Instant,
+    /// The moving average of the time that a batch takes.
+    usual: Duration,
     is_open: bool,
 }
 
-/// The next step.
+/// What a thread does next.
 enum Step {
-    /// Begin a batch in this lane.
-    Commit(usize),
-    /// Wait for so many further sets, at most until then. A lane that finishes ends the wait too.
-    Wait(usize, Option<Instant>),
+    Commit(Lane, Batch),
+    Connect(Lane),
+    Disconnect(Lane),
+    /// Wait for the sets that the queue was told to want, at most until then.
+    Wait(Option<Instant>),
+    /// The queue is closed. If sets are left, a thread that commits goes on with them.
+    End,
 }
 
 impl Writer<'_> {
-    fn run(mut self) {
-        let mut taken = Vec::new();
-        loop {
-            let mut settled = Vec::new();
-            while let Some(Done { lane, refused }) = self.pool.next_done() {
-                settled.extend(self.lanes.finished(lane, &refused));
-            }
-            let refused = self.sets.take(self.room(), false, &mut taken);
-            let is_ended = refused.is_none();
-            self.arbiters.room(refused.unwrap_or_default());
-            let now = Instant::now();
-            self.gathering.arrived(taken.len(), now);
-            settled.extend(taken.drain(..).filter_map(|(tag, set)| self.lanes.push_tagged(tag, set)));
-            let step = self.next_step(now);
-            if let Step::Commit(lane) = step {
-                settled.extend(self.commit(lane, now));
-            }
-            report(settled, self.arbiters);
-            if is_ended && self.lanes.waiting() == 0 && !self.pool.is_committing() {
-                return;
-            }
-            if let Step::Wait(count, until) = step {
-                self.is_open = self.sets.wait(if self.room() == 0 { usize::MAX } else { count }, until);
-            }
-        }
-    }
-
-    /// The number of sets that may be taken: enough for a batch in each lane. All further sets stay in the queue, which
-    /// is bounded.
-    fn room(&self) -> usize {
-        (BATCH_SETS_MAX * self.pool.len()).saturating_sub(self.lanes.waiting())
-    }
-
     fn next_step(&mut self, now: Instant) -> Step {
+        let is_ended = !self.take_sets(now);
         let ready = self.lanes.ready();
-        let due = match self.pool.is_committing() {
-            true => Some((BATCH_SETS_MAX, self.began + SLOW_AFTER)),
-            false if ready > 0 && self.is_open => self.gathering.due(self.began, now),
-            false => None,
+        let (wanted, until) = match self.due(ready, now) {
+            Some((enough, at)) if ready < enough && now < at => (enough - ready, Some(at)),
+            _ if ready == 0 => (1, None),
+            _ => match self.begin(now) {
+                Some(step) => return self.leave_for(step),
+                None => (usize::MAX, None),
+            },
         };
-        match due {
-            Some((enough, at)) if ready < enough && now < at => Step::Wait(enough - ready, Some(at)),
-            _ if ready == 0 => Step::Wait(1, None),
-            _ => self.pool.free_lane(now).map_or(Step::Wait(usize::MAX, None), Step::Commit),
+        if !self.is_open && (is_ended || self.committing > 0) {
+            return Step::End;
+        }
+        if let Some(lane) = self.pool.take_spare(now) {
+            return self.leave_for(Step::Disconnect(lane));
+        }
+        self.sets.want(if self.lanes.waiting() < self.waiting_max { wanted } else { usize::MAX });
+        Step::Wait(until.into_iter().chain(self.pool.spare_from()).min())
+    }
+
+    /// Moves sets from the queue to `lanes`. Returns false if the queue is closed and empty.
+    fn take_sets(&mut self, now: Instant) -> bool {
+        let (room, mut taken) = (self.waiting_max.saturating_sub(self.lanes.waiting()), Vec::new());
+        let Some(refused) = self.sets.take(room, false, &mut taken) else { return false };
+        self.arbiters.room(refused);
+        self.gathering.arrived(taken.len(), now);
+        let settled = taken.into_iter().filter_map(|(tag, set)| self.lanes.push_tagged(tag, set));
+        report(settled.collect(), self.arbiters);
+        true
+    }
+
+    /// For how many sets the next batch waits, and until when at most.
+    fn due(&mut self, ready: usize, now: Instant) -> Option<(usize, Instant)> {
+        if self.committing > 0 {
+            Some((BATCH_SETS_MAX, self.began + (self.usual * SLOW_FACTOR).clamp(SLOW_AFTER.0, SLOW_AFTER.1)))
+        } else if ready > 0 && self.is_open {
+            self.gathering.due(self.began, now)
+        } else {
+            None
         }
     }
 
-    /// Begins a batch. If there is only one lane, this waits for the results and returns them.
-    fn commit(&mut self, lane: usize, now: Instant) -> Vec<Settled<u16>> {
-        let Some(batch) = self.lanes.next_batch(lane) else { return Vec::new() };
-        self.began = now;
+    /// Begins a batch. If no lane is free, one more may connect.
+    fn begin(&mut self, now: Instant) -> Option<Step> {
+        let Some(lane) = self.pool.take_free() else { return self.pool.take_closed(now).map(Step::Connect) };
+        let Some(batch) = self.lanes.next_batch(lane.number) else {
+            self.pool.put_free(lane, now);
+            return None;
+        };
+        (self.committing, self.began) = (self.committing + 1, now);
         self.gathering.began(now, || self.sets.last_joined());
-        self.pool.commit(lane, batch).map_or_else(Vec::new, |refused| self.lanes.finished(lane, &refused))
+        Some(Step::Commit(lane, batch))
+    }
+
+    /// This thread will block. Another one is woken at once if sets are ready, and else by the next set.
+    fn leave_for(&self, step: Step) -> Step {
+        self.sets.want(usize::from(self.lanes.ready() == 0));
+        step
+    }
+
+    /// Reports the results of a batch. This needs the lock, or those of the owners' next batch could overtake them.
+    fn finish(&mut self, lane: Lane, refused: &[Refusal], began: Instant) {
+        report(self.lanes.finished(lane.number, refused), self.arbiters);
+        let now = Instant::now();
+        // One batch that waited for a lock must not hide the next slow ones for long.
+        self.usual = (self.usual * 7 + (now - began).min(SLOW_AFTER.1)) / 8;
+        self.committing -= 1;
+        self.pool.put_free(lane, now);
     }
 }
 

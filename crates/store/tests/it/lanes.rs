@@ -69,6 +69,33 @@ fn slow_batch_holds_up_only_its_slots() {
     store.close();
 }
 
+/// A lock on the rows of two lanes holds up their batches.
+#[test]
+fn spare_lane_closes_its_connection_and_comes_back() {
+    let Some(server) = Server::shared() else { return };
+    let config = server.config();
+    let (store, heard) = open(Postgres::open(&config).unwrap().alone().unwrap());
+    let (sql, juliet) = (Sql::new(&server.url), user("juliet@example.org"));
+    sql.run(&format!("SET search_path TO \"{}\"", config.schema));
+    let blocked = "FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
+    let use_both = |ticket| {
+        sql.run("BEGIN; SELECT 1 FROM lanes WHERE lane < 2 FOR UPDATE");
+        for (count, owner) in [(1, &romeo()), (2, &juliet)] {
+            write(&store, owner, ticket);
+            until("one more lane waits", || sql.number(&format!("SELECT count(*) {blocked}")) == count);
+        }
+        sql.run(&format!("CREATE TEMPORARY TABLE used{ticket} AS SELECT pid {blocked}; COMMIT"));
+        assert_eq!([next(&heard).2, next(&heard).2], [Ok(()), Ok(())]);
+    };
+    use_both(1);
+    until("one lane has closed", || {
+        sql.number("SELECT count(*) FROM used1 JOIN pg_stat_activity USING (pid)") == 1
+    });
+    use_both(2);
+    assert_eq!(sql.number("SELECT count(*) FROM used1 JOIN used2 USING (pid)"), 1);
+    store.close();
+}
+
 /// An entry that overtook an earlier one would make the store refuse that one.
 #[test]
 fn owners_keep_their_order_across_lanes() {

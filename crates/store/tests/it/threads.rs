@@ -126,9 +126,9 @@ fn refused_owner_can_write_after_a_reload() {
     store.write(0, numbered(&juliet, 1)).unwrap();
     go.send(Go::Commit).unwrap();
     assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 1, false)])));
+    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 2, false)])));
     go.send(Go::Commit).unwrap();
-    let results = vec![(romeo.clone(), 2, false), (juliet, 1, true)];
-    assert_eq!(heard.recv(), Ok(Heard::Committed(results)));
+    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(juliet, 1, true)])));
     store.write(0, numbered(&romeo, 3)).unwrap();
     assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 3, false)])));
     store.write(0, numbered(&romeo, 1)).unwrap();
