@@ -7,6 +7,7 @@ use super::xep_0421_occupant_ids::OccupantId;
 use crate::stay::Signal;
 use crate::stored;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -25,7 +26,7 @@ pub(super) struct Occupant {
     /// XEP-0421: the id of this person, which is the same at each visit.
     pub id: OccupantId,
     /// At least one. The presence of the last one is shown.
-    pub clients: Vec<Client>,
+    pub clients: SmallVec<[Client; 1]>,
 }
 
 /// One client of an occupant.
@@ -96,8 +97,8 @@ pub(super) struct Occupants {
     by_nick: Vec<Box<Occupant>>,
     /// Nicknames that differ from the form in which nicknames are compared, by that form.
     unlike: HashMap<Box<str>, Vec<Box<str>>>,
-    /// Each client with its occupant's address, sorted by client.
-    addresses: Vec<(FullJid, FullJid)>,
+    /// All clients, sorted by address.
+    by_client: Vec<Seat>,
     /// An occupant has left since the last call of [`take_left`](Occupants::take_left).
     has_left: bool,
     /// Nicknames whose presence has changed for others since the last call of
@@ -106,6 +107,9 @@ pub(super) struct Occupants {
     /// The time that records of clients get, in milliseconds since 1970 UTC. Zero if they need none.
     now: u64,
 }
+
+/// A client's place: the index of its occupant in `by_nick`, and its own in that occupant.
+type Seat = (u32, u32);
 
 /// The record of a client.
 #[derive(Serialize, Deserialize)]
@@ -154,18 +158,19 @@ impl Occupants {
         self.by_nick.binary_search_by(|occupant| occupant.nick().cmp(nick))
     }
 
-    /// The index of a client in `addresses`. As an error, the index at which a new one belongs.
+    /// The index of a client in `by_client`. As an error, the index at which a new one belongs.
     fn place_of(&self, client: &FullJid) -> Result<usize, usize> {
-        self.addresses.binary_search_by(|(other, _)| other.as_str().cmp(client.as_str()))
+        let address = |seat: &Seat| self.at(*seat).map(|(_, client)| client.jid.as_str());
+        self.by_client.binary_search_by(|seat| address(seat).cmp(&Some(client.as_str())))
     }
 
-    fn address_of(&self, client: &FullJid) -> Option<&FullJid> {
-        self.addresses.get(self.place_of(client).ok()?).map(|(_, address)| address)
+    fn seat_of(&self, client: &FullJid) -> Option<Seat> {
+        self.by_client.get(self.place_of(client).ok()?).copied()
     }
 
-    fn take_address(&mut self, client: &FullJid) -> Option<FullJid> {
-        let at = self.place_of(client).ok()?;
-        Some(self.addresses.remove(at).1)
+    fn at(&self, (occupant, client): Seat) -> Option<(&Occupant, &Client)> {
+        let occupant = self.by_nick.get(occupant as usize)?;
+        Some((occupant, occupant.clients.get(client as usize)?))
     }
 
     fn get_mut(&mut self, nick: &str) -> Option<&mut Occupant> {
@@ -173,9 +178,9 @@ impl Occupants {
         self.by_nick.get_mut(at).map(Box::as_mut)
     }
 
-    fn take(&mut self, nick: &str) -> Option<Occupant> {
+    /// Takes an occupant out of all indexes.
+    fn take(&mut self, nick: &str) -> Option<Box<Occupant>> {
         let at = self.place(nick).ok()?;
-        self.has_left = true;
         if let Cow::Owned(compared) = compared_nickname(nick)
             && let Entry::Occupied(mut nicks) = self.unlike.entry(compared.into())
         {
@@ -184,33 +189,37 @@ impl Occupants {
                 nicks.remove();
             }
         }
-        Some(*self.by_nick.remove(at))
+        self.by_client.retain(|(occupant, _)| *occupant != at as u32);
+        self.by_client.iter_mut().for_each(|(occupant, _)| *occupant -= u32::from(*occupant > at as u32));
+        Some(self.by_nick.remove(at))
+    }
+
+    /// Puts an occupant into all indexes. Nobody else has the nickname.
+    fn insert(&mut self, occupant: Box<Occupant>) {
+        let (Ok(at) | Err(at)) = self.place(occupant.nick());
+        if let Cow::Owned(compared) = compared_nickname(occupant.nick()) {
+            self.unlike.entry(compared.into()).or_default().push(occupant.nick().into());
+        }
+        let count = occupant.clients.len() as u32;
+        self.by_nick.insert(at, occupant);
+        self.by_client.iter_mut().for_each(|(occupant, _)| *occupant += u32::from(*occupant >= at as u32));
+        for seat in (0..count).map(|client| (at as u32, client)) {
+            match self.at(seat).map(|(_, client)| self.place_of(&client.jid)) {
+                Some(Ok(known)) => self.by_client.get_mut(known).into_iter().for_each(|known| *known = seat),
+                Some(Err(place)) => self.by_client.insert(place, seat),
+                None => {}
+            }
+        }
     }
 
     fn add(&mut self, address: &FullJid, (role, is_shown): (Role, bool), client: Client, id: OccupantId) {
-        self.take_address(&client.jid);
-        let (Ok(at) | Err(at)) = self.place_of(&client.jid);
-        if self.addresses.len() == self.addresses.capacity() {
-            // Doubling would leave much room unused.
-            self.addresses.reserve_exact(4.max(self.addresses.len() / 8));
-        }
-        self.addresses.insert(at, (client.jid.clone(), address.clone()));
-        let person = client.jid.to_bare();
-        match self.place(address.resource()) {
-            Ok(at) => {
-                let Some(occupant) = self.by_nick.get_mut(at) else { return };
-                occupant.clients.retain(|other| other.jid != client.jid);
-                occupant.clients.push(client);
-            }
-            Err(at) => {
-                if let Cow::Owned(compared) = compared_nickname(address.resource()) {
-                    self.unlike.entry(compared.into()).or_default().push(address.resource().into());
-                }
-                let (address, clients) = (address.clone(), vec![client]);
-                let occupant = Occupant { address, person, role, is_shown, id, clients };
-                self.by_nick.insert(at, Box::new(occupant));
-            }
-        }
+        let mut occupant = self.take(address.resource()).unwrap_or_else(|| {
+            let (address, person) = (address.clone(), client.jid.to_bare());
+            Box::new(Occupant { address, person, role, is_shown, id, clients: SmallVec::new() })
+        });
+        occupant.clients.retain(|other| other.jid != client.jid);
+        occupant.clients.push(client);
+        self.insert(occupant);
     }
 
     /// Adds a client to the room, with this address and presence. If another client has the same nickname already,
@@ -231,8 +240,7 @@ impl Occupants {
 
     /// Stores a client.
     fn record(&self, jid: &FullJid, effects: &mut Effects) {
-        let Some(occupant) = self.of(jid) else { return };
-        let Some(client) = occupant.clients.iter().find(|client| client.jid == *jid) else { return };
+        let Some((occupant, client)) = self.seat_of(jid).and_then(|seat| self.at(seat)) else { return };
         let presence = client.presence.to_string();
         let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_shown);
         let (stay, start) = (client.stay.id, client.stay.start.0);
@@ -242,18 +250,19 @@ impl Occupants {
 
     /// Removes a client. Returns the occupant with this client alone, and whether other clients of the person stay.
     pub(super) fn remove(&mut self, jid: &FullJid, effects: &mut Effects) -> Option<(Occupant, bool)> {
-        let address = self.take_address(jid)?;
+        let address = self.of(jid)?.address.clone();
         self.note_change(address.resource(), false);
         effects.delete(OCCUPANTS, jid.as_str());
-        let occupant = self.get_mut(address.resource())?;
+        let mut occupant = self.take(address.resource())?;
         let (left, stay) =
             std::mem::take(&mut occupant.clients).into_iter().partition(|client| client.jid == *jid);
         occupant.clients = stay;
         let others_stay = !occupant.clients.is_empty();
-        let gone = Occupant { clients: left, ..occupant.clone() };
-        if !others_stay {
-            self.take(address.resource());
+        let gone = Occupant { clients: left, ..(*occupant).clone() };
+        if others_stay {
+            self.insert(occupant);
         }
+        self.has_left |= !others_stay;
         Some((gone, others_stay))
     }
 
@@ -261,11 +270,9 @@ impl Occupants {
     pub(super) fn remove_all(&mut self, nick: &str, effects: &mut Effects) -> Option<Occupant> {
         self.note_change(nick, false);
         let occupant = self.take(nick)?;
-        for client in &occupant.clients {
-            self.take_address(&client.jid);
-            effects.delete(OCCUPANTS, client.jid.as_str());
-        }
-        Some(occupant)
+        self.has_left = true;
+        occupant.clients.iter().for_each(|client| effects.delete(OCCUPANTS, client.jid.as_str()));
+        Some(*occupant)
     }
 
     /// Changes an occupant's role, and whether he is shown to the others, for all his clients.
@@ -292,18 +299,18 @@ impl Occupants {
 
     /// The occupant to whom a client belongs.
     pub(super) fn of(&self, client: &FullJid) -> Option<&Occupant> {
-        self.get(self.address_of(client)?.resource())
+        self.at(self.seat_of(client)?).map(|(occupant, _)| occupant)
     }
 
     /// The stay of a client that is in the room.
     pub(super) fn stay_of(&self, client: &FullJid) -> Option<Stay> {
-        self.of(client)?.clients.iter().find(|it| it.jid == *client).map(|it| it.stay)
+        self.at(self.seat_of(client)?).map(|(_, client)| client.stay)
     }
 
     /// A client that is in the room begins a new stay. Returns the client.
     pub(super) fn renew(&mut self, jid: &FullJid, stay: Stay, effects: &mut Effects) -> Option<Client> {
-        let address = self.address_of(jid)?.clone();
-        let client = self.get_mut(address.resource())?.clients.iter_mut().find(|it| it.jid == *jid)?;
+        let (occupant, client) = self.seat_of(jid)?;
+        let client = self.by_nick.get_mut(occupant as usize)?.clients.get_mut(client as usize)?;
         client.stay = stay;
         let client = client.clone();
         self.record(jid, effects);
@@ -361,5 +368,39 @@ impl Occupants {
     /// True if the room is empty.
     pub(super) fn is_empty(&self) -> bool {
         self.by_nick.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn clients_are_found_while_others_come_and_go() {
+        let (mut occupants, mut nicks) = (Occupants::default(), BTreeMap::<String, String>::new());
+        let jid = |text: &str| FullJid::parse(text).unwrap();
+        let (presence, effects) = (Stanza::presence(PresenceType::Available), &mut Effects::new());
+        for step in 0..3_000_u64 {
+            let draw = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+            let (client, nick) = (format!("u{}@b/{}", draw % 9, draw / 9 % 3), format!("N{}", draw / 27 % 7));
+            if draw / 189 % 5 == 0 {
+                occupants.remove_all(&nick, effects);
+                nicks.retain(|_, other| *other != nick);
+            } else if draw / 189 % 5 == 1 {
+                assert_eq!(
+                    occupants.remove(&jid(&client), effects).is_some(),
+                    nicks.remove(&client).is_some()
+                );
+            } else {
+                let address = jid(&format!("r@b/{}", nicks.entry(client.clone()).or_insert(nick)));
+                let client = Client::new(jid(&client), Stay::default(), &presence);
+                occupants.put(&address, (Role::Participant, true), client, OccupantId::Own([0; _]), effects);
+            }
+            assert_eq!((occupants.clients().count(), occupants.by_client.len()), (nicks.len(), nicks.len()));
+            for (client, nick) in &nicks {
+                assert_eq!(occupants.of(&jid(client)).map(Occupant::nick), Some(&**nick));
+            }
+        }
     }
 }
