@@ -9,7 +9,6 @@ use core::cmp::Ordering;
 use core::ops::Range;
 use memchr::{memchr, memchr_iter, memrchr, memrchr_iter};
 use std::sync::Arc;
-use stentor_xml::written_attributes;
 
 /// Stays of one client. It can be in half as many rooms, and a stay lasts until its room has confirmed the end.
 const STAYS_MAX: usize = 2_000;
@@ -65,7 +64,7 @@ impl Heard {
 
     /// Moves the stay in this room from one position to the next. Returns false if it is not at `after`.
     pub fn advance(&mut self, room: &str, after: &str, to: &str) -> bool {
-        let last = self.place_of_last(room).filter(|last| self.0.get(last.clone()) == Some(after));
+        let last = self.place_of_last(room.as_bytes()).filter(|last| self.0.get(last.clone()) == Some(after));
         last.filter(|_| is_position(to)).map(|last| self.replace(last, to)).is_some()
     }
 
@@ -76,7 +75,7 @@ impl Heard {
 
     /// The stay in this room.
     pub fn get(&self, room: &str) -> Option<Stay<'_>> {
-        Stay::parse(self.0.get(self.place(room).ok()?)?)
+        Stay::parse(self.0.get(self.place(room.as_bytes()).ok()?)?)
     }
 
     /// Begins a stay. It replaces an earlier one in the room, whose messages still count until the room has answered.
@@ -106,7 +105,8 @@ impl Heard {
 
     /// Replaces the room's line, including its end.
     fn write(&mut self, room: &str, line: &str) {
-        let place = self.place(room).map_or_else(|at| at..at, |old| old.start..self.0.len().min(old.end + 1));
+        let with_end = |old: Range<usize>| old.start..self.0.len().min(old.end + 1);
+        let place = self.place(room.as_bytes()).map_or_else(|at| at..at, with_end);
         self.replace(place, line);
     }
 
@@ -120,24 +120,26 @@ impl Heard {
     }
 
     /// The place of the position in the room's line.
-    fn place_of_last(&self, room: &str) -> Option<Range<usize>> {
+    fn place_of_last(&self, room: &[u8]) -> Option<Range<usize>> {
         let line = self.place(room).ok()?;
         let id = line.start + room.len() + 1;
-        Some(id + memchr(b' ', self.0.as_bytes().get(id..line.end)?)? + 1..line.end)
+        let digits = self.0.as_bytes().get(id..line.end)?.iter().position(|byte| *byte == b' ')?;
+        Some(id + digits + 1..line.end)
     }
 
     /// The place of the room's line, without its end. As an error, the place at which a new one belongs.
-    fn place(&self, room: &str) -> Result<Range<usize>, usize> {
+    fn place(&self, room: &[u8]) -> Result<Range<usize>, usize> {
         let text = |place: Range<usize>| self.0.as_bytes().get(place).unwrap_or_default();
         let (mut low, mut high) = (0, self.0.len());
         while low < high {
             let middle = low.midpoint(high);
             let start = memrchr(b'\n', text(low..middle)).map_or(low, |at| low + at + 1);
-            let end = memchr(b'\n', text(middle..high)).map_or(high, |at| middle + at);
-            let name = text(start..memchr(b' ', text(start..end)).map_or(end, |at| start + at));
-            match name.cmp(room.as_bytes()) {
-                Ordering::Less => low = high.min(end + 1),
-                Ordering::Equal => return Ok(start..end),
+            let end = || memchr(b'\n', text(middle..high)).map_or(high, |at| middle + at);
+            // The space behind a name sorts before all characters of addresses. So a name's end needs no search.
+            let (name, behind) = text(start..high).split_at(room.len().min(high - start));
+            match name.cmp(room).then(behind.first().cmp(&Some(&b' '))) {
+                Ordering::Less => low = high.min(end() + 1),
+                Ordering::Equal => return Ok(start..end()),
                 Ordering::Greater => high = start,
             }
         }
@@ -156,18 +158,23 @@ fn is_position(id: &str) -> bool {
 
 /// The room's address in a message of a room, and the id that the room gave it. The room adds its id behind all others,
 /// and the stanza was written by this server, so its form is known.
-fn read(stanza: &[u8]) -> Option<(&str, &str)> {
-    let mut header = written_attributes(stanza.strip_prefix(b"<message")?);
-    let (_, from) = header.find(|(name, _)| *name == b"from")?;
-    if header.next()? != (b"type", b"groupchat") {
-        return None;
-    }
-    let room = str::from_utf8(from.get(..memchr(b'/', from).unwrap_or(from.len()))?).ok()?;
-    // An id inside another element was written by the message's author. Behind the room's id, only the stanza ends.
-    let tags = memrchr_iter(b'<', stanza).skip(1).filter_map(|at| stanza.get(at..));
+fn read(stanza: &[u8]) -> Option<(&[u8], &str)> {
+    let (_, header) = value(stanza, b"<message to='")?;
+    let (from, header) = value(header, b" from='")?;
+    header.strip_prefix(b" type='groupchat'")?;
+    // An id inside another element was written by the message's author. Behind the room's id, no element ends.
+    let children = stanza.strip_suffix(b"</message>")?;
+    let tags = memrchr_iter(b'<', children).filter_map(|at| children.get(at..));
     let tag = tags.take_while(|tag| !tag.starts_with(b"</")).find(|tag| tag.starts_with(b"<stanza-id"))?;
-    let mut attributes = written_attributes(tag);
-    attributes.find(|found| *found == (b"by", room.as_bytes()))?;
-    let (_, id) = attributes.find(|(name, _)| *name == b"id")?;
+    let (room, tag) = value(tag, b"<stanza-id xmlns='urn:xmpp:sid:0' by='")?;
+    let (id, _) = value(tag, b" id='")?;
+    from.strip_prefix(room).filter(|nick| matches!(nick, [] | [b'/', ..]))?;
     Some((room, str::from_utf8(id).ok()?))
+}
+
+/// The value of the attribute with which `text` starts, and the text behind it.
+fn value<'a, const N: usize>(text: &'a [u8], start: &[u8; N]) -> Option<(&'a [u8], &'a [u8])> {
+    let text = text.strip_prefix(start)?;
+    let (value, rest) = text.split_at_checked(memchr(b'\'', text)?)?;
+    Some((value, rest.get(1..)?))
 }

@@ -38,8 +38,11 @@ pub(crate) enum Signal<'a> {
 impl<'a> Signal<'a> {
     /// The signal of a stanza.
     pub(crate) fn of(stanza: &'a Stanza) -> Option<Self> {
-        // Each occupant reads one for each message. Only this server writes them, and no value needs an escape.
-        let element = stanza.children().find(|child| child.namespace == NS)?;
+        // Only this server writes them, and no value needs an escape.
+        let (_, element) = stanza.child_in(NS)?;
+        if let Some(said) = Self::new_message(element.bytes) {
+            return Some(said);
+        }
         let text = |name| written_attribute(element.bytes.as_bytes(), name);
         let number = |name| text(name)?.parse().ok();
         let has = |name| text(name).is_some();
@@ -60,6 +63,13 @@ impl<'a> Signal<'a> {
             "out" => Self::Out(number("stay")?),
             _ => return None,
         })
+    }
+
+    /// A short cut for the signal that each occupant reads for each message, in the form that [`Self::add_to`] writes.
+    fn new_message(element: &'a str) -> Option<Self> {
+        let values = element.strip_prefix("<said xmlns='")?.get(NS.len()..)?.strip_prefix("' after='")?;
+        let (after, rest) = values.split_at_checked(values.bytes().position(|byte| byte == b'\'')?)?;
+        Some(Self::Said { after, id: Some(rest.strip_prefix("' id='")?.strip_suffix("'/>")?) })
     }
 
     /// Adds it to a stanza.
@@ -219,14 +229,10 @@ impl Receipt {
 /// A stanza without these elements, as a client may see it.
 pub(crate) fn plain(stanza: &Stanza) -> Stanza {
     let mut stanza = stanza.clone();
-    if stanza
-        .children()
-        .position(|child| child.namespace == NS)
-        .is_some_and(|at| at + 1 == stanza.children().len())
-    {
-        stanza.pop();
-    } else {
-        stanza.remove(|child| child.namespace == NS);
+    match stanza.child_in(NS).map(|(at, _)| at + 1 == stanza.children().len()) {
+        Some(true) => stanza.pop(),
+        Some(false) => stanza.remove(|child| child.namespace == NS),
+        None => {}
     }
     stanza
 }
@@ -238,4 +244,20 @@ fn element<const N: usize>(name: &str, attributes: [(&str, Option<String>); N]) 
 
 fn flag(is_set: bool) -> Option<String> {
     is_set.then(|| "1".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_cut_reads_only_new_messages() {
+        for id in [Some("b"), None] {
+            let (signal, mut stanza) =
+                (Signal::Said { after: "a", id }, Stanza::message(MessageType::Groupchat));
+            signal.add_to(&mut stanza);
+            assert_eq!(Signal::of(&stanza), Some(signal));
+            assert_eq!(Signal::new_message(stanza.child_in(NS).unwrap().1.bytes), id.map(|_| signal));
+        }
+    }
 }

@@ -247,6 +247,12 @@ impl Stanza {
         self.content.find(name, namespace).is_some()
     }
 
+    /// The first first-level child in this namespace, with its index.
+    #[must_use]
+    pub fn child_in(&self, namespace: &str) -> Option<(usize, Child<'_>)> {
+        self.content.find_in(namespace)
+    }
+
     /// The first first-level child with this name, as a tree.
     #[must_use]
     pub fn child(&self, name: &str, namespace: &str) -> Option<Element> {

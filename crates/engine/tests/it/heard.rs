@@ -26,6 +26,7 @@ fn last_message_of_each_stay_is_remembered() {
     heard.note(message("x@rooms.b", "x@rooms.b", "3").replace("/from=1>", "").as_bytes());
     // Nothing of this is a message that a room of this server has named.
     heard.note(message("x@rooms.b", "y@rooms.b", "4").as_bytes());
+    heard.note(message("x@rooms.bb", "x@rooms.b", "4").as_bytes());
     heard.note(message("x@rooms.b", "x@rooms.b", "5").replace("groupchat", "chat").as_bytes());
     heard.note(message("x@rooms.b", "x@rooms.b", "6").replace("</message>", "</x></message>").as_bytes());
     heard.note(b"<message to='a@b/c' from='x@rooms.b' type='groupchat'><subject/></message>");

@@ -210,10 +210,23 @@ impl Content {
         self.children.iter().map(|child| self.resolved(child))
     }
 
-    /// The first child with this name. Most children differ already in the length of theirs, which needs no text.
+    /// The first child with this name.
     pub(super) fn find(&self, name: &str, namespace: &str) -> Option<Child<'_>> {
-        let similar = self.children.iter().filter(|child| child.name.range().len() == name.len());
-        similar.map(|child| self.resolved(child)).find(|child| child.is(name, namespace))
+        let similar = self.children.iter().filter(|child| self.has_text(child.name, name));
+        similar.map(|child| self.resolved(child)).find(|child| child.namespace == namespace)
+    }
+
+    /// The first child in this namespace, with its index.
+    pub(super) fn find_in(&self, namespace: &str) -> Option<(usize, Child<'_>)> {
+        let is_in =
+            |own: Option<Span>| own.map_or(namespace == ns::CLIENT, |own| self.has_text(own, namespace));
+        let (at, child) = self.children.iter().enumerate().find(|(_, child)| is_in(child.namespace))?;
+        Some((at, self.resolved(child)))
+    }
+
+    /// Most spans differ already in their length, which needs no text.
+    fn has_text(&self, span: Span, text: &str) -> bool {
+        span.range().len() == text.len() && self.bytes(span) == text.as_bytes()
     }
 
     #[inline]
