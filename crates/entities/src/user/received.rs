@@ -9,6 +9,7 @@ use super::messages::{Addressed, Available, Delivery, of_message};
 use super::sessions::Source;
 use crate::mail::Mark;
 use crate::mail::entry::{Entry, For, Way};
+use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::{Effects, Now, Outcome};
 use stentor_xmpp::{Condition, IqType, Kind, MessageType, PresenceType, Stanza, ns};
@@ -42,19 +43,22 @@ impl Step {
 }
 
 type Take = fn(&mut User, Received<'_>, &mut Effects) -> Step;
-type Steps = [(Option<Kind>, Take)];
+/// Classes of stanzas, with a bit for each.
+type Classes = u8;
 
-const ANY: Option<Kind> = None;
-const MESSAGE: Option<Kind> = Some(Kind::Message);
-const PRESENCE: Option<Kind> = Some(Kind::Presence);
-const IQ: Option<Kind> = Some(Kind::Iq);
+const MESSAGE: Classes = 1;
+const PRESENCE: Classes = 2;
+const IQ: Classes = 4;
+const ANY: Classes = MESSAGE | PRESENCE | IQ;
+/// A message of a room's log, which [`User::follow_stay`] has unwrapped. Its children are no orders to the account.
+const SAID: Classes = 8;
 
-/// Everything that sees a received stanza before its delivery, in order, each with the kind of stanza that it wants.
-const STEPS: &Steps = &[
+/// Everything that sees a received stanza before its delivery, in order, each with the classes that it wants.
+const STEPS: &[(Classes, Take)] = &[
     // These two come first, since they remove elements that no other step may store or deliver.
     (MESSAGE, User::judge_author),
     (ANY, User::follow_stay),
-    (ANY, User::watch_remote_rooms),
+    (ANY | SAID, User::watch_remote_rooms),
     (MESSAGE, User::take_domain_return),
     // Before the guards: the rights of a blocked account also end with it.
     (MESSAGE, User::take_rights_message),
@@ -62,28 +66,33 @@ const STEPS: &Steps = &[
     (IQ, User::take_delegated_answer),
     // Before the guards: a user who blocks the server's domain is still in its groups.
     (IQ, User::take_group_update),
-    (ANY, User::apply_guards),
+    (ANY | SAID, User::apply_guards),
     // Before the check for an account: a component may also speak for the server.
     (MESSAGE, User::send_on_behalf),
     (MESSAGE, User::take_removed_account),
     (MESSAGE, User::take_report),
-    (MESSAGE, User::refuse_without_account),
-    (MESSAGE, User::refuse_stranger),
+    (MESSAGE | SAID, User::refuse_without_account),
+    (MESSAGE | SAID, User::refuse_stranger),
     (MESSAGE, User::pass_contacts_event),
     (MESSAGE, User::take_membership),
     (MESSAGE, User::take_node_message),
     (MESSAGE, User::keep_late_error),
     (MESSAGE, User::keep_notification),
     // Behind the mail of rooms and nodes, which a domain needs when it is opened again.
-    (ANY, User::refuse_closed),
+    (ANY | SAID, User::refuse_closed),
     (PRESENCE, User::take_presence_overflow),
     (IQ, User::count_node_answer),
     (IQ, User::refuse_misdirected),
     (IQ, User::take_list_ping),
 ];
 
-/// The steps behind those that remove elements.
-const LATER_STEPS: &Steps = STEPS.split_at(2).1;
+fn class_of(stanza: &Stanza) -> Classes {
+    match stanza.kind() {
+        Kind::Message => MESSAGE,
+        Kind::Presence => PRESENCE,
+        Kind::Iq => IQ,
+    }
+}
 
 impl User {
     /// Decides one stanza. If `is_kept`, the sender keeps it in an outbox, and gets the outcome. Otherwise, a refusal
@@ -95,17 +104,17 @@ impl User {
         is_kept: bool,
         effects: &mut Effects,
     ) -> Outcome {
-        self.received_by(STEPS, Received { now, stanza: &stanza, is_kept }, effects)
+        self.received_by(class_of(&stanza), Received { now, stanza: &stanza, is_kept }, effects)
     }
 
-    /// Decides a room's message that has passed the first two [`STEPS`].
+    /// Decides a room's message of the class [`SAID`].
     pub(crate) fn received_unwrapped(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
-        self.received_by(LATER_STEPS, Received { now, stanza: &stanza, is_kept: false }, effects);
+        self.received_by(SAID, Received { now, stanza: &stanza, is_kept: false }, effects);
     }
 
-    fn received_by(&mut self, steps: &Steps, received: Received<'_>, effects: &mut Effects) -> Outcome {
+    fn received_by(&mut self, class: Classes, received: Received<'_>, effects: &mut Effects) -> Outcome {
         let tail = self.mail.tail();
-        let outcome = self.outcome_by(steps, received, effects);
+        let outcome = self.outcome_by(class, received, effects);
         self.watch_received(received, &outcome, tail);
         if let (Outcome::Refused(error), false) = (&outcome, received.is_kept)
             && let Some(reply) = received.stanza.error_reply(error.clone())
@@ -117,12 +126,12 @@ impl User {
 
     /// Passes a stanza through all steps, and delivers it if none takes it.
     pub(crate) fn outcome_of(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
-        self.outcome_by(STEPS, received, effects)
+        self.outcome_by(class_of(received.stanza), received, effects)
     }
 
-    fn outcome_by(&mut self, steps: &Steps, received: Received<'_>, effects: &mut Effects) -> Outcome {
+    fn outcome_by(&mut self, class: Classes, received: Received<'_>, effects: &mut Effects) -> Outcome {
         let Received { now, stanza, is_kept } = received;
-        for (_, take) in steps.iter().filter(|(kind, _)| kind.is_none_or(|kind| kind == stanza.kind())) {
+        for (_, take) in STEPS.iter().filter(|(wanted, _)| wanted & class != 0) {
             if let Step::Done(outcome) = take(self, received, effects) {
                 return outcome;
             }
@@ -254,13 +263,13 @@ impl User {
         } else {
             Source::Passing
         };
-        for taker in 0..self.resources.len() {
-            let Some(resource) = self.resources.get_mut(taker) else { break };
-            let is_meant = index.map_or_else(|| resource.takes_messages(), |named| named == taker);
-            if is_meant {
-                resource.deliver(bytes.clone(), source.clone(), effects);
-                self.check_queue(taker, effects);
-            }
+        match index {
+            Some(named) => self.pass_on(named, bytes, source, effects),
+            None => (0..self.resources.len()).for_each(|taker| {
+                if self.resources.get(taker).is_some_and(|resource| resource.takes_messages()) {
+                    self.pass_on(taker, bytes.clone(), source.clone(), effects);
+                }
+            }),
         }
         if decision.is_copied {
             self.copy_passing(Passing::Received, stanza, effects);
@@ -268,6 +277,14 @@ impl User {
         self.wake_for(now.unix, stanza, effects);
         self.announce_unstored(now, stanza, effects);
         Outcome::Accepted
+    }
+
+    /// Delivers a message that is not stored to the resource at `index`.
+    fn pass_on(&mut self, index: usize, bytes: Bytes, source: Source, effects: &mut Effects) {
+        if let Some(resource) = self.resources.get_mut(index) {
+            resource.deliver(bytes, source, effects);
+            self.check_queue(index, effects);
+        }
     }
 
     fn received_presence(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Outcome {

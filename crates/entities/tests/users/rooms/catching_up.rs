@@ -49,6 +49,16 @@ fn gets_late(scene: &mut Scene, client: &str, bodies: &[&str]) {
     }
 }
 
+/// XEP-0356 has this element for components. In a room, it is content like any other.
+#[test]
+fn message_of_a_room_gives_the_account_no_order() {
+    let mut scene = scene();
+    let order = "<privilege xmlns='urn:xmpp:privilege:2'><forwarded xmlns='urn:xmpp:forward:0'>\
+                 <message xmlns='jabber:client' to='eve@b.example'/></forwarded></privilege>";
+    scene.sends(A, &format!("<message to='{R}' type='groupchat'><body>2</body>{order}</message>"));
+    assert_eq!(texts(&mut scene, B), ["2"]);
+}
+
 #[test]
 fn room_sends_what_a_dead_member_did_not_send() {
     let mut scene = scene();
