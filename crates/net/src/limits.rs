@@ -25,6 +25,8 @@ pub const REQUEST_AFTER: Duration = Duration::from_millis(1_500);
 /// Output bytes that a client has not read, at which its input is no longer read. So it cannot make the server keep
 /// the answers to many requests.
 pub const OUTPUT_BYTES_HOLD: usize = 64 * 1024;
+/// The largest output buffer that an arbiter keeps for its next session.
+pub const SPARE_OUTPUT_BYTES_MAX: usize = 32 * 1024;
 /// Input bytes that are read and ignored after a stream has ended. If some stayed unread, closing the connection
 /// would reset it, and the client would lose the stream error (RFC 9293 3.6.1).
 pub const LINGER_BYTES_MAX: usize = 1024 * 1024;

@@ -2,12 +2,12 @@
 
 use super::{Phase, Session};
 use crate::limits::{
-    LINGER_BYTES_MAX, OUTPUT_BYTES_HOLD, OUTPUT_BYTES_MAX, READ_BYTES, READS_MAX, UNREPORTED_BYTES_MAX,
-    UNREPORTED_MAX,
+    LINGER_BYTES_MAX, OUTPUT_BYTES_HOLD, OUTPUT_BYTES_MAX, READ_BYTES, READS_MAX, SPARE_OUTPUT_BYTES_MAX,
+    UNREPORTED_BYTES_MAX, UNREPORTED_MAX,
 };
 use actix::fut::ActorFuture;
 use actix::{ActorContext, Context};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::sync::LazyLock;
 use std::task::{self, Poll};
@@ -22,6 +22,9 @@ pub(super) struct Pump;
 thread_local! {
     /// The input buffer for all sockets of this arbiter. Bytes that a stream does not accept at once are copied.
     static BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
+    /// An empty output buffer that a session of this arbiter has given back. So idle sessions have none, and busy ones
+    /// need not grow a new one for each write.
+    static SPARE_OUTPUT: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// The time on a clock that only goes forward. It is the same on all arbiters, because sessions move.
@@ -223,8 +226,7 @@ impl Session {
         self.written = 0;
         self.excused = 0;
         self.client_state.note_written();
-        self.output.clear();
-        self.output.shrink_to(0);
+        self.give_back_output();
         match self.transport.poll_flush(context) {
             Poll::Ready(Ok(())) => self.flushed(),
             Poll::Ready(Err(_)) => return self.lose(),
@@ -235,6 +237,23 @@ impl Session {
         }
         if self.phase == Phase::Lingering {
             self.linger(context);
+        }
+    }
+
+    /// Takes the arbiter's spare buffer, if the session has none. An inactive client's output may wait for long, so it
+    /// gets only the room that it needs.
+    pub(super) fn borrow_output(&mut self) {
+        if self.output.capacity() == 0 && self.client_state.is_active() {
+            self.output = SPARE_OUTPUT.take();
+        }
+    }
+
+    /// Empties the output. The larger of its buffer and the spare one becomes the spare one.
+    fn give_back_output(&mut self) {
+        let mut output = std::mem::take(&mut self.output);
+        output.clear();
+        if (1..=SPARE_OUTPUT_BYTES_MAX).contains(&output.capacity()) {
+            SPARE_OUTPUT.set(std::cmp::max_by_key(output, SPARE_OUTPUT.take(), Vec::capacity));
         }
     }
 

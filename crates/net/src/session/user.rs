@@ -20,6 +20,7 @@ impl Session {
                 attached.sent(&stanza, entry, waiting);
                 self.outbound += 1;
                 self.unreported_bytes += stanza.len();
+                self.borrow_output();
                 let before = self.output.len();
                 self.write_stanza(&stanza);
                 self.client_state.wrote(&stanza, self.output.len() - before);

@@ -21,6 +21,10 @@ impl ClientState {
         self.is_inactive = !is_active;
     }
 
+    pub(super) fn is_active(&self) -> bool {
+        !self.is_inactive
+    }
+
     /// Counts a stanza that was added to the output with this number of bytes.
     pub(super) fn wrote(&mut self, stanza: &[u8], bytes: usize) {
         if self.is_inactive && can_wait(stanza) {
