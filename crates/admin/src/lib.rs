@@ -32,6 +32,7 @@ pub mod qr;
 mod range;
 mod registry;
 mod requests;
+mod retry_after;
 pub mod socket;
 mod submit;
 mod target;

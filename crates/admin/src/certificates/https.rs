@@ -4,11 +4,10 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http_body_util::Limited;
-use hyper::header::RETRY_AFTER;
 use hyper::{Request, Response, StatusCode};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
@@ -19,6 +18,7 @@ use stentor_config::AcmeConfig;
 
 use super::limits::{ACME_ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
 use super::record::now;
+use crate::retry_after;
 
 /// See the module. Its copies share their connections.
 #[derive(Clone)]
@@ -56,23 +56,21 @@ impl HttpClient for Https {
     }
 }
 
-/// RFC 9110 10.2.3: `Retry-After` has seconds or a date.
+/// The time until which an answer refuses further requests.
 fn limit_in<B>(answer: &Response<B>, now: u64) -> Option<u64> {
     let unnamed = match answer.status() {
         StatusCode::TOO_MANY_REQUESTS => 3_600,
         StatusCode::SERVICE_UNAVAILABLE => 60,
         _ => return None,
     };
-    let named = answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()).and_then(|text| {
-        let date = || httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok();
-        text.parse().ok().or_else(|| Some(date()?.as_secs().saturating_sub(now)))
-    });
-    Some(now + named.unwrap_or(unnamed).min(RETRY_AFTER_MAX))
+    let named = retry_after::asked_by(answer, UNIX_EPOCH + Duration::from_secs(now));
+    Some(now + named.map_or(unnamed, |named| named.as_secs()).min(RETRY_AFTER_MAX))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hyper::header::RETRY_AFTER;
 
     #[test]
     fn refusals_name_a_time() {

@@ -17,7 +17,7 @@ use stentor_outbound::{HttpClient, Request, StatusCode, Uri, header};
 use zeroize::Zeroizing;
 
 use super::limits::{ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
-use crate::Context;
+use crate::{Context, retry_after};
 
 /// The receivers of a configuration, by name.
 #[derive(Clone)]
@@ -96,11 +96,10 @@ impl Endpoint {
         if status.is_success() {
             return Ok(status);
         }
-        let asked = answer.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
         let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
         Err(Failure {
             reason: format!("the answer has the status {}{hint}", status.as_u16()),
-            retry_after: asked.and_then(|value| retry_after(value, SystemTime::now())),
+            retry_after: retry_after::asked_by(&answer, SystemTime::now()).map(|it| it.min(RETRY_AFTER_MAX)),
         })
     }
 }
@@ -118,12 +117,6 @@ fn signatures(keys: &[Zeroizing<Vec<u8>>], id: &str, timestamp: u64, body: &[u8]
     signed.map(|it| format!("v1,{}", STANDARD.encode(it.into_bytes()))).collect::<Vec<_>>().join(" ")
 }
 
-/// RFC 9110 10.2.3: the value is a number of seconds, or a date.
-fn retry_after(value: &str, now: SystemTime) -> Option<Duration> {
-    let until = || httpdate::parse_http_date(value).ok()?.duration_since(now).ok();
-    Some(value.parse().ok().map(Duration::from_secs).or_else(until)?.min(RETRY_AFTER_MAX))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,20 +129,5 @@ mod tests {
             signatures(&keys, "msg_1", 1_700_000_000, "{\"é\":1}".as_bytes()),
             "v1,vZMwj46mmrDVpKFpA+bBraadswsFKAGJo6OhIGCIpUw= v1,cFNUV99IjTo0nZOZhjqp3qHGmT1cEw+OYYybW5fYUXc="
         );
-    }
-
-    #[test]
-    fn retry_after_is_seconds_or_a_date() {
-        let now = httpdate::parse_http_date("Tue, 14 Nov 2023 22:13:20 GMT").unwrap();
-        for (value, expected) in [
-            ("120", Some(120)),
-            ("18446744073709551615", Some(3_600)),
-            ("Tue, 14 Nov 2023 22:14:00 GMT", Some(40)),
-            ("Tue, 14 Nov 2023 22:00:00 GMT", None),
-            ("-1", None),
-            ("soon", None),
-        ] {
-            assert_eq!(retry_after(value, now), expected.map(Duration::from_secs), "{value}");
-        }
     }
 }
