@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 const ENOUGH: usize = 32;
 /// The number of intervals over which sets are counted.
 const WINDOW_INTERVALS: u32 = 16;
-/// The sets in such a window from which traffic is steady: one and a half for each interval.
-const STEADY_SETS: usize = 24;
-/// Waits in a row whose second half brought no set, after which the waiting is suspended.
-const FRUITLESS_MAX: u32 = 8;
+/// The sets in such a window from which traffic is steady: three for four intervals. At that rate, the waiting
+/// saves about a fifth of the commits.
+const STEADY_SETS: usize = 12;
+/// Waits in a row whose second half brought no set, after which the waiting is suspended. Near the least
+/// steady traffic, most waits are such.
+const FRUITLESS_MAX: u32 = 16;
 /// The first and the longest suspension. Each is twice as long as the last one, until a wait brings a set again.
 const SUSPENSION: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
 
@@ -121,9 +123,22 @@ mod tests {
         assert!(sets == 20_000 && batches < 3_500, "{batches} commits for 10,000 messages");
     }
 
+    /// One of three members gets about every third set.
+    #[test]
+    fn member_with_one_set_for_each_interval_saves_commits() {
+        let is_own = |number: &u32| blend(blend((*number).into())).is_multiple_of(3);
+        let own = (0..10_000).filter(is_own).map(|number| (Duration::from_millis(5) * number, 0));
+        let (batches, sets, _) = run(INTERVAL, own);
+        assert!(batches * 10 < sets * 8, "{batches} commits for {sets} sets");
+    }
+
+    fn blend(number: u64) -> u64 {
+        (number ^ number >> 29).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_right(32)
+    }
+
     #[test]
     fn lone_messages_do_not_wait() {
-        for rate in [1, 10, 40] {
+        for rate in [1, 10, 20] {
             assert_eq!(run(INTERVAL, messages(rate)).2, 0, "{rate} a second");
         }
     }
@@ -135,7 +150,7 @@ mod tests {
             let (unhindered, (batches, _, waits)) =
                 (run(Duration::ZERO, endless()).0, run(INTERVAL, endless()));
             assert!(
-                waits < 100 && batches * 100 > unhindered * 97,
+                waits < 150 && batches * 100 > unhindered * 97,
                 "{writers}: {batches} of {unhindered}, {waits}"
             );
         }
