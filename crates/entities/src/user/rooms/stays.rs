@@ -187,6 +187,9 @@ impl User {
 
     /// Takes a room's probe, and an error that does not come from the room itself.
     fn take_room_presence(&mut self, now: Now, stanza: &Stanza, room: &str, effects: &mut Effects) -> Step {
+        if !matches!(stanza.presence_type(), PresenceType::Probe | PresenceType::Error) {
+            return Step::Continue;
+        }
         let index = self.named_resource(stanza);
         let resource = index.and_then(|index| self.resources.get(index));
         let Some((index, resource)) = index.zip(resource.filter(|it| it.stay(room).is_some())) else {
