@@ -12,6 +12,12 @@ pub(crate) trait Empty: Default + 'static {
     const EMPTY: &'static Self;
 }
 
+impl<T> Seldom<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Self(Some(Box::new(value)))
+    }
+}
+
 impl<T> Default for Seldom<T> {
     fn default() -> Self {
         Self(None)

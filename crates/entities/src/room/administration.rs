@@ -4,6 +4,7 @@
 use super::Room;
 use super::affiliations::Affiliated;
 use super::lists::{List, Then};
+use super::occupants::Occupant;
 use super::presence::Notice;
 use super::privileges::{Affiliation, Role, Standing, may_affiliate, may_give_role};
 use super::requests::Answer;
@@ -48,7 +49,7 @@ impl Room {
                     query,
                     |query, occupant| {
                         let item = query.open("item", ns::MUC_ADMIN);
-                        let affiliation = self.affiliations.of(&occupant.person).name();
+                        let affiliation = self.affiliations.of(&occupant.person()).name();
                         let jid = occupant.shown().map_or("", |client| client.jid.as_str());
                         let item = item.attr("affiliation", affiliation).attr("jid", jid);
                         item.attr("nick", occupant.nick()).attr("role", role.name()).close()
@@ -149,7 +150,7 @@ impl Room {
                 Change::Role { nick, role, reason } => {
                     let notice = Notice { reason: reason.as_deref(), ..Notice::default() };
                     self.give_role(&nick, role, &notice, effects);
-                    let person = self.occupants.get(&nick).map(|occupant| occupant.person.clone());
+                    let person = self.occupants.get(&nick).map(Occupant::person);
                     person.iter().for_each(|person| self.decide_voice(now, person, role, effects));
                 }
                 Change::Affiliation { person, to } => self.affiliate(now, &person, to, actor, effects),
@@ -182,10 +183,10 @@ impl Room {
                 let role = Role::from_name(role).ok_or(Condition::BadRequest)?;
                 let nick = nick.ok_or(Condition::BadRequest)?;
                 let target = self.occupants.get(nick).ok_or(Condition::ItemNotFound)?;
-                let affiliation = self.affiliations.of(&target.person);
+                let affiliation = self.affiliations.of(&target.person());
                 may_give_role(actor, Standing { affiliation, role: target.role }, role)?;
                 if role != Role::None {
-                    self.voices.check_room_for(&target.person)?;
+                    self.voices.check_room_for(&target.person())?;
                 }
                 Ok(Change::Role { nick: nick.to_owned(), role, reason })
             }
@@ -194,9 +195,7 @@ impl Room {
                 let person = match (item.attribute("jid"), nick) {
                     (Some(jid), _) => Jid::parse(jid).map_err(|_| Condition::JidMalformed)?.to_bare(),
                     // 17.4 requires an address here, but some clients send a nickname.
-                    (None, Some(nick)) => {
-                        self.occupants.get(nick).ok_or(Condition::ItemNotFound)?.person.clone()
-                    }
+                    (None, Some(nick)) => self.occupants.get(nick).ok_or(Condition::ItemNotFound)?.person(),
                     (None, None) => return Err(Condition::BadRequest.into()),
                 };
                 let before = self.affiliations.get(&person);
@@ -290,7 +289,7 @@ impl Room {
         let nicks: Vec<String> = self
             .occupants
             .iter()
-            .filter(|occupant| is_meant(&occupant.person))
+            .filter(|occupant| is_meant(&occupant.person()))
             .map(|occupant| occupant.nick().to_owned())
             .collect();
         if nicks.is_empty() && before != affiliation {

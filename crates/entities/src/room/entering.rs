@@ -98,7 +98,7 @@ impl Room {
         let mut stanza = Stanza::presence(PresenceType::Unavailable);
         stanza.set_from(Some(address.clone().into()));
         stanza.push(&x.build());
-        stamp(&mut stanza, self.secret.id_of(&from.to_bare()));
+        stamp(&mut stanza, &self.secret.id_of(&from.to_bare()));
         Stay::named_in(presence, self.last_said).add_to(&mut stanza);
         self.send_to(&stanza, from, effects);
     }
@@ -337,7 +337,7 @@ impl Room {
         if is_join && occupant.shown() == Some(&client) {
             return;
         }
-        let (role, id) = ((occupant.role, occupant.is_shown), occupant.id);
+        let (role, id) = ((occupant.role, occupant.is_shown), occupant.id.clone());
         self.occupants.put(address, role, client, id, effects);
         if let Some(occupant) = self.occupants.get(address.resource()) {
             let notice = Notice { id: stanza.id(), ..Notice::default() };
@@ -362,7 +362,7 @@ impl Room {
             return false;
         }
         let Some((before, others_stay)) = self.occupants.remove(from, effects) else { return false };
-        let (role, id) = (before.role, before.id);
+        let (role, id) = (before.role, before.id.clone());
         let stay = before.shown().map(|client| client.stay).unwrap_or_default();
         let notice =
             Notice { is_gone: true, new_nick: Some(address.resource()), codes: &[303], ..Notice::default() };

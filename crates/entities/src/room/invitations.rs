@@ -55,7 +55,7 @@ impl Room {
         let occupant = self.occupants.of(from).ok_or(Condition::NotAcceptable)?;
         let invited = invite.attribute("to").ok_or(Condition::BadRequest)?;
         let invited = Jid::parse(invited).map_err(|_| Condition::JidMalformed)?;
-        let (person, affiliation) = (invited.to_bare(), self.affiliations.of(&occupant.person));
+        let (person, affiliation) = (invited.to_bare(), self.affiliations.of(&occupant.person()));
         let theirs = self.affiliations.of(&person);
         let makes_member = self.config.is_members_only && theirs == Affiliation::None;
         // 9.5: admins may invite people to a members-only room. Members may if the configuration allows it.
@@ -64,7 +64,7 @@ impl Room {
             return Err(Condition::Forbidden.into());
         }
         // XEP-0175 2: a guest cannot reach other servers, also not by way of a room.
-        if is_guest(&occupant.person) && matches!(self.hosts.entity_of(&invited), Some(Key::Domain(_))) {
+        if is_guest(&occupant.person()) && matches!(self.hosts.entity_of(&invited), Some(Key::Domain(_))) {
             return Err(Condition::Forbidden.into());
         }
         self.check_outbox(&invited)?;
@@ -73,7 +73,7 @@ impl Room {
         }
         // Only people who see addresses in the room see the inviter's address.
         let inviter =
-            if self.config.is_non_anonymous { occupant.person.to_jid() } else { occupant.address.to_jid() };
+            if self.config.is_non_anonymous { occupant.person().to_jid() } else { occupant.address.to_jid() };
         let mut invitation = self.invitation(&inviter, Some(invite));
         invitation.set_to(Some(invited));
         internal::name_author(&mut invitation, from, &self.hosts);
@@ -150,7 +150,9 @@ impl Room {
             && (!self.config.is_members_only || self.affiliations.of(&from.to_bare()) >= Affiliation::Member);
         let occupant = match to.resource().filter(|_| to.bare() == self.jid.as_str()) {
             Some(nick) => self.occupants.get(nick),
-            None if is_known => self.occupants.iter().find(|occupant| occupant.person.as_str() == to.bare()),
+            None if is_known => {
+                self.occupants.iter().find(|occupant| occupant.person().as_str() == to.bare())
+            }
             None => None,
         };
         let inviter = occupant.and_then(|occupant| occupant.shown()).map(|client| client.jid.to_jid());

@@ -5,6 +5,7 @@
 use super::Room;
 use super::requests::Answer;
 use crate::limit;
+use crate::seldom::Empty;
 use std::collections::VecDeque;
 use stentor_engine::Effects;
 use stentor_xml::Element;
@@ -32,6 +33,10 @@ pub(super) struct Passing {
     waiting: VecDeque<Passed>,
 }
 
+impl Empty for Passing {
+    const EMPTY: &'static Self = &Self { last: 0, waiting: VecDeque::new() };
+}
+
 impl Room {
     /// Passes a request of an occupant to another.
     pub(super) fn pass_request(
@@ -45,7 +50,7 @@ impl Room {
         let other = self.occupants.get(address.resource()).ok_or(Condition::ItemNotFound)?;
         let is_of_person = matches!(payload.namespace(), ns::VCARD | ns::PUBSUB);
         let target = if is_of_person {
-            other.person.to_jid()
+            other.person().to_jid()
         } else {
             other.shown().ok_or(Condition::ItemNotFound)?.jid.to_jid()
         };

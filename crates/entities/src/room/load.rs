@@ -11,15 +11,15 @@ use super::history::Recent;
 use super::log::{LOG_READ, Log};
 use super::privileges::Affiliation;
 use super::resting::Untold;
-use super::unconfirmed::Unconfirmed;
 use super::voice::Voices;
-use super::xep_0317_hats::{HATS, Hats};
+use super::xep_0317_hats::HATS;
 use super::xep_0421_occupant_ids::Secret;
 use super::xep_0486_avatar::{AVATAR, Avatar};
 use super::{Room, timer};
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
+use crate::seldom::Seldom;
 use crate::stored::{self, ROWS_MAX};
 use crate::submission::Submission;
 use crate::transfer::{self, IMPORTED, Importer};
@@ -216,13 +216,13 @@ impl Room {
         self.config = read(records, "config").unwrap_or_default();
         let ids = records.iter().find(|record| &*record.key == IDS);
         let avatar = records.iter().find(|record| &*record.key == AVATAR);
-        self.avatar = avatar.map(|record| Avatar::recover(&record.value)).unwrap_or_default();
+        self.avatar = avatar.map(|record| Seldom::new(Avatar::recover(&record.value))).unwrap_or_default();
         self.ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
         self.imported = read(records, IMPORTED);
         self.claim = read(records, crate::groups::ROOM_RECORD);
         self.subject = read(records, "subject");
         self.revealed_after = LogId(read::<Revealed>(records, "revealed").map_or(0, |it| it.after));
-        self.hats = read(records, HATS).unwrap_or_default();
+        self.hats = read(records, HATS).map(Seldom::new).unwrap_or_default();
     }
 
     /// Restores an entry that is not settled, according to the store.
@@ -333,9 +333,9 @@ impl Room {
         self.mail.begin_at(now.unix);
         self.errands.record_all(effects);
         self.untold = Untold::default();
-        self.unconfirmed = Unconfirmed::default();
-        self.avatar = Avatar::default();
-        self.hats = Hats::default();
+        self.unconfirmed = Seldom::default();
+        self.avatar = Seldom::default();
+        self.hats = Seldom::default();
         self.voices = Voices::default();
     }
 

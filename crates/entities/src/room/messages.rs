@@ -69,7 +69,7 @@ impl Room {
         if stanza.has_child("retract", ns::RETRACT) {
             self.retractions.check_room()?;
         }
-        let person = speaker.person.clone();
+        let person = speaker.person();
         let stanza = self.reflected(speaker, stanza);
         if matches!(self.stage, Stage::Locked) {
             // 10.1.1: the creator has sent a message before configuring the room, as simple clients do. This accepts
@@ -100,7 +100,7 @@ impl Room {
         stanza.remove(|child| child.is("x", ns::MUC_USER));
         xep_0203_delay::strip(&mut stanza, |from| from == self.jid.as_str());
         user::strip_own(&mut stanza, &self.jid);
-        stamp(&mut stanza, speaker.id);
+        stamp(&mut stanza, &speaker.id);
         stanza
     }
 
@@ -121,7 +121,7 @@ impl Room {
         let clients: Vec<Jid> = other.clients.iter().map(|client| client.jid.to_jid()).collect();
         let is_lasting = xep_0334_hints::is_lasting(&stanza);
         if is_lasting {
-            self.check_outbox(&other.person.to_jid())?;
+            self.check_outbox(&other.person().to_jid())?;
         }
         let original = stanza.from().and_then(Jid::to_full).zip(stanza.to().cloned());
         let mut whispered = self.reflected(speaker, stanza);

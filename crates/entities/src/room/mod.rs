@@ -62,6 +62,7 @@ mod xep_0486_avatar;
 use crate::Hosts;
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, REPEAT};
+use crate::seldom::Seldom;
 use affiliations::Affiliations;
 use catch_up::Reads;
 use changes::Changes;
@@ -175,7 +176,7 @@ pub struct Room {
     secret: Secret,
     subject: Option<Subject>,
     affiliations: Affiliations,
-    hats: Hats,
+    hats: Seldom<Hats>,
     occupants: Occupants,
     changes: Changes,
     crowd: Crowd,
@@ -188,25 +189,25 @@ pub struct Room {
     revealed_after: LogId,
     reads: Reads,
     domains: Domains,
-    unconfirmed: Unconfirmed,
+    unconfirmed: Seldom<Unconfirmed>,
     renewals: Renewals,
     /// The key of the names that clients use for log entries.
     ids: Ids,
     untold: Untold,
-    questions: Questions,
+    questions: Seldom<Questions>,
     orders: Orders,
     mail: Mail,
     errands: Errands,
-    passing: Passing,
+    passing: Seldom<Passing>,
     retractions: Retractions,
     voices: Voices,
     asked: Asked,
     foreign: Foreign,
     /// The nicknames whose presence a client did not get.
-    owed: Owed,
+    owed: Seldom<Owed>,
     missed: Missed,
     listed: Listed,
-    avatar: Avatar,
+    avatar: Seldom<Avatar>,
     /// The store could not be read, so the room decides nothing.
     is_unreadable: bool,
 }
@@ -228,7 +229,7 @@ impl Entity for Room {
             secret: Secret::default(),
             subject: None,
             affiliations: Affiliations::default(),
-            hats: Hats::default(),
+            hats: Seldom::default(),
             occupants: Occupants::default(),
             changes: Changes::default(),
             crowd: Crowd::default(),
@@ -239,23 +240,23 @@ impl Entity for Room {
             revealed_after: LogId::default(),
             reads: Reads::default(),
             domains: Domains::default(),
-            unconfirmed: Unconfirmed::default(),
+            unconfirmed: Seldom::default(),
             renewals: Renewals::default(),
             ids: Ids::default(),
             untold: Untold::default(),
-            questions: Questions::default(),
+            questions: Seldom::default(),
             orders: Orders::default(),
             mail: Mail::new(key, hosts.planted),
             errands: Errands::default(),
-            passing: Passing::default(),
+            passing: Seldom::default(),
             retractions: Retractions::default(),
             voices: Voices::default(),
             asked: Asked::default(),
             foreign: Foreign::default(),
-            owed: Owed::default(),
+            owed: Seldom::default(),
             missed: Missed::default(),
             listed: Listed::default(),
-            avatar: Avatar::default(),
+            avatar: Seldom::default(),
             is_unreadable: false,
         };
         (room, load::queries())

@@ -188,7 +188,7 @@ impl Room {
         let reason = moderation(&payload).children().find(|child| child.name() == "reason");
         Ok(Moderation {
             name: payload.attribute("id").unwrap_or_default().to_owned(),
-            person: moderator.person.clone(),
+            person: moderator.person(),
             by: Some((moderator.address.to_string(), moderator.id.to_string())),
             reason: reason.map(|reason| reason.text()),
         })

@@ -19,7 +19,6 @@ use stentor_xmpp::{BareJid, FullJid, PresenceType, Stanza, compared_nickname};
 pub(super) struct Occupant {
     /// The room's address with the nickname.
     pub address: FullJid,
-    pub person: BareJid,
     pub role: Role,
     /// The others can see him. A large room does not show everybody.
     pub is_shown: bool,
@@ -78,6 +77,11 @@ impl Occupant {
     /// The nickname.
     pub(super) fn nick(&self) -> &str {
         self.address.resource()
+    }
+
+    /// The account of all its clients.
+    pub(super) fn person(&self) -> BareJid {
+        self.shown().map_or(&self.address, |client| &client.jid).to_bare()
     }
 
     /// The client whose presence is shown.
@@ -201,12 +205,12 @@ impl Occupants {
             self.unlike.entry(compared.into()).or_default().push(occupant.nick().into());
         }
         let count = occupant.clients.len() as u32;
-        self.by_nick.insert(at, occupant);
+        insert_tightly(&mut self.by_nick, at, occupant);
         self.by_client.iter_mut().for_each(|(occupant, _)| *occupant += u32::from(*occupant >= at as u32));
         for seat in (0..count).map(|client| (at as u32, client)) {
             match self.at(seat).map(|(_, client)| self.place_of(&client.jid)) {
                 Some(Ok(known)) => self.by_client.get_mut(known).into_iter().for_each(|known| *known = seat),
-                Some(Err(place)) => self.by_client.insert(place, seat),
+                Some(Err(place)) => insert_tightly(&mut self.by_client, place, seat),
                 None => {}
             }
         }
@@ -214,8 +218,7 @@ impl Occupants {
 
     fn add(&mut self, address: &FullJid, (role, is_shown): (Role, bool), client: Client, id: OccupantId) {
         let mut occupant = self.take(address.resource()).unwrap_or_else(|| {
-            let (address, person) = (address.clone(), client.jid.to_bare());
-            Box::new(Occupant { address, person, role, is_shown, id, clients: SmallVec::new() })
+            Box::new(Occupant { address: address.clone(), role, is_shown, id, clients: SmallVec::new() })
         });
         occupant.clients.retain(|other| other.jid != client.jid);
         occupant.clients.push(client);
@@ -294,7 +297,7 @@ impl Occupants {
         let compared = compared_nickname(nick);
         let unlike = self.unlike.get(&*compared).into_iter().flatten();
         let mut alike = unlike.map(AsRef::as_ref).chain([&*compared]).filter_map(|nick| self.get(nick));
-        alike.any(|occupant| occupant.person != *person)
+        alike.any(|occupant| occupant.person() != *person)
     }
 
     /// The occupant to whom a client belongs.
@@ -369,6 +372,14 @@ impl Occupants {
     pub(super) fn is_empty(&self) -> bool {
         self.by_nick.is_empty()
     }
+}
+
+/// A full vector grows by an eighth, because doubling would leave much room unused.
+fn insert_tightly<T>(values: &mut Vec<T>, at: usize, value: T) {
+    if values.len() == values.capacity() {
+        values.reserve_exact(4.max(values.len() / 8));
+    }
+    values.insert(at, value);
 }
 
 #[cfg(test)]

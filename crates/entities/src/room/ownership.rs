@@ -157,7 +157,7 @@ impl Room {
     /// 10.2: the room becomes members-only, so occupants who are not members are removed.
     fn take_out_strangers(&mut self, now: Now, effects: &mut Effects) {
         let is_stranger = |person: &BareJid| self.affiliations.of(person) < Affiliation::Member;
-        let strangers = self.occupants.iter().filter(|occupant| is_stranger(&occupant.person));
+        let strangers = self.occupants.iter().filter(|occupant| is_stranger(&occupant.person()));
         let strangers: Vec<String> = strangers.map(|occupant| occupant.nick().to_owned()).collect();
         let notice = Notice { is_gone: true, codes: &[322], ..Notice::default() };
         for nick in strangers {
@@ -198,7 +198,7 @@ impl Room {
             let Some(occupant) = self.occupants.remove_all(&nick, effects) else { continue };
             let mut stanza = stanza.clone();
             stanza.set_from(Some(occupant.address.clone().into()));
-            stamp(&mut stanza, occupant.id);
+            stamp(&mut stanza, &occupant.id);
             for client in &occupant.clients {
                 self.send_own(&stanza, client, &Notice::default(), effects);
             }

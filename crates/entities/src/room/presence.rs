@@ -56,10 +56,10 @@ impl Room {
         stanza.set_id(notice.id.filter(|_| is_own));
         let address = shown.map(|client| &client.jid).filter(|_| sees_address || is_own);
         stanza.push(&self.user_element(occupant, notice, address, is_own));
-        if let Some(hats) = self.hats.of(&occupant.person).filter(|_| !notice.is_gone) {
+        if let Some(hats) = self.hats.of(&occupant.person()).filter(|_| !notice.is_gone) {
             stanza.push(&hats);
         }
-        stamp(&mut stanza, occupant.id);
+        stamp(&mut stanza, &occupant.id);
         stanza
     }
 
@@ -71,7 +71,7 @@ impl Room {
         is_own: bool,
     ) -> Element {
         let role = if notice.is_gone && notice.new_nick.is_none() { Role::None } else { occupant.role };
-        let affiliation = self.affiliations.of(&occupant.person).name();
+        let affiliation = self.affiliations.of(&occupant.person()).name();
         let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         x = x.attr("affiliation", affiliation).attr("role", role.name());
         if let Some(address) = address {

@@ -5,6 +5,7 @@
 use super::config::OCCUPANTS_MAX;
 use super::presence::Notice;
 use super::{Room, timer};
+use crate::seldom::Empty;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
 use stentor_xml::ElementBuilder;
@@ -27,6 +28,11 @@ pub(super) struct Owed {
     /// refuses the same presence for many clients, so this sends little more than is needed.
     clients: BTreeSet<FullJid>,
     nicks: BTreeSet<Box<str>>,
+}
+
+impl Empty for Owed {
+    const EMPTY: &'static Self =
+        &Self { entries: BTreeSet::new(), clients: BTreeSet::new(), nicks: BTreeSet::new() };
 }
 
 impl Owed {

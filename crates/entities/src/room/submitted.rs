@@ -35,7 +35,7 @@ impl Room {
                 }
                 message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
                 user::strip_own(&mut message, &room);
-                stamp(&mut message, this.secret.id_of(&room));
+                stamp(&mut message, &this.secret.id_of(&room));
                 let id = this.mail.next_id(now.unix);
                 let message = this.publish(now, id, &room, message, effects);
                 this.notify_mentioned(now, &message, effects);

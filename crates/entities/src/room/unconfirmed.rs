@@ -7,6 +7,7 @@
 use super::collection::UNCONFIRMED;
 use super::presence_resync::NICKS_MAX;
 use super::{Room, timer};
+use crate::seldom::Empty;
 use crate::stay::Receipt;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Event, Key, Now, Record};
@@ -27,6 +28,11 @@ pub(super) struct Unconfirmed {
     /// The last number given to a round.
     round: u64,
     is_timed: bool,
+}
+
+impl Empty for Unconfirmed {
+    const EMPTY: &'static Self =
+        &Self { nicks: BTreeMap::new(), last: 0, domains: BTreeMap::new(), round: 0, is_timed: false };
 }
 
 #[derive(Debug)]
@@ -57,7 +63,7 @@ impl Room {
         if domains.is_empty() {
             return;
         }
-        let it = &mut self.unconfirmed;
+        let it = &mut *self.unconfirmed;
         for domain in domains {
             it.domains.entry(domain).or_insert(Domain { confirmed: it.last, round: None });
         }
@@ -77,7 +83,7 @@ impl Room {
 
     /// Begins a round for each domain that has none. Call it in the event that sends presence.
     pub(super) fn begin_rounds(&mut self, now: Now, effects: &mut Effects) {
-        let it = &mut self.unconfirmed;
+        let it = &mut *self.unconfirmed;
         for (key, domain) in it.domains.iter_mut().filter(|(_, domain)| domain.round.is_none()) {
             // The time makes it differ from the rounds of the room before this one.
             it.round = now.unix.max(it.round + 1);
@@ -89,7 +95,7 @@ impl Room {
     /// The timer has run out. Forgets the changes that no domain lacks, and asks the domains about the others.
     pub(super) fn ask_for_receipts(&mut self, effects: &mut Effects) {
         let present = self.foreign_domains();
-        let it = &mut self.unconfirmed;
+        let it = &mut *self.unconfirmed;
         it.is_timed = false;
         it.domains.retain(|key, _| present.contains(key));
         let confirmed = it.domains.values().map(|domain| domain.confirmed).min().unwrap_or(it.last);
@@ -107,7 +113,7 @@ impl Room {
     }
 
     fn ask_for_receipts_later(&mut self, effects: &mut Effects) {
-        let it = &mut self.unconfirmed;
+        let it = &mut *self.unconfirmed;
         if !it.nicks.is_empty() && !std::mem::replace(&mut it.is_timed, true) {
             effects.timer(ASK_AFTER, timer::RECEIPTS);
         }
@@ -140,7 +146,7 @@ impl Room {
         let nicks = self.unconfirmed.nicks.iter().filter(|(_, change)| **change > confirmed);
         let nicks: Vec<&str> = nicks.map(|(nick, _)| nick.as_ref()).collect();
         let mut is_owed = false;
-        for occupant in self.occupants.iter().filter(|it| it.person.domain() == domain.jid().domain()) {
+        for occupant in self.occupants.iter().filter(|it| it.person().domain() == domain.jid().domain()) {
             for nick in nicks.iter().filter(|nick| **nick != occupant.nick()) {
                 occupant.clients.iter().for_each(|client| self.owed.add(client.jid.clone(), nick, effects));
                 is_owed = true;
@@ -154,8 +160,8 @@ impl Room {
     /// The entities of the other servers and components that have occupants.
     fn foreign_domains(&self) -> Vec<Key> {
         let mut seen = BTreeSet::new();
-        let people = self.occupants.iter().map(|it| &it.person).filter(|it| seen.insert(it.domain()));
-        let entities = people.filter_map(|person| self.hosts.entity_of(&person.to_jid()));
+        let clients = self.occupants.clients().filter(|it| seen.insert(it.domain()));
+        let entities = clients.filter_map(|client| self.hosts.entity_of(&client.to_jid()));
         entities.filter(|key| matches!(key, Key::Domain(_))).collect()
     }
 }

@@ -126,7 +126,7 @@ impl Room {
         if form.form_type() != Some(ns::MUC_REQUEST) {
             return Err(Condition::BadRequest.into());
         }
-        let (person, role) = (occupant.person.clone(), occupant.role);
+        let (person, role) = (occupant.person(), occupant.role);
         let Some(allow) = form.value("muc#request_allow") else {
             if form.value("muc#role") != Some("participant") {
                 return Err(Condition::BadRequest.into());
@@ -146,7 +146,7 @@ impl Room {
             self.voices.asked.remove(&person);
             return Ok(());
         }
-        let his = self.occupants.iter().filter(|occupant| occupant.person == person);
+        let his = self.occupants.iter().filter(|occupant| occupant.person() == person);
         let his: Vec<(String, Role)> = his.map(|his| (his.nick().to_owned(), his.role)).collect();
         if his.is_empty() {
             return Err(Condition::ItemNotFound.into());
@@ -167,17 +167,18 @@ impl Room {
             return Jid::parse(jid.trim()).map(Jid::into_bare).map_err(|_| Condition::JidMalformed);
         }
         let nick = form.value("muc#roomnick").ok_or(Condition::BadRequest)?;
-        let person = self.occupants.get(nick).map(|occupant| &occupant.person);
-        let asked = person.filter(|person| self.voices.asked.contains_key(*person));
-        asked.cloned().ok_or(Condition::ItemNotFound)
+        let person = self.occupants.get(nick).map(Occupant::person);
+        person.filter(|person| self.voices.asked.contains_key(person)).ok_or(Condition::ItemNotFound)
     }
 
     /// Remembers a request, and shows it to all moderators in the room.
     fn note_voice_request(&mut self, now: Now, person: BareJid, effects: &mut Effects) {
         let visitors = self.occupants.iter().filter(|occupant| occupant.role == Role::Visitor);
-        let visitors: BTreeSet<&BareJid> = visitors.map(|visitor| &visitor.person).collect();
+        let visitors: BTreeSet<BareJid> = visitors.map(Occupant::person).collect();
         self.voices.asked.retain(|person, _| visitors.contains(person));
-        let Some(visitor) = self.occupants.iter().find(|occupant| occupant.person == person) else { return };
+        let Some(visitor) = self.occupants.iter().find(|occupant| occupant.person() == person) else {
+            return;
+        };
         let request = self.voice_request(visitor);
         let moderators = self.occupants.iter().filter(|occupant| occupant.role == Role::Moderator);
         for client in moderators.flat_map(|moderator| &moderator.clients) {
@@ -193,7 +194,7 @@ impl Room {
             return;
         }
         let has_asked =
-            |it: &&Occupant| it.role == Role::Visitor && self.voices.asked.contains_key(&it.person);
+            |it: &&Occupant| it.role == Role::Visitor && self.voices.asked.contains_key(&it.person());
         for visitor in self.occupants.iter().filter(has_asked) {
             self.send_to(&self.voice_request(visitor), client, effects);
         }
@@ -223,7 +224,7 @@ impl Room {
         if self.config.is_moderated {
             return true;
         }
-        let is_due = |it: &&Occupant| it.role == Role::Visitor && !self.voices.is_revoked(&it.person);
+        let is_due = |it: &&Occupant| it.role == Role::Visitor && !self.voices.is_revoked(&it.person());
         let (mut due, mut stanzas, mut are_all) = (Vec::new(), 0, true);
         for visitor in self.occupants.iter().filter(is_due) {
             if stanzas >= most {

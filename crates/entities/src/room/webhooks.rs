@@ -68,7 +68,7 @@ impl Room {
     /// The members, admins and owners who are not in the room, in portions. Somebody who was only invited is no member
     /// yet: otherwise anybody could cause events about anybody.
     fn absent_members(&self) -> Vec<Vec<String>> {
-        let present: HashSet<&BareJid> = self.occupants.iter().map(|occupant| &occupant.person).collect();
+        let present: HashSet<BareJid> = self.occupants.clients().map(|client| client.to_bare()).collect();
         let ranks = [Affiliation::Owner, Affiliation::Admin, Affiliation::Member];
         let (mut portions, mut bytes) = (Vec::<Vec<String>>::new(), 0);
         for (person, affiliated) in ranks.into_iter().flat_map(|rank| self.affiliations.list(rank)) {

@@ -10,6 +10,7 @@ use crate::Archive;
 use crate::archive::{Archived, Ids, Question, Step};
 use crate::limit;
 use crate::mail::entry::{Entry, Way, contact};
+use crate::seldom::Empty;
 use crate::stay::plain;
 use crate::user::strip_own;
 use std::collections::VecDeque;
@@ -32,6 +33,10 @@ pub(super) struct Questions {
     last: u64,
     asked: Vec<(u64, Stanza, Question)>,
     waiting: VecDeque<Stanza>,
+}
+
+impl Empty for Questions {
+    const EMPTY: &'static Self = &Self { last: 0, asked: Vec::new(), waiting: VecDeque::new() };
 }
 
 impl std::fmt::Debug for Questions {

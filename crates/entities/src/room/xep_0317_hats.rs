@@ -8,6 +8,7 @@ use super::privileges::Affiliation;
 use super::requests::Answer;
 use super::{Config, Room};
 use crate::limit;
+use crate::seldom::Empty;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
@@ -60,6 +61,10 @@ pub(super) struct Hats {
     hats: BTreeMap<String, Hat>,
     /// The URIs of each person's hats, by bare JID.
     worn: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Empty for Hats {
+    const EMPTY: &'static Self = &Self { v: 0, hats: BTreeMap::new(), worn: BTreeMap::new() };
 }
 
 impl Hats {
@@ -243,7 +248,7 @@ impl Room {
                 let people: Vec<_> = people.map(|person| (self.knows(&person), person)).collect();
                 self.hats = hats;
                 self.hats.v = 1;
-                effects.put(ROOM, HATS, serde_json::json!(self.hats).to_string());
+                effects.put(ROOM, HATS, serde_json::json!(*self.hats).to_string());
                 for (did_belong, person) in people {
                     self.tell_account(now, &person, did_belong, effects);
                 }
@@ -262,13 +267,14 @@ impl Room {
     /// An account was removed. Deletes its hats, because another person may take the name later.
     pub(super) fn take_hats(&mut self, person: &BareJid, effects: &mut Effects) {
         if self.hats.worn.remove(person.as_str()).is_some() {
-            effects.put(ROOM, HATS, serde_json::json!(self.hats).to_string());
+            effects.put(ROOM, HATS, serde_json::json!(*self.hats).to_string());
         }
     }
 
     /// Shows the changed hats to the occupants.
     fn show_hats(&self, changed: &BTreeSet<String>, effects: &mut Effects) {
-        for occupant in self.occupants.iter().filter(|occupant| changed.contains(occupant.person.as_str())) {
+        for occupant in self.occupants.iter().filter(|occupant| changed.contains(occupant.person().as_str()))
+        {
             self.show(occupant, &Notice::default(), effects);
         }
         self.tell_all(Config::CHANGED, effects);

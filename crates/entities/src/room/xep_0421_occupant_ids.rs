@@ -12,17 +12,17 @@ use stentor_xmpp::{BareJid, Stanza, ns};
 const BYTES: usize = 20;
 
 /// The id of a person in one room.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum OccupantId {
     Own([u8; BYTES]),
-    Prosody([u8; 32]),
+    Prosody(Box<[u8; 32]>),
 }
 
 impl fmt::Display for OccupantId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match self {
             Self::Own(bytes) => in_hex(bytes),
-            Self::Prosody(bytes) => data_encoding::BASE64.encode(bytes),
+            Self::Prosody(bytes) => data_encoding::BASE64.encode(&**bytes),
         })
     }
 }
@@ -56,7 +56,7 @@ impl Secret {
     /// The id of a person in this room.
     pub(super) fn id_of(&self, person: &BareJid) -> OccupantId {
         if let Some(salt) = self.0.strip_prefix("prosody:") {
-            return OccupantId::Prosody(hash(person.as_str().as_bytes(), salt));
+            return OccupantId::Prosody(hash(person.as_str().as_bytes(), salt).into());
         }
         let hash = hash(self.0.as_bytes(), person.as_str());
         OccupantId::Own(std::array::from_fn(|at| hash.get(at).copied().unwrap_or_default()))
@@ -75,7 +75,7 @@ fn in_hex(bytes: &[u8]) -> String {
 }
 
 /// Sets the sender's id on a stanza. An id that the sender wrote is removed (4).
-pub(super) fn stamp(stanza: &mut Stanza, id: OccupantId) {
+pub(super) fn stamp(stanza: &mut Stanza, id: &OccupantId) {
     stanza.remove(|child| child.is("occupant-id", ns::OCCUPANT_ID));
     stanza.push(&ElementBuilder::new("occupant-id", ns::OCCUPANT_ID).attr("id", id.to_string()).build());
 }

@@ -29,7 +29,7 @@ impl Room {
         });
         let mut mentioned: BTreeSet<BareJid> = mentioned.collect();
         for occupant in self.occupants.iter() {
-            mentioned.remove(&occupant.person);
+            mentioned.remove(&occupant.person());
         }
         let Some(forwarded) = Forwarded::of(said, Some(now.unix)).element() else { return };
         let mentions = ElementBuilder::new("mentions", NS).child(forwarded.root()).build();

@@ -7,6 +7,7 @@ use super::collection::{ROOM, VCARD};
 use super::requests::Answer;
 use super::{Config, Room};
 use crate::limit;
+use crate::seldom::Empty;
 use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -32,6 +33,10 @@ pub(super) struct Avatar {
     pub hashes: Vec<String>,
     last: u64,
     waiting: VecDeque<(u64, Stanza)>,
+}
+
+impl Empty for Avatar {
+    const EMPTY: &'static Self = &Self { hashes: Vec::new(), last: 0, waiting: VecDeque::new() };
 }
 
 impl Avatar {
