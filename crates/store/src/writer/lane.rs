@@ -90,9 +90,13 @@ impl Pool {
         Self { free, closed: further.rev().collect(), connects_from: Some(now) }
     }
 
+    pub(super) fn has_free(&self) -> bool {
+        !self.free.is_empty()
+    }
+
     /// Takes a lane that can commit.
     pub(super) fn take_free(&mut self) -> Option<Lane> {
-        (!self.free.is_empty()).then(|| self.free.remove(0).0)
+        self.has_free().then(|| self.free.remove(0).0)
     }
 
     /// Takes a lane that is to connect. Give it back by [`Pool::connected`].

@@ -28,6 +28,8 @@ use stentor_engine::{Batch, Lanes, Settled, WriteSet};
 const SLOW_FACTOR: u32 = 4;
 /// The least and the most time after which a batch is slow.
 const SLOW_AFTER: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
+/// The least such time if another lane has to connect first. That takes longer than a short stall of a disk.
+const CONNECT_AFTER: Duration = Duration::from_millis(100);
 
 /// Write sets, each with the number of its arbiter.
 type Sets = Queue<(u16, WriteSet)>;
@@ -153,7 +155,8 @@ impl Writer<'_> {
     /// For how many sets the next batch waits, and until when at most.
     fn due(&mut self, ready: usize, now: Instant) -> Option<(usize, Instant)> {
         if self.committing > 0 {
-            Some((BATCH_SETS_MAX, self.began + (self.usual * SLOW_FACTOR).clamp(SLOW_AFTER.0, SLOW_AFTER.1)))
+            let least = if self.pool.has_free() { SLOW_AFTER.0 } else { CONNECT_AFTER };
+            Some((BATCH_SETS_MAX, self.began + (self.usual * SLOW_FACTOR).clamp(least, SLOW_AFTER.1)))
         } else if ready > 0 && self.is_open {
             self.gathering.due(self.began, now)
         } else {
