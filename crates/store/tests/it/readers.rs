@@ -105,6 +105,10 @@ fn damaged_owner_does_not_fail_the_others() {
     }
 }
 
+/// The readers that wait for a lock. The sweeper looks at the logs at the same time, and its statement is no `SELECT`.
+const WAITING: &str =
+    "FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted AND query LIKE 'SELECT%'";
+
 /// A store with these readers, whose reads of logs wait until the returned connection commits.
 fn with_locked_log(server: &Server, readers: usize) -> (Store, Sql, impl Fn() -> i64) {
     let config = PostgresConfig { readers: Some(readers), ..server.config() };
@@ -112,7 +116,7 @@ fn with_locked_log(server: &Server, readers: usize) -> (Store, Sql, impl Fn() ->
     let (lock, watch, log) =
         (Sql::new(&server.url), Sql::new(&server.url), format!("\"{}\".log", config.schema));
     lock.run(&format!("BEGIN; LOCK TABLE {log}"));
-    let waiting = format!("SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = '{log}'::regclass");
+    let waiting = format!("SELECT count(*) {WAITING} AND relation = '{log}'::regclass");
     (store, lock, move || watch.number(&waiting))
 }
 
@@ -166,10 +170,10 @@ fn spare_readers_close_their_connections() {
         until("one more reader waits", || blocked() == n);
         answer
     });
-    lock.run(
+    lock.run(&format!(
         "CREATE TEMPORARY TABLE readers AS \
-         SELECT pid FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)); COMMIT",
-    );
+         SELECT pid {WAITING} AND pg_backend_pid() = ANY (pg_blocking_pids(pid)); COMMIT"
+    ));
     answers.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])])));
     assert_eq!(lock.number("SELECT count(*) FROM readers"), 3);
     // A trickle of questions needs only one of them.
