@@ -24,7 +24,7 @@
 //! # }
 //! ```
 //!
-//! - One thread forms the batches. A batch has all sets that arrived during the last commit, or during
+//! - The writer forms the batches. A batch has all sets that arrived during the last commit, or during
 //!   [`Backend::gather_time`]. [Further lanes](Backend::further_lanes) are used when the first one is not enough.
 //!   [`Completion::committed`] is called once for each batch and arbiter. Every set that [`Store::write`] has
 //!   accepted gets exactly one [`Committed`], in the order of its owner's tickets.

@@ -90,7 +90,7 @@ fn serve(writer: &Mutex<Writer<'_>>, sets: &Sets, erasures: &Queue<()>, arbiters
     }
 }
 
-/// What the threads share.
+/// The shared state of the threads.
 struct Writer<'a> {
     sets: &'a Sets,
     arbiters: &'a Arbiters,
@@ -108,7 +108,7 @@ struct Writer<'a> {
     is_open: bool,
 }
 
-/// What a thread does next.
+/// The next step of a thread.
 enum Step {
     Commit(Lane, Batch),
     Connect(Lane),
