@@ -3,6 +3,7 @@
 mod erasure;
 #[cfg(feature = "fjall")]
 pub(crate) mod fjall;
+mod heads;
 #[cfg(feature = "fjall")]
 mod journal;
 mod layout;
@@ -20,12 +21,13 @@ use crate::format::{Format, Volatile};
 use crate::marks::facts::Changed;
 use crate::marks::{List, Mark};
 use crate::row::{OwnedRow, Owner, Row};
+use heads::{Heads, WithHead};
 use layout::{Keys, Place};
 use staged::Staged;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::{Bound, ControlFlow};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use stentor_engine::{Batch, CommitError, Key, Query, Rows};
+use stentor_engine::{Batch, CommitError, Key, Query, Rows, Write};
 
 /// Changes by key. `None` removes the row.
 pub(crate) type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
@@ -71,7 +73,7 @@ pub(crate) struct Ordered<T> {
     /// The reason of the first failed commit.
     failure: Arc<OnceLock<String>>,
     /// The writer and the sweeper take turns, because each changes what it has just read.
-    turn: Arc<Mutex<()>>,
+    turn: Arc<Mutex<Heads>>,
     format: Arc<dyn Format>,
 }
 
@@ -96,23 +98,16 @@ impl<T: Table> Ordered<T> {
         }
     }
 
-    fn take_turn(&self) -> MutexGuard<'_, ()> {
+    fn take_turn(&self) -> MutexGuard<'_, Heads> {
         self.turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
-    fn stage(&self, batch: &Batch) -> (Changes, Vec<Refusal>) {
+    fn stage(&self, batch: &Batch, heads: &mut Heads) -> (Changes, Vec<Refusal>) {
         let view = self.table.view();
         let (mut changes, mut refused) = (Changes::new(), Vec::new());
         for (owner, sets) in by_owner(batch) {
-            let mut staged = Staged::new(&view, owner);
-            let writes = || sets.iter().flat_map(|set| set.iter());
-            let staged = writes().try_for_each(|write| staged.write(write)).and_then(|()| {
-                let mut own = staged.into_changes();
-                marks::update(&view, &Owner::from(owner), &Changed::by(writes()), &mut own)?;
-                Ok(own)
-            });
-            match staged {
+            match stage_owner(&view, heads, owner, &sets) {
                 Ok(own) => changes.extend(own),
                 Err(error) => refused.push((owner.clone(), error)),
             }
@@ -135,10 +130,33 @@ impl<T: Table> Ordered<T> {
     }
 }
 
+/// The changes of one owner's write sets, including its marks.
+fn stage_owner(
+    view: &impl View,
+    heads: &mut Heads,
+    owner: &Key,
+    sets: &[&[Write]],
+) -> Result<Changes, CommitError> {
+    let writes = || sets.iter().copied().flatten();
+    if writes().any(|write| matches!(write, Write::Append(_))) {
+        heads.load(view, owner)?;
+    }
+    let head = heads.get(owner);
+    let view = WithHead(view, head.as_deref());
+    let mut staged = Staged::new(&view, owner);
+    writes().try_for_each(|write| staged.write(write))?;
+    let mut changes = staged.into_changes();
+    marks::update(&view, &Owner::from(owner), &Changed::by(writes()), &mut changes)?;
+    if let Some(head) = head {
+        head.follow(&changes);
+    }
+    Ok(changes)
+}
+
 impl<T: Table> Backend for Ordered<T> {
     fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
-        let _turn = self.take_turn();
-        let (changes, refused) = self.stage(batch);
+        let mut heads = self.take_turn();
+        let (changes, refused) = self.stage(batch, &mut heads);
         match self.apply(changes) {
             Ok(()) => refused,
             Err(fault) => {
@@ -162,6 +180,7 @@ impl<T: Table> Backend for Ordered<T> {
     }
 
     fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
+        *self.take_turn() = Heads::default();
         let (mut changes, mut changed) = (Changes::new(), BTreeMap::<Owner, Changed>::new());
         for OwnedRow { owner, row } in rows {
             let keys = Keys::from(&owner);

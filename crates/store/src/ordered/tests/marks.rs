@@ -9,7 +9,7 @@ use crate::row::{OwnedRow, Owner, Row};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use stentor_engine::{LogId, Slot};
+use stentor_engine::{Batch, LogId, Slot};
 
 /// A table that counts its searches and the rows that they visit, and the rows that are written.
 #[derive(Clone, Default)]
@@ -110,6 +110,22 @@ fn ordinary_message_writes_no_mark() {
     let cost = table.count(|| assert_eq!(store.commit(&batch(&["u0@a.org"], 1 << 50)), []));
     // It reads the record, the tail and the facts. It writes the record, the entry, its contact and the tail.
     assert_eq!(cost, (3, 4));
+    let cost = table.count(|| assert_eq!(store.commit(&batch(&["u0@a.org"], 1 << 51)), []));
+    assert_eq!(cost, (1, 4), "the writer remembers the tail and the facts");
+}
+
+#[test]
+fn writer_remembers_only_committed_rows() {
+    let table = filled(1);
+    let mut store = Ordered::open(table.clone()).unwrap();
+    let mut is_taken = |ids: &[u64]| {
+        let sets = ids.iter().flat_map(|id| batch(&["u0@a.org"], (1 << 50) + id).sets).collect();
+        store.commit(&Batch { number: 1, sets }).is_empty()
+    };
+    assert!(is_taken(&[1]));
+    assert!(!is_taken(&[1]), "the tail has moved");
+    assert!(!is_taken(&[5, 4]));
+    assert!(is_taken(&[2]), "a refused batch moves no tail");
 }
 
 #[test]
