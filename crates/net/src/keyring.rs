@@ -3,9 +3,11 @@
 use rustls::ServerConfig;
 use rustls::server::{ClientHello, ResolvesServerCert, StoresServerSessions};
 use rustls::sign::CertifiedKey;
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
+use stentor_auth::tls_server_end_point;
 
 /// What TLS needs to know about the domains of this server.
 pub trait CertificateSource: fmt::Debug + Send + Sync {
@@ -86,8 +88,22 @@ impl Shown {
         (Arc::new(settings), shown)
     }
 
+    /// The channel binding `tls-server-end-point`. It needs the parsed certificate, so each thread keeps its last result.
+    pub(crate) fn end_point(&self) -> Option<Vec<u8>> {
+        thread_local! {
+            static LAST: RefCell<(Weak<CertifiedKey>, Option<Vec<u8>>)> = const { RefCell::new((Weak::new(), None)) };
+        }
+        let certificate = Arc::downgrade(self.certificate.get()?);
+        LAST.with_borrow_mut(|last| {
+            if !last.0.ptr_eq(&certificate) {
+                *last = (certificate, self.leaf().and_then(tls_server_end_point));
+            }
+            last.1.clone()
+        })
+    }
+
     /// The server's own certificate, once the client has sent its hello.
-    pub(crate) fn leaf(&self) -> Option<&[u8]> {
+    fn leaf(&self) -> Option<&[u8]> {
         Some(self.certificate.get()?.cert.first()?)
     }
 

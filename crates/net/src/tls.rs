@@ -15,7 +15,7 @@ use rustls::{
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
-use stentor_auth::{ChannelBindings, ClientIdentities, tls_server_end_point};
+use stentor_auth::{ChannelBindings, ClientIdentities};
 use stentor_stream::TlsInfo;
 
 /// The certificate of a host, and the authorities for its clients' certificates.
@@ -183,7 +183,7 @@ fn bindings(connection: &rustls::ServerConnection, shown: &Shown) -> ChannelBind
         return ChannelBindings::default();
     }
     let exporter = connection.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None).ok();
-    ChannelBindings::new(exporter, shown.leaf().and_then(tls_server_end_point))
+    ChannelBindings::new(exporter, shown.end_point())
 }
 
 impl fmt::Debug for Certificates {
@@ -270,6 +270,8 @@ fn config(
     config.require_ems = true;
     // This server does not resume TLS across members, and early data must not carry SASL (XEP-0388 6.3).
     config.max_early_data_size = 0;
+    // RFC 8446 C.4: a client needs a ticket for each connection that it opens at once. Each takes a place in the cache.
+    config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
 }
 
