@@ -408,7 +408,9 @@ fn text(element: &RawElement<'_>) -> Result<String, SaslFailure> {
     if element.children().next().is_some() {
         return Err(SaslFailure::MalformedRequest);
     }
-    Ok(element.to_element().text())
+    // Only references, CDATA and line ends differ from their written form. Base64 has none of them.
+    let written = element.content();
+    Ok(if written.contains(['&', '<', '\r']) { element.to_element().text() } else { written.to_owned() })
 }
 
 fn write(name: &str, namespace: &str, data: &str, shared: &Shared, out: &mut Vec<u8>) {

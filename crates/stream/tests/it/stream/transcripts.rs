@@ -128,7 +128,7 @@ const FILES: [(&str, &str, usize); 10] = [
     ("session", include_str!("transcripts/session.txt"), 1),
     ("headers", include_str!("transcripts/headers.txt"), 15),
     ("tls", include_str!("transcripts/tls.txt"), 8),
-    ("sasl", include_str!("transcripts/sasl.txt"), 25),
+    ("sasl", include_str!("transcripts/sasl.txt"), 27),
     ("bind", include_str!("transcripts/bind.txt"), 10),
     ("bound", include_str!("transcripts/bound.txt"), 14),
     ("management", include_str!("transcripts/management.txt"), 15),
