@@ -2,13 +2,14 @@
 
 import contextlib
 import os
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from bench import COMPARE, Bench, Failed, Report, clean, cpu_per_operation, faults
-from database import Database
+from database import Database, sql
 from deployment import Deployment
 from figures import Figure
 from sizes import Sizes
@@ -24,10 +25,14 @@ from services import StentorServices, StentorServicesKept
 
 ORDINARY_RATE = 200
 SLOWER_MAX = 1.1
+# The runs of each row of CPU time. The ratio of a single one is off by up to a tenth.
+RUNS = 5
 # These rows of scripts/compare take minutes to prepare.
 HUGE = {features.HUGE, 2_000}
 # A short run before a row of memory. It loads the code, whose pages would count as memory of the clients.
 WARM_UP = {"--clients": 22, "--seconds": 0.5}
+# By then a member has closed the connections to its database that it does not need.
+SPARE_SECONDS = 13
 
 
 def archived(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
@@ -47,13 +52,13 @@ def archived(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterat
 
 
 def lengths(sizes: Sizes) -> dict[str, float]:
-    """The sizes for the rows of scripts/compare."""
-    seconds = sizes.seconds / 5
-    # A slow row needs longer, or it would mostly measure each client's first message.
-    paced = seconds if sizes.is_small else sizes.seconds / 2
-    idle = seconds if sizes.is_small else COMPARE["QUICK"]["idle_seconds"]
-    return {"seconds": seconds, "paced_seconds": paced, "idle_seconds": idle, "silence": idle,
-            "sessions": 110 if sizes.is_small else COMPARE["FULL"]["sessions"], "room": 60 if sizes.is_small else 500}
+    """The sizes for the rows of scripts/compare: the times of its quick run, and the clients of its full one. Shorter
+    runs would mostly measure each client's first message, and new connections to the database."""
+    if sizes.is_small:
+        times = dict.fromkeys(("seconds", "paced_seconds", "idle_seconds", "silence"), sizes.seconds / 5)
+        return times | {"sessions": 110, "room": 60}
+    quick: dict[str, float] = COMPARE["QUICK"]
+    return quick | {"silence": quick["idle_seconds"], "sessions": COMPARE["FULL"]["sessions"], "room": 500}
 
 
 def previous(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
@@ -102,7 +107,7 @@ def beside(bench: Bench, sizes: Sizes, program: str | None, kind: Any, rows: lis
             with new.running(), old.running():
                 for process in (*new.pids(), *old.pids()):
                     confine(process, max(os.sched_getaffinity(0)))
-                yield from (compared(row, new, old, sizes.repeat) for row in group)
+                yield from (compared(row, new, old, 1 if sizes.is_small else RUNS) for row in group)
 
 
 def confine(process: int, core: int) -> None:
@@ -130,12 +135,24 @@ def compared(row: Any, new: Any, old: Any, repeat: int) -> Figure:
 
     if is_of_memory(row):
         run(*(WARM_UP.get(name, value) for name, value in zip(("", *row.arguments), row.arguments, strict=False)))
+        settle_databases(new, old)
     runs = [run(*row.arguments) for _ in range(1 if is_of_memory(row) else repeat)]
     wrong = {kind: count for report, _ in runs for kind, count in faults(report).items()}
     pairs = sorted(((figure(ours), figure(theirs)) for ours, theirs in runs), key=ratio)
     ours, theirs = pairs[len(pairs) // 2]
     return Figure(f"{title} ({new.name}), against the earlier program", ratio((ours, theirs)),
                   SLOWER_MAX, 1, f"{show(ours, unit)} against {show(theirs, unit)}", faults=str(wrong or ""))
+
+
+def settle_databases(*servers: Any) -> None:
+    """Brings the databases' memory to rest, so that only the clients make it grow. Connections that close would hide
+    growth. And a cached page only counts once a process has touched it, which an earlier program does for all accounts
+    when it starts. A checkpoint touches them in both databases, after the upkeep."""
+    urls = [server.postgres.url for server in servers if hasattr(server, "postgres")]
+    for url in urls:
+        sql(url, "VACUUM ANALYZE", "CHECKPOINT")
+    if urls:
+        time.sleep(SPARE_SECONDS)
 
 
 def ratio(figures: tuple[float, float]) -> float:

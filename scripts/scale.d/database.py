@@ -18,6 +18,11 @@ LARGE = {"shared_buffers": "2GB", "max_wal_size": "3GB", "maintenance_work_mem":
 COUNTING = {"shared_preload_libraries": "pg_stat_statements"}
 
 
+def sql(url: str, *statements: str) -> str:
+    commands = [f"--command={statement}" for statement in statements]
+    return run("psql", "--no-psqlrc", "-qAt", "--set=ON_ERROR_STOP=1", *commands, url).strip()
+
+
 class Database:
     """It ends with `ending`. Except for `settings`, it has PostgreSQL's defaults."""
 
@@ -35,8 +40,7 @@ class Database:
         return int(self.postgres.pid())
 
     def sql(self, *statements: str) -> str:
-        commands = [f"--command={statement}" for statement in statements]
-        return run("psql", "--no-psqlrc", "-qAt", "--set=ON_ERROR_STOP=1", *commands, self.url).strip()
+        return sql(self.url, *statements)
 
     def bytes(self) -> int:
         return int(self.sql("SELECT pg_database_size(current_database())"))
