@@ -5,7 +5,6 @@ import contextlib
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -17,17 +16,15 @@ from pathlib import Path
 
 import slixmpp
 
+sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts/lib"))
+from ports import free_port  # noqa: E402
+
 STENTOR, ARCHIVE = sys.argv[1:3]
 BEARER = Path(__file__).resolve().parent.parent / "clients/web/bearer.mjs"
 DOMAIN = "localhost"
 DEADLINE = 60
 START_DEADLINE = 900
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
 
 
 KEYCLOAK, C2S, WEB = f"http://127.0.0.1:{free_port()}", free_port(), free_port()

@@ -16,6 +16,9 @@ import sys
 import time
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+from ports import free_port  # noqa: E402
+
 TEMPLATES = Path(__file__).resolve().parent
 DOMAIN = "load.example"
 CONTACTS = 10
@@ -324,9 +327,3 @@ def contacts(number, count, domain):
 def own(folder, user):
     for path in [folder, *folder.rglob("*")]:
         os.chown(path, user.pw_uid, user.pw_gid)
-
-
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
