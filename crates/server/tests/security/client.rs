@@ -283,7 +283,7 @@ impl Client {
     }
 
     /// Sends as many of these bytes inside TLS as the server accepts, until it accepts none for a moment. Returns
-    /// their number.
+    /// their number. TLS may keep some of them back. A call without bytes sends only those.
     pub(crate) fn send_some(&mut self, bytes: &[u8]) -> usize {
         self.be_patient(MOMENT);
         let mut sent = 0;
@@ -292,6 +292,9 @@ impl Client {
             && let Ok(taken) = self.tls().write(rest)
         {
             sent += taken;
+        }
+        if bytes.is_empty() {
+            let _ = self.tls().flush();
         }
         self.be_patient(DEADLINE);
         sent

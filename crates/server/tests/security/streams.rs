@@ -1,12 +1,13 @@
 //! Streams over sockets: XEP-0198 1.6.3, order of stanzas, floods, and the end of streams.
 
 use std::io::Read;
+use std::time::Instant;
 
 use socket2::SockRef;
 
 use crate::Row;
 use crate::client::Client;
-use crate::server::{Server, address, many};
+use crate::server::{DEADLINE, Server, address, many};
 
 pub(crate) const ROWS: &[Row] = &[
     ("XEP-0198 4: acknowledged", acknowledged),
@@ -172,7 +173,9 @@ fn tiny_stanzas(server: &Server) {
     let before = server.resident();
     let (mut sent, mut received, mut turns) = (0, 0, 0);
     let (mut out, mut read) = (Vec::new(), String::new());
+    let mut heard = Instant::now();
     while received < count {
+        assert!(heard.elapsed() < DEADLINE, "nothing arrives after {received} of {sent} stanzas");
         while sent < count && out.len() < 1_024 * 1_024 {
             let text =
                 format!("<message to='s043@example.org/a' type='headline'><body>{sent}</body></message>");
@@ -190,7 +193,7 @@ fn tiny_stanzas(server: &Server) {
             let whole = read.rfind("</body>").map_or(0, |at| at + "</body>".len());
             for message in read.get(..whole).unwrap().split_terminator("</body>") {
                 assert!(message.ends_with(&format!("<body>{received}")), "{received}: {message}");
-                received += 1;
+                (received, heard) = (received + 1, Instant::now());
             }
             read.drain(..whole);
         }
