@@ -204,6 +204,7 @@ fn chance_comes_from_the_system() {
 /// as the process is either created once or listed here.
 const FOR_GOOD: &[(&str, &str)] = &[
     ("crates/admin/src/submit.rs", "the idempotency keys of requests, until their answers"),
+    ("crates/net/src/keyring.rs", "the hash of one certificate for each thread"),
     ("crates/net/src/session/pump.rs", "a buffer of an arbiter"),
     ("crates/net/src/session/turns.rs", "the sessions of an arbiter that wait, until their turn"),
     ("crates/runtime/src/backlog.rs", "a number for each write set of an arbiter, until its result"),
