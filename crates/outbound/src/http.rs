@@ -1,24 +1,30 @@
 //! An HTTP/1.1 client. It follows no redirect and uses no proxy, so a request reaches only the address that was named.
 
+use std::convert::Infallible;
 use std::error::Error;
 use std::path::Path;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt, Either, Full, LengthLimitError, Limited};
+use hyper::body::{Body, Frame, Incoming};
+use hyper::header::CONTENT_LENGTH;
 use hyper::{Request, Response};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use tokio::sync::mpsc;
 
 use crate::limits::{IDLE_CONNECTIONS_MAX, IDLE_TIME};
 use crate::tls_client;
 
-/// See the module. Its copies share their connections. It needs a Tokio runtime.
+/// A pool of connections to HTTP services. Its copies share their connections. It needs a Tokio runtime.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
-    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    client: Client<HttpsConnector<HttpConnector>, Either<Full<Bytes>, Parts>>,
 }
 
 /// A request got no whole answer. The service may have carried it out.
@@ -64,15 +70,79 @@ impl HttpClient {
         body_bytes_max: usize,
     ) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
-            let answer = self.client.request(request.map(Full::new)).await.map_err(|it| broken(&it))?;
-            let (head, body) = answer.into_parts();
-            match Limited::new(body, body_bytes_max).collect().await {
-                Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
-                Err(error) if error.is::<LengthLimitError>() => Err(CallError::TooLarge(body_bytes_max)),
-                Err(error) => Err(broken(&*error)),
-            }
+            let (head, mut body) = self.send(request).await?.into_parts();
+            Ok(Response::from_parts(head, body.read_all(body_bytes_max).await?))
         };
         tokio::time::timeout(time_max, exchange).await.unwrap_or(Err(CallError::TimedOut(time_max)))
+    }
+
+    /// Sends a request, and waits for the head of the answer. The caller limits the time.
+    ///
+    /// # Errors
+    /// The connection could not be made, or broke.
+    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<AnswerBody>, CallError> {
+        self.exchange(request.map(|body| Either::Left(Full::new(body)))).await
+    }
+
+    /// The same for a body of this size that arrives in parts. If the parts end early, the connection is closed.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn send_parts(
+        &self,
+        mut request: Request<mpsc::Receiver<Bytes>>,
+        bytes: u64,
+    ) -> Result<Response<AnswerBody>, CallError> {
+        request.headers_mut().insert(CONTENT_LENGTH, bytes.into());
+        self.exchange(request.map(|parts| Either::Right(Parts(parts)))).await
+    }
+
+    async fn exchange(
+        &self,
+        request: Request<Either<Full<Bytes>, Parts>>,
+    ) -> Result<Response<AnswerBody>, CallError> {
+        Ok(self.client.request(request).await.map_err(|error| broken(&error))?.map(AnswerBody))
+    }
+}
+
+/// The body of an answer, as it arrives.
+#[derive(Debug)]
+pub struct AnswerBody(Incoming);
+
+impl AnswerBody {
+    /// The next bytes. `None` at the end.
+    pub async fn next_part(&mut self) -> Option<Result<Bytes, CallError>> {
+        // Only trailers are no data, and they come last.
+        let frame = self.0.frame().await?.map_err(|error| broken(&error));
+        frame.map(|frame| frame.into_data().ok()).transpose()
+    }
+
+    /// All remaining bytes.
+    ///
+    /// # Errors
+    /// They are too many, or the connection broke.
+    pub async fn read_all(&mut self, bytes_max: usize) -> Result<Bytes, CallError> {
+        match Limited::new(&mut self.0, bytes_max).collect().await {
+            Ok(body) => Ok(body.to_bytes()),
+            Err(error) if error.is::<LengthLimitError>() => Err(CallError::TooLarge(bytes_max)),
+            Err(error) => Err(broken(&*error)),
+        }
+    }
+}
+
+/// The body of a request that is sent while it arrives.
+#[derive(Debug)]
+struct Parts(mpsc::Receiver<Bytes>);
+
+impl Body for Parts {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        self.0.poll_recv(context).map(|part| part.map(|part| Ok(Frame::data(part))))
     }
 }
 

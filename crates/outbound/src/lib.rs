@@ -1,12 +1,12 @@
 //! Calls to services that the operator names, such as a directory, an identity provider or the receiver of a webhook.
 //!
 //! [`tls_client`] says whom such a connection trusts. [`HttpClient`] makes one request with a limit on its time and on
-//! the size of its answer.
+//! the size of its answer, or passes on a file in parts.
 
 mod http;
 mod limits;
 mod tls;
 
-pub use http::{CallError, HttpClient};
+pub use http::{AnswerBody, CallError, HttpClient};
 pub use hyper::{Method, Request, Response, StatusCode, Uri, header};
 pub use tls::tls_client;

@@ -7,32 +7,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use http_body_util::Limited;
-use hyper::{Request, Response, StatusCode};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use http_body_util::{BodyExt, Full};
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use stentor_config::AcmeConfig;
+use stentor_outbound::{Request, Response, StatusCode};
 
-use super::limits::{ACME_ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
+use super::limits::{ACME_ANSWER_BYTES_MAX, ORDER_TIME, RETRY_AFTER_MAX};
 use super::record::now;
 use crate::retry_after;
 
-/// See the module. Its copies share their connections.
+/// The connections to an authority. Its copies share them.
 #[derive(Clone)]
 pub(super) struct Https {
-    client: Client<HttpsConnector<HttpConnector>, BodyWrapper<Bytes>>,
+    client: stentor_outbound::HttpClient,
     /// The time that a refusal has named. Zero if there was none.
     limited_until: Arc<AtomicU64>,
 }
 
 impl Https {
     pub(super) fn new(config: &AcmeConfig) -> Result<Self, String> {
-        let tls = stentor_outbound::tls_client(config.authority.as_deref())?;
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_only().enable_http1().build();
-        let client = Client::builder(TokioExecutor::new()).build(connector);
+        let client = stentor_outbound::HttpClient::new(config.authority.as_deref())?;
         Ok(Self { client, limited_until: Arc::default() })
     }
 
@@ -47,11 +41,19 @@ impl HttpClient for Https {
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
-        let (answer, limited_until) = (self.client.request(request), Arc::clone(&self.limited_until));
+        let Self { client, limited_until } = self.clone();
         Box::pin(async move {
-            let answer = answer.await.map_err(|error| Error::Other(error.into()))?;
+            // RFC 8555 6.1. The authority names most URLs itself.
+            if request.uri().scheme_str() != Some("https") {
+                return Err(Error::Str("a URL of the authority does not begin with https://"));
+            }
+            let (head, body) = request.into_parts();
+            let Ok(body) = body.collect().await;
+            let request = Request::from_parts(head, body.to_bytes());
+            let answer = client.call(request, ORDER_TIME, ACME_ANSWER_BYTES_MAX).await;
+            let answer = answer.map_err(|error| Error::Other(error.into()))?;
             limited_until.fetch_max(limit_in(&answer, now()).unwrap_or_default(), Ordering::Relaxed);
-            Ok(answer.map(|body| Limited::new(body, ACME_ANSWER_BYTES_MAX)).into())
+            Ok(answer.map(Full::new).into())
         })
     }
 }
@@ -70,7 +72,7 @@ fn limit_in<B>(answer: &Response<B>, now: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hyper::header::RETRY_AFTER;
+    use stentor_outbound::header::RETRY_AFTER;
 
     #[test]
     fn refusals_name_a_time() {

@@ -199,7 +199,9 @@ impl<'a> Attempt<'a> {
     /// The stored account, or else a new one.
     async fn account(&self, https: &Https, id: &str) -> Result<Account, Failure> {
         // `instant-acme` panics at a URL that it cannot parse.
-        self.directory.parse::<hyper::Uri>().map_err(|why| format!("acme.directory is no URL: {why}"))?;
+        self.directory
+            .parse::<stentor_outbound::Uri>()
+            .map_err(|why| format!("acme.directory is no URL: {why}"))?;
         let (name, builder) =
             (authority_name(self.directory), Account::builder_with_http(Box::new(https.clone())));
         let stored = self.keystore.table().get(&name).cloned().unwrap_or_default();

@@ -38,7 +38,7 @@ pub(super) fn names_of(config: &Config, host: &Host) -> Option<Vec<String>> {
     if config.web.proxies.is_empty()
         && config.hosts.first().is_some_and(|first| first.domain == settings.domain)
     {
-        let url = config.web.public_url.as_deref().and_then(|url| url.parse::<hyper::Uri>().ok());
+        let url = config.web.public_url.as_deref().and_then(|url| url.parse::<stentor_outbound::Uri>().ok());
         let name = url.as_ref().and_then(|url| url.host()).filter(|name| name.contains(char::is_alphabetic));
         names.extend(name.filter(|name| !name.starts_with('[')).map(str::to_owned));
     }

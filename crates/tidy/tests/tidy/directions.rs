@@ -27,7 +27,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
     ("net", &["auth", "engine", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
-    ("http", &["transfer", "upload"]),
+    ("http", &["outbound", "transfer", "upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
     ("config", &["cluster", "entities", "files", "http", "logins", "net", "store", "xmpp"]),
     (
@@ -112,6 +112,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("actix-web", &["admin", "console", "http"], &[]),
     ("bincode", &["cluster"], &[]),
     ("fjall", &["store"], &[]),
+    ("hyper", &["outbound"], &[]),
     ("jsonwebtoken", &["logins"], &[]),
     ("ldap3", &["logins"], &[]),
     ("mongodb", &["mongodb"], &["store"]),

@@ -5,16 +5,15 @@
 use std::time::{Duration, SystemTime};
 
 use actix_web::body::SizedStream;
-use actix_web::http::header::{
-    ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderMap, HeaderName, HttpDate, IF_MATCH,
-    IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE, LAST_MODIFIED, RANGE,
-};
-use actix_web::http::{Method, StatusCode};
+use actix_web::http::header::HttpDate;
+use actix_web::http::{self, Method};
 use actix_web::{HttpRequest, HttpResponse};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use stentor_outbound::StatusCode;
+use stentor_outbound::header::{CONTENT_LENGTH, LAST_MODIFIED};
 use stentor_transfer::PART_BYTES;
 
 use super::ReadKey;
@@ -23,10 +22,10 @@ use super::s3::{BucketError, S3, body};
 use super::storage::{Doing, File, NOTES, Refusal, Storage, path};
 
 /// The headers of a request that the S3 server obeys.
-const ASKED: [HeaderName; 5] = [RANGE, IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
+const ASKED: [&str; 5] = ["range", "if-match", "if-none-match", "if-modified-since", "if-unmodified-since"];
 
 /// The headers of its answer that are passed on.
-const ANSWERED: [HeaderName; 4] = [ACCEPT_RANGES, CONTENT_RANGE, ETAG, LAST_MODIFIED];
+const ANSWERED: [&str; 4] = ["accept-ranges", "content-range", "etag", "last-modified"];
 
 /// The bucket.
 pub(super) struct BucketStorage {
@@ -46,7 +45,7 @@ impl Storage for BucketStorage {
     fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>> {
         Box::pin(async move {
             let Some(object) = path(name) else { return Ok(None) };
-            let answer = self.s3.get(&Method::HEAD, &object, HeaderMap::new()).await?;
+            let answer = self.s3.head(&object, &[]).await?;
             if answer.status() == StatusCode::NOT_FOUND {
                 return Ok(None);
             }
@@ -61,8 +60,8 @@ impl Storage for BucketStorage {
     fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>> {
         Box::pin(async move {
             let range = format!("bytes={offset}-{}", offset.saturating_add(PART_BYTES as u64 - 1));
-            let asked = range.parse().ok().map(|range| (RANGE, range)).into_iter().collect();
-            let answer = self.s3.get(&Method::GET, &path(name).ok_or(Refusal::Missing)?, asked).await?;
+            let object = path(name).ok_or(Refusal::Missing)?;
+            let answer = self.s3.get(&object, &[("range", range.as_bytes())]).await?;
             match answer.status() {
                 StatusCode::NOT_FOUND => Err(Refusal::Missing),
                 StatusCode::RANGE_NOT_SATISFIABLE => Ok(Vec::new()),
@@ -115,7 +114,7 @@ impl BucketStorage {
     async fn store(&self, file: &File, mut body: Body) -> Result<(), Refusal> {
         let object = path(&file.name).ok_or(Refusal::Exists)?;
         // Attempts at two members at the same time can both succeed. Only the owner of the slot can make them.
-        let existing = self.s3.get(&Method::HEAD, &object, HeaderMap::new()).await?;
+        let existing = self.s3.head(&object, &[]).await?;
         if existing.status() != StatusCode::NOT_FOUND {
             self.s3.accepted(existing).await?;
             return Err(Refusal::Exists);
@@ -137,14 +136,19 @@ impl BucketStorage {
 
     async fn serve(&self, name: &str, request: &HttpRequest) -> Result<HttpResponse, Refusal> {
         let object = path(name).ok_or(Refusal::Missing)?;
-        let asked = request.headers().iter().filter(|(name, _)| ASKED.contains(name));
-        let asked = asked.map(|(name, value)| (name.clone(), value.clone())).collect();
-        let answer = self.s3.get(request.method(), &object, asked).await?;
+        let asked = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let asked: Vec<_> = asked.filter(|(name, _)| ASKED.contains(name)).collect();
+        let answer = match *request.method() {
+            Method::HEAD => self.s3.head(&object, &asked).await?,
+            _ => self.s3.get(&object, &asked).await?,
+        };
         let status = answer.status();
-        let mut response = HttpResponse::build(status);
+        // actix-web has its own version of the types of HTTP.
+        let passed_on = http::StatusCode::from_u16(status.as_u16()).unwrap_or(http::StatusCode::BAD_GATEWAY);
+        let mut response = HttpResponse::build(passed_on);
         for name in ANSWERED {
-            if let Some(value) = answer.headers().get(&name) {
-                response.insert_header((name, value.clone()));
+            if let Some(value) = answer.headers().get(name) {
+                response.insert_header((name, value.as_bytes()));
             }
         }
         let length =

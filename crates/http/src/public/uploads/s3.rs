@@ -4,22 +4,13 @@
 //! silent, because the user's client would give up meanwhile.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
-use std::io;
 use std::pin::pin;
-use std::sync::Arc;
 
-use actix_web::body::SizedStream;
-use actix_web::error::PayloadError;
-use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue};
-use actix_web::http::{Method, StatusCode};
 use actix_web::rt::time::{sleep, timeout};
 use actix_web::web::Bytes;
-use awc::error::{ConnectError, SendRequestError};
-use awc::{Client, ClientRequest, ClientResponse, Connector};
 use futures_util::future::{Either, select};
-use futures_util::{Stream, StreamExt as _, stream};
-use rustls::{ClientConfig, RootCertStore};
+use futures_util::{Stream, stream};
+use stentor_outbound::{AnswerBody, CallError, HttpClient, Method, Request, Response, StatusCode};
 use tokio::sync::mpsc;
 
 use super::body::Body;
@@ -59,29 +50,33 @@ pub enum BucketError {
     },
 }
 
+/// The head of an answer. Its body may still arrive.
+type Answer = Response<AnswerBody>;
+
+/// Names and values of headers that are not signed.
+type Headers<'a> = &'a [(&'a str, &'a [u8])];
+
 /// The result of one attempt to send a request. `None` if there was no answer in time.
-type Attempt = Option<Result<ClientResponse, SendRequestError>>;
+type Attempt = Option<Result<Answer, CallError>>;
 
 /// Why a request failed after [`BUCKET_TIME`].
 const NO_ANSWER: &str = "it does not answer";
 
+/// The same for the body of an answer.
+const SILENT: CallError = CallError::TimedOut(BUCKET_TIME);
+
 /// The client.
 pub(super) struct S3 {
     bucket: RefCell<Bucket>,
-    client: Client,
+    client: HttpClient,
     /// The bytes of all copies of uploads.
     copied: Cell<usize>,
 }
 
 impl S3 {
     pub(super) fn new(bucket: Bucket) -> Self {
-        // Each visitor of the public port uses one connection at most, so those are the limit.
-        let mut connector = Connector::new().timeout(BUCKET_TIME).handshake_timeout(BUCKET_TIME).limit(0);
-        if bucket.endpoint.starts_with("https:") {
-            connector = connector.rustls_0_23(Arc::new(tls()));
-        }
-        // Each use has a time limit of its own. A redirected request would need another signature.
-        let client = Client::builder().connector(connector).disable_timeout().disable_redirects().finish();
+        // It has no limit on connections. Each visitor of the public port uses one at most, so those are the limit.
+        let client = HttpClient::new(None).expect("only a file of authorities can be unusable");
         Self { bucket: RefCell::new(bucket), client, copied: Cell::default() }
     }
 
@@ -96,7 +91,7 @@ impl S3 {
         // It is among the files, because a key may have rights only there. No file has such a name.
         let object = format!("files/check-{}", now().as_nanos());
         self.create(&object).await?;
-        let read = async { self.accepted(self.get(&Method::HEAD, &object, HeaderMap::new()).await?).await };
+        let read = async { self.accepted(self.head(&object, &[]).await?).await };
         let read = read.await.map(drop);
         read.and(self.remove(&object).await)
     }
@@ -107,34 +102,32 @@ impl S3 {
         if let Some(next) = next {
             parameters.insert(0, ("continuation-token", next));
         }
-        let answer = self.send(|| self.request(&Method::GET, "", &parameters, false)).await?;
+        let answer = self.send(Method::GET, "", &parameters, &[]).await?;
         let mut answer = self.accepted(answer).await?;
         let text = text(&mut answer).await.map_err(|error| self.unavailable(error))?;
         Page::read(&text).ok_or_else(|| self.refused(answer.status(), Some("no list of objects")))
     }
 
     /// Asks for an object, with these headers.
-    pub(super) async fn get(
-        &self,
-        method: &Method,
-        object: &str,
-        headers: HeaderMap,
-    ) -> Result<ClientResponse, BucketError> {
-        let with = |request: ClientRequest, (name, value): (&HeaderName, &HeaderValue)| {
-            request.insert_header((name.clone(), value.clone()))
-        };
-        self.send(|| headers.iter().fold(self.request(method, object, &[], false), with)).await
+    pub(super) async fn get(&self, object: &str, headers: Headers<'_>) -> Result<Answer, BucketError> {
+        self.send(Method::GET, object, &[], headers).await
+    }
+
+    /// The same without its content.
+    pub(super) async fn head(&self, object: &str, headers: Headers<'_>) -> Result<Answer, BucketError> {
+        self.send(Method::HEAD, object, &[], headers).await
     }
 
     /// Creates an empty object.
     pub(super) async fn create(&self, object: &str) -> Result<(), BucketError> {
-        let answer = self.send(|| self.request(&Method::PUT, object, &[], false)).await?;
+        // S3 demands the length of every body.
+        let answer = self.send(Method::PUT, object, &[], &[("content-length", b"0")]).await?;
         self.accepted(answer).await.map(drop)
     }
 
     /// Removes an object. It need not exist.
     pub(super) async fn remove(&self, object: &str) -> Result<(), BucketError> {
-        let answer = self.send(|| self.request(&Method::DELETE, object, &[], false)).await?;
+        let answer = self.send(Method::DELETE, object, &[], &[]).await?;
         if answer.status() == StatusCode::NOT_FOUND {
             return Ok(());
         }
@@ -158,23 +151,27 @@ impl S3 {
 
     /// Sends a body once.
     async fn put(&self, object: &str, bytes: u64, body: &mut Replay<'_>) -> Result<Attempt, Refusal> {
-        let (parts, mut waiting) = mpsc::channel(1);
-        let waiting = stream::poll_fn(move |context| waiting.poll_recv(context)).map(Ok::<_, Infallible>);
-        let request = self.request(&Method::PUT, object, &[], true);
-        let answer = pin!(request.send_body(SizedStream::new(bytes, waiting)));
-        let feeding = pin!(self.feed(body, parts));
-        match select(feeding, answer).await {
+        let (parts, waiting) = mpsc::channel(1);
+        let request = self.request(&Method::PUT, object, &[], &[], true)?.map(|()| waiting);
+        let answer = pin!(self.client.send_parts(request, bytes));
+        let feeding = pin!(self.feed(body, &parts));
+        let mut attempt = match select(feeding, answer).await {
             // If the body broke off, this drops the request, and the server drops what it has.
             Either::Left((fed, answer)) => {
                 fed?;
-                Ok(timeout(BUCKET_TIME, answer).await.ok())
+                timeout(BUCKET_TIME, answer).await.ok()
             }
-            Either::Right((answer, _)) => Ok(Some(answer)),
+            Either::Right((answer, _)) => Some(answer),
+        };
+        // A server may refuse before it has the body. The connection must stay until its reason is read.
+        if let Some(Ok(answer)) = &mut attempt {
+            answer.extensions_mut().insert(parts.clone());
         }
+        Ok(attempt)
     }
 
     /// Passes on the body. It ends early if the request has ended.
-    async fn feed(&self, body: &mut Replay<'_>, parts: mpsc::Sender<Bytes>) -> Result<(), Refusal> {
+    async fn feed(&self, body: &mut Replay<'_>, parts: &mpsc::Sender<Bytes>) -> Result<(), Refusal> {
         while let Some(part) = body.next().await? {
             let taken =
                 timeout(BUCKET_TIME, parts.send(part)).await.map_err(|_| self.unavailable(NO_ANSWER))?;
@@ -186,36 +183,48 @@ impl S3 {
     }
 
     /// Sends a request without a body, and waits for the head of its answer.
-    async fn send(&self, request: impl Fn() -> ClientRequest) -> Result<ClientResponse, BucketError> {
-        let mut attempt = timeout(BUCKET_TIME, request().send()).await.ok();
-        for pause in BUCKET_PAUSES {
-            if !is_worth_repeating(&attempt) {
-                break;
+    async fn send(
+        &self,
+        method: Method,
+        object: &str,
+        parameters: &[(&str, &str)],
+        headers: Headers<'_>,
+    ) -> Result<Answer, BucketError> {
+        let mut pauses = BUCKET_PAUSES.into_iter();
+        loop {
+            let request = self.request(&method, object, parameters, headers, false)?.map(|()| Bytes::new());
+            let attempt = timeout(BUCKET_TIME, self.client.send(request)).await.ok();
+            match pauses.next().filter(|_| is_worth_repeating(&attempt)) {
+                Some(pause) => sleep(pause).await,
+                None => return self.answer(attempt),
             }
-            sleep(pause).await;
-            attempt = timeout(BUCKET_TIME, request().send()).await.ok();
         }
-        self.answer(attempt)
     }
 
+    /// The signed head of a request.
     fn request(
         &self,
         method: &Method,
         object: &str,
         parameters: &[(&str, &str)],
+        headers: Headers<'_>,
         has_body: bool,
-    ) -> ClientRequest {
+    ) -> Result<Request<()>, BucketError> {
         let signed = self.bucket.borrow().sign(method.as_str(), object, parameters, has_body, now());
-        let request = self.client.request(method.clone(), signed.url);
-        signed.headers.into_iter().fold(request, |request, header| request.insert_header(header))
+        let signature = signed.headers.iter().map(|(name, value)| (*name, value.as_bytes()));
+        let mut request = Request::builder().method(method).uri(signed.url);
+        for (name, value) in signature.chain(headers.iter().copied()) {
+            request = request.header(name, value);
+        }
+        request.body(()).map_err(|error| self.unavailable(error))
     }
 
-    fn answer(&self, attempt: Attempt) -> Result<ClientResponse, BucketError> {
+    fn answer(&self, attempt: Attempt) -> Result<Answer, BucketError> {
         attempt.ok_or_else(|| self.unavailable(NO_ANSWER))?.map_err(|error| self.unavailable(error))
     }
 
     /// The answer to a request that was carried out.
-    pub(super) async fn accepted(&self, mut answer: ClientResponse) -> Result<ClientResponse, BucketError> {
+    pub(super) async fn accepted(&self, mut answer: Answer) -> Result<Answer, BucketError> {
         let status = answer.status();
         if status.is_success() {
             return Ok(answer);
@@ -229,7 +238,7 @@ impl S3 {
 
     /// The error for a refusal that names another region than that of the settings. Amazon answers 301 at the wrong
     /// endpoint, and 400 to a signature for the wrong region.
-    fn elsewhere(&self, answer: &ClientResponse) -> Option<BucketError> {
+    fn elsewhere(&self, answer: &Answer) -> Option<BucketError> {
         let bucket = self.bucket.borrow();
         let region = answer.headers().get("x-amz-bucket-region")?.to_str().ok()?;
         let is_other = region != bucket.region && answer.status() == StatusCode::BAD_REQUEST;
@@ -259,37 +268,21 @@ fn is_temporary(status: StatusCode) -> bool {
 fn is_worth_repeating(attempt: &Attempt) -> bool {
     match attempt {
         Some(Ok(answer)) => is_temporary(answer.status()),
-        Some(Err(SendRequestError::Connect(ConnectError::Timeout))) | None => false,
         Some(Err(_)) => true,
+        None => false,
     }
 }
 
 /// The body of an answer. It fails if the server sends nothing for some time.
-pub(super) fn body(answer: ClientResponse) -> impl Stream<Item = Result<Bytes, PayloadError>> {
-    stream::unfold(Some(answer), |answer| async {
-        let mut answer = answer?;
-        match timeout(BUCKET_TIME, answer.next()).await {
-            Ok(Some(Ok(part))) => Some((Ok(part), Some(answer))),
-            Ok(Some(Err(error))) => Some((Err(error), None)),
-            Ok(None) => None,
-            Err(_) => Some((Err(PayloadError::Io(io::ErrorKind::TimedOut.into())), None)),
-        }
+pub(super) fn body(answer: Answer) -> impl Stream<Item = Result<Bytes, CallError>> {
+    stream::try_unfold(answer.into_body(), |mut body| async {
+        let part = timeout(BUCKET_TIME, body.next_part()).await.map_err(|_| SILENT)?;
+        Ok(part.transpose()?.map(|part| (part, body)))
     })
 }
 
 /// The whole text of an answer that is no file.
-async fn text(answer: &mut ClientResponse) -> Result<String, PayloadError> {
-    let body = timeout(BUCKET_TIME, answer.body().limit(BUCKET_ANSWER_BYTES_MAX)).await;
-    let body = body.map_err(|_| PayloadError::Io(io::ErrorKind::TimedOut.into()))??;
-    Ok(String::from_utf8_lossy(&body).into_owned())
-}
-
-/// Trusts the authorities of the system.
-fn tls() -> ClientConfig {
-    let mut authorities = RootCertStore::empty();
-    authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let versions = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let versions = versions.expect("ring supports the versions of TLS that rustls uses by default");
-    versions.with_root_certificates(authorities).with_no_client_auth()
+async fn text(answer: &mut Answer) -> Result<String, CallError> {
+    let body = timeout(BUCKET_TIME, answer.body_mut().read_all(BUCKET_ANSWER_BYTES_MAX)).await;
+    Ok(String::from_utf8_lossy(&body.map_err(|_| SILENT)??).into_owned())
 }
