@@ -3,7 +3,7 @@
 use crate::server::DOMAIN;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use pbkdf2::pbkdf2_hmac_array;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -53,7 +53,7 @@ fn record(number: u32, collection: &str, key: &str, value: &str) -> Value {
 fn credentials() -> Result<Value, String> {
     let salted = pbkdf2_hmac_array::<Sha256, 32>(PASSWORD.as_bytes(), SALT, ITERATIONS);
     let keyed = |text: &[u8]| -> Result<Vec<u8>, String> {
-        let mut mac = <Hmac<Sha256> as Mac>::new_from_slice(&salted).map_err(|e| e.to_string())?;
+        let mut mac = Hmac::<Sha256>::new_from_slice(&salted).map_err(|e| e.to_string())?;
         mac.update(text);
         Ok(mac.finalize().into_bytes().to_vec())
     };

@@ -6,8 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use hmac::digest::KeyInit;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 use sha2::{Digest, Sha256, Sha512};
 
@@ -74,7 +73,7 @@ impl HashFunction {
 }
 
 fn mac<M: Mac + KeyInit>(key: &[u8], data: &[u8]) -> Vec<u8> {
-    let mut mac = <M as Mac>::new_from_slice(key).expect("HMAC takes keys of any length (RFC 2104 3)");
+    let mut mac = M::new_from_slice(key).expect("HMAC takes keys of any length (RFC 2104 3)");
     mac.update(data);
     mac.finalize().into_bytes().to_vec()
 }

@@ -1,7 +1,7 @@
 //! The client half of the `sasl` crate logs in to our server half.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sasl::client::mechanisms::{Plain, Scram};
 use sasl::common::scram::{DeriveError, ScramProvider, Sha1, Sha256};
 use sasl::common::{ChannelBinding, Password};
@@ -25,8 +25,8 @@ impl ScramProvider for ScramSha512 {
         Sha512::digest(data).to_vec()
     }
 
-    fn hmac(data: &[u8], key: &[u8]) -> Result<Vec<u8>, hmac::digest::InvalidLength> {
-        let mut mac = <Hmac<Sha512> as Mac>::new_from_slice(key)?;
+    fn hmac(data: &[u8], key: &[u8]) -> Result<Vec<u8>, digest::InvalidLength> {
+        let mut mac = Hmac::<Sha512>::new_from_slice(key).unwrap();
         mac.update(data);
         Ok(mac.finalize().into_bytes().to_vec())
     }
@@ -34,7 +34,7 @@ impl ScramProvider for ScramSha512 {
     fn derive(password: &Password, salt: &[u8], iterations: u32) -> Result<Vec<u8>, DeriveError> {
         let Password::Plain(password) = password else { panic!("not used") };
         let mut out = vec![0; 64];
-        pbkdf2::pbkdf2::<Hmac<Sha512>>(password.as_bytes(), salt, iterations, &mut out)?;
+        pbkdf2::pbkdf2::<Hmac<Sha512>>(password.as_bytes(), salt, iterations, &mut out).unwrap();
         Ok(out)
     }
 }

@@ -2,7 +2,7 @@
 //! with the room, and stored with it. A room that was imported from Prosody keeps Prosody's key and formula, because
 //! clients compare the ids to decide who may correct or retract a message.
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::fmt;
 use stentor_xml::ElementBuilder;

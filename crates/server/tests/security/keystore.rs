@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use rustix::process::Signal;
 use rustls::pki_types::PrivateKeyDer;
@@ -225,7 +226,7 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
             ),
         }
     }
-    let end = json!({ "end": { "rows": rows, "sha256": format!("{:x}", Sha256::digest(&text)) } });
+    let end = json!({ "end": { "rows": rows, "sha256": HEXLOWER.encode(&Sha256::digest(&text)) } });
     fs::write(&backup, format!("{text}{end}\n")).unwrap();
     let server = server.kill_and_restore(&backup).kill_and_restart();
     assert_eq!(costs(&server, "one@d0.example"), with_one);

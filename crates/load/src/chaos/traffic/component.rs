@@ -60,7 +60,8 @@ async fn log_in(component: &Component, address: SocketAddr) -> Result<Link, Link
         }
     };
     let proof = Sha1::digest(format!("{id}{}", component.secret));
-    link.raw().extend_from_slice(format!("<handshake>{proof:x}</handshake>").as_bytes());
+    let proof: String = proof.iter().map(|byte| format!("{byte:02x}")).collect();
+    link.raw().extend_from_slice(format!("<handshake>{proof}</handshake>").as_bytes());
     expect(&mut link, "the component's handshake", "handshake", &mut text).await?;
     Ok(link)
 }
