@@ -108,13 +108,8 @@ impl Output {
         data: &T,
         people: impl FnOnce(&T) -> Vec<String>,
     ) -> Result<(), Failure> {
-        let lines = if self.is_json {
-            let text = serde_json::to_string_pretty(data);
-            vec![text.map_err(|error| Failure::new(ControlErrorKind::Fault, error.to_string()))?]
-        } else {
-            people(data).iter().map(|line| escaped(line).to_string()).collect()
-        };
-        write(lines.iter().flat_map(|line| [line.as_bytes(), b"\n"]))
+        // This function is compiled for each operation, so it leaves the work to others.
+        if self.is_json { write_json(serde_json::to_string_pretty(data)) } else { write_lines(&people(data)) }
     }
 
     /// Prints a warning, after the mistakes that caused it.
@@ -161,6 +156,16 @@ fn object(mut told: serde_json::Value, mistakes: &[serde_json::Value]) -> serde_
 fn tell(lines: impl IntoIterator<Item = String>) {
     let mut error = io::stderr().lock();
     let _ = lines.into_iter().try_for_each(|line| writeln!(error, "{line}"));
+}
+
+fn write_json(text: serde_json::Result<String>) -> Result<(), Failure> {
+    let text = text.map_err(|error| Failure::new(ControlErrorKind::Fault, error.to_string()))?;
+    write([text.as_bytes(), b"\n"].into_iter())
+}
+
+fn write_lines(lines: &[String]) -> Result<(), Failure> {
+    let lines: Vec<_> = lines.iter().map(|line| format!("{}\n", escaped(line))).collect();
+    write(lines.iter().map(String::as_bytes))
 }
 
 /// Writes to the standard output. It is no failure if the reader has closed it, as `head` does.
