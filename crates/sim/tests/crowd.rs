@@ -1,6 +1,6 @@
-//! A member's memory does not grow with users of other members. The test compares a cluster with a hundred thousand
-//! users online with one that has a thousand. Apart from its own users and sessions, a member must hold the same
-//! amount. Dropping its parts shows how much they held.
+//! A member's memory does not grow with users of other members. The test compares a cluster with ten thousand users
+//! online, or a hundred thousand with `STENTOR_FULL=1`, with one that has a thousand. Apart from its own users and
+//! sessions, a member must hold the same amount. Dropping its parts shows how much they held.
 
 #[path = "../../cluster/tests/support/counting.rs"]
 #[allow(dead_code, reason = "for tests of other kinds")]
@@ -10,12 +10,11 @@ use counting::freed;
 use stentor_sim::{Holds, crowd};
 
 const FEW: usize = 1_000;
-const MANY: usize = 100_000;
 /// Limit on the memory that a member holds apart from its users and sessions. The first member of a cluster once had
 /// to take over all slots at the same time. It must not keep the memory for that, which would exceed this limit.
 const ROUTING_BYTES_MAX: usize = 512 * 1024;
-/// Limit on the growth of that memory from few users to many. It is less than a byte for each user. Some growth is
-/// normal, because the buffers of links vary in size.
+/// Limit on the growth of that memory from few users to many. At the full size, it is less than a byte for each
+/// user. Some growth is normal, because the buffers of links vary in size.
 const GROWTH_BYTES_MAX: usize = 64 * 1024;
 
 /// The memory of one member, in bytes.
@@ -51,8 +50,9 @@ fn weigh(members: usize, users: usize) -> Vec<Member> {
 
 #[test]
 fn memory_does_not_grow_with_remote_users() {
+    let users = if std::env::var_os("STENTOR_FULL").is_some() { 100_000 } else { 10_000 };
     for members in [1, 3, 10] {
-        let (few, many) = (weigh(members, FEW), weigh(members, MANY));
+        let (few, many) = (weigh(members, FEW), weigh(members, users));
         let all = |count: fn(&Member) -> usize| many.iter().map(count).sum::<usize>();
         let routing = || many.iter().map(|member| member.routing_bytes);
         let (least, most) = (routing().min().unwrap_or_default(), routing().max().unwrap_or_default());
@@ -60,14 +60,14 @@ fn memory_does_not_grow_with_remote_users() {
             many.iter().zip(&few).map(|(m, f)| m.routing_bytes.saturating_sub(f.routing_bytes)).max();
         let growth = growth.unwrap_or_default();
         println!(
-            "members: {members}, users online: {MANY}, with their sessions at another member: {}; routing state: {least} to \
+            "members: {members}, users online: {users}, with their sessions at another member: {}; routing state: {least} to \
              {most} bytes a member, at most {growth} more than with {FEW} users; beside it: {} bytes a user where he lives, {} \
              a session where it ends",
             all(|m| m.sessions_of_others),
-            all(|m| m.user_bytes) / MANY,
-            all(|m| m.session_bytes) / MANY,
+            all(|m| m.user_bytes) / users,
+            all(|m| m.session_bytes) / users,
         );
         assert!(most < ROUTING_BYTES_MAX, "{members} members: {most} bytes");
-        assert!(growth < GROWTH_BYTES_MAX, "{members} members: {growth} bytes more with {MANY} users");
+        assert!(growth < GROWTH_BYTES_MAX, "{members} members: {growth} bytes more with {users} users");
     }
 }

@@ -1,15 +1,13 @@
 //! The promises hold when clients use carbons and a durable node. Each device that has subscribed gets each item, and
 //! no other device does. No stream gets a message, its copy or an item twice.
 
-use stentor_sim::{Coverage, Options, run};
+use crate::series::{self, has_all, passing};
+use stentor_sim::{Coverage, Options};
 
 fn check(members: usize, seeds: u64) {
-    let mut coverage = Coverage::default();
-    for seed in 0..seeds {
-        let options = Options { members, has_devices: true, ..Options::default() };
-        coverage.add(&run(seed, options).unwrap_or_else(|failure| panic!("{failure}")));
-    }
-    assert!(coverage.carbons > 0 && coverage.notifications > 0 && coverage.kills > 0, "{coverage}");
+    let options = Options { members, has_devices: true, ..Options::default() };
+    let is_reached = |it: &Coverage| has_all(&[it.carbons, it.notifications, it.kills]);
+    series::check(seeds, |seed| passing(seed, options), is_reached);
 }
 
 #[test]

@@ -6,3 +6,4 @@ mod members;
 mod planted;
 mod release;
 mod seeds;
+mod series;

@@ -1,20 +1,11 @@
-//! The promises hold in 200 runs. Together, they reach every situation that the checks cover.
+//! The promises hold for a single server. Together, the runs reach every situation that the checks cover.
 
-use stentor_sim::{Coverage, Options, run};
-
-const SEEDS: u64 = 200;
+use crate::series::{check, many, passing};
+use stentor_sim::{Options, run};
 
 #[test]
 fn the_promises_hold() {
-    let mut coverage = Coverage::default();
-    for seed in 0..SEEDS {
-        match run(seed, Options::default()) {
-            Ok(covered) => coverage.add(&covered),
-            Err(failure) => panic!("{failure}"),
-        }
-    }
-    println!("{SEEDS} seeds\n{coverage}");
-    assert_eq!(coverage.missing(1), Vec::<&str>::new(), "never came about");
+    check(many(50, 200), |seed| passing(seed, Options::default()), |coverage| coverage.missing(1).is_empty());
 }
 
 #[test]
