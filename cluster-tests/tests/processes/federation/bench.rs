@@ -38,7 +38,7 @@ const DNS: &str = "127.0.0.10";
 pub(crate) const SERVERS: u16 = 5299;
 pub(crate) const CLIENTS: u16 = 5223;
 /// ejabberd takes half a minute on a busy machine.
-const START_TIME: Duration = Duration::from_secs(180);
+pub(crate) const START_TIME: Duration = Duration::from_secs(180);
 
 /// The number of lines that are shown of each log after an error. The summary of all tests shows about as many.
 const LOG_LINES: usize = 10;

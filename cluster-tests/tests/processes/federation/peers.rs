@@ -1,10 +1,10 @@
 //! Other servers, each with a user `romeo`.
 
-use super::bench::{BOOKS, Bench, CLIENTS, Proof, SERVERS, THEIRS, started};
+use super::bench::{BOOKS, Bench, CLIENTS, Proof, SERVERS, START_TIME, THEIRS, started};
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use stentor_cluster_tests::process::{Process, bound_to_us, run};
+use stentor_cluster_tests::process::{Process, bound_to_us, run, until};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -151,10 +151,14 @@ modules:
     let mut serve = erlang("their");
     serve.args(["-mnesia", "dir"]).arg(format!("{:?}", folder.join("data"))).args(["-s", "ejabberd"]);
     let process = started(&mut serve, address, &[CLIENTS, SERVERS])?;
-    if is_new {
+    let control = |arguments: &[&str]| {
         let mut control = erlang("control");
-        control.args(["-hidden", "-s", "ejabberd_ctl", "-extra", "their@localhost"]);
-        run(control.args(["register", "romeo", domain, "secret"]))?;
+        run(control.args(["-hidden", "-s", "ejabberd_ctl", "-extra", "their@localhost"]).args(arguments))
+    };
+    // It opens its ports before it has loaded its modules.
+    until(START_TIME, || control(&["status"]).ok()).ok_or("ejabberd does not finish its start")?;
+    if is_new {
+        control(&["register", "romeo", domain, "secret"])?;
     }
     Ok(process)
 }
