@@ -5,11 +5,10 @@
 
 use crate::driver::Program;
 use crate::process::{self, run};
-use std::fs;
+use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 
 /// The reason why a program is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,6 +137,7 @@ fn gajim(source: &Path, _: &Path) -> Result<Program, Missing> {
 /// The reason why they cannot be installed here.
 pub fn matridge(target: &Path) -> Result<PathBuf, Missing> {
     let folder = target.join("clients/matridge");
+    fs::create_dir_all(&folder).map_err(|e| e.to_string())?;
     let requirements = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/matridge/requirements.txt");
     python_packages(&requirements, &folder)?;
     Ok(folder)
@@ -149,6 +149,9 @@ fn once_for(
     folder: &Path,
     install: impl FnOnce() -> Result<String, String>,
 ) -> Result<(), String> {
+    // Tests that run side by side wait for one installation. It may clear the folder, so the lock is beside it.
+    let lock = File::create(folder.with_extension("lock")).and_then(|file| file.lock().map(|()| file));
+    let _lock = lock.map_err(|e| format!("{}: {e}", folder.display()))?;
     let stamp = folder.join("installed");
     let wanted = fs::read(list).map_err(|e| format!("{}: {e}", list.display()))?;
     if fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
@@ -160,6 +163,8 @@ fn once_for(
 
 /// Ensures that `program` exists. If it does not, this installs the Debian package `package`.
 pub fn debian_package(program: &str, package: &str) -> Result<(), String> {
+    // A program appears before its package is complete, so this waits for an installation that is under way.
+    let _ = run(&mut with_apt_lock("true"));
     if is_there(program) {
         return Ok(());
     }
@@ -233,16 +238,22 @@ fn renew(from: &Path, to: &Path) -> std::io::Result<()> {
 
 /// Installs a Debian package. Services in the package are not started.
 fn apt_install(package: &str) -> Result<String, String> {
-    // Only one apt-get can run at a time.
-    static APT: Mutex<()> = Mutex::new(());
-    let _one = APT.lock().unwrap_or_else(|e| e.into_inner());
     let apt = |arguments: &[&str]| {
-        let mut command = Command::new("apt-get");
-        run(command.args(arguments).env("DEBIAN_FRONTEND", "noninteractive").env("RUNLEVEL", "1"))
+        run(with_apt_lock("apt-get")
+            .args(arguments)
+            .env("DEBIAN_FRONTEND", "noninteractive")
+            .env("RUNLEVEL", "1"))
     };
     let install = || apt(&["install", "--yes", "--no-install-recommends", package]);
     // The package list may be old or missing.
     install().or_else(|_| apt(&["update"]).and_then(|_| install()))
+}
+
+/// Only one apt-get can work at a time. `scripts/lib/need.sh` takes the same lock.
+fn with_apt_lock(program: &str) -> Command {
+    let mut command = Command::new("flock");
+    command.args(["--close", "/etc/apt", program]);
+    command
 }
 
 fn is_there(program: &str) -> bool {

@@ -13,8 +13,9 @@ use std::time::{Duration, Instant};
 /// The pause between two checks of a state that sends no event.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Ports that Linux never assigns automatically: `net.ipv4.ip_local_port_range` begins after them.
-const PORTS: Range<u16> = 15_000..32_000;
+/// Ports that Linux never assigns automatically: `net.ipv4.ip_local_port_range` begins after them. The
+/// scripts for databases take theirs from 20,000 on, so none of them takes a port that a test has chosen for later.
+const PORTS: Range<u16> = 15_000..20_000;
 /// The distance between the first ports of two processes with consecutive process IDs.
 const PORTS_APART: u32 = 101;
 

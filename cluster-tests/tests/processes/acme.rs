@@ -172,7 +172,6 @@ fn prepare(members: &[&'static str], seconds: u64) -> Result<Option<(Cluster, Pe
 
 #[test]
 fn one_member_orders_and_another_answers() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some((mut cluster, pebble, secret)) = prepare(&MEMBERS, 90 * 86_400)? else { return Ok(()) };
     let ports = MEMBERS.map(|member| (member, free_address().unwrap(), free_address().unwrap()));
     for (member, challenges, peers) in ports {
@@ -298,7 +297,6 @@ fn secret_changes(
 /// Nobody asks for anything here, and the first start has no certificate.
 #[test]
 fn short_certificate_is_renewed() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some((mut cluster, pebble, _)) = prepare(&["a"], 15)? else { return Ok(()) };
     let challenges = free_address().unwrap();
     pebble.port_80.redirect(challenges);

@@ -38,7 +38,6 @@ fn message(sender: usize) -> Value {
 
 #[test]
 fn any_member_answers_and_sends_only_once() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
     let free = || free_address().map_err(|error| error.to_string());
     let [a, b] = [free()?, free()?];

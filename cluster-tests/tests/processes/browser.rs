@@ -14,19 +14,16 @@ const PASSWORD: &str = "a-plague-on-both-your-houses";
 
 #[test]
 fn two_people_chat_in_a_browser() {
-    let _turn = crate::turn::wait(module_path!());
     in_browser("story.mjs");
 }
 
 #[test]
 fn invited_guest_arrives_in_a_private_chat() {
-    let _turn = crate::turn::wait(module_path!());
     in_browser("guest.mjs");
 }
 
 #[test]
 fn administrator_invites_resets_and_bans() {
-    let _turn = crate::turn::wait(module_path!());
     let Some(folder) = installed(browser) else { return };
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
     let settings = format!(
@@ -43,31 +40,26 @@ fn administrator_invites_resets_and_bans() {
 /// Loads the page as many times as the environment variable `RELOADS` says.
 #[test]
 fn page_is_loaded_again_and_again() {
-    let _turn = crate::turn::wait(module_path!());
     in_browser("reloads.mjs");
 }
 
 #[test]
 fn disabled_account_lets_no_client_in() {
-    let _turn = crate::turn::wait(module_path!());
     with_libraries("disabled.mjs");
 }
 
 #[test]
 fn two_people_chat_through_web_libraries() {
-    let _turn = crate::turn::wait(module_path!());
     with_libraries("story.mjs");
 }
 
 #[test]
 fn push_service_wakes_a_sleeping_phone() {
-    let _turn = crate::turn::wait(module_path!());
     with_libraries("push.mjs");
 }
 
 #[test]
 fn bosh_session_continues_at_any_member() {
-    let _turn = crate::turn::wait(module_path!());
     let Some(folder) = installed(libraries) else { return };
     let names = ["a", "b"];
     let Some(mut cluster) = cluster(&names).expect("a cluster") else { return };

@@ -43,7 +43,6 @@ fn left_in(folder: &Path) -> Vec<String> {
 
 #[test]
 fn short_run_keeps_the_promise() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let report = tempfile::tempdir().map_err(|e| e.to_string())?;
     let (mut command, folder) = chaos("--seed 1 --minutes 0.75 --clients 16 --rate 60 --json --report")?;
     let output = command.arg(report.path()).output().map_err(|e| e.to_string())?;
@@ -62,7 +61,6 @@ fn short_run_keeps_the_promise() -> Result {
 
 #[test]
 fn interrupted_or_killed_run_leaves_nothing() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     for (signal, code) in [("-INT", Some(2)), ("-KILL", None)] {
         let (mut command, folder) =
             chaos("--members 1 --clients 8 --traffic chats --rate 1 --fault database-freeze")?;

@@ -19,7 +19,6 @@ fn ask(cluster: &Cluster, member: &str, command: &str, key: &str) -> Result<Valu
 
 #[test]
 fn chores_reach_all_members() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&["a", "b"])? else { return Ok(()) };
     cluster.start(&["a", "b"])?;
     cluster.settled(&["a", "b"])?;

@@ -113,12 +113,12 @@ impl Printing {
 }
 
 /// The first of several free ports for one script. Scripts that run at the same time need separate ranges. They do
-/// not overlap within this process, and rarely with those of another.
+/// not overlap within this process, and rarely with those of another. They are below those of `process::free_address`.
 fn free_port() -> Option<u16> {
     static ASKED: AtomicU32 = AtomicU32::new(0);
     let first = std::process::id().wrapping_mul(16);
-    let next = || first.wrapping_add(ASKED.fetch_add(1, Ordering::Relaxed)) % 166;
-    (0..166).filter_map(|_| u16::try_from(10_000 + 60 * next()).ok()).find(|port| is_free(*port))
+    let next = || first.wrapping_add(ASKED.fetch_add(1, Ordering::Relaxed)) % 83;
+    (0..83).filter_map(|_| u16::try_from(10_000 + 60 * next()).ok()).find(|port| is_free(*port))
 }
 
 /// True if the ports that four members would use with this one are free.
@@ -167,7 +167,6 @@ fn are_gone(folders: &[&Path]) -> Result {
 
 #[test]
 fn script_starts_changes_and_stops_a_cluster() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     if !has_postgres() {
         return Ok(());
     }
@@ -264,7 +263,6 @@ fn what_cannot_be_is_refused(script: &Script) -> Result {
 
 #[test]
 fn killing_the_script_stops_its_cluster() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     if !has_postgres() {
         return Ok(());
     }
@@ -306,7 +304,6 @@ fn hint_shows_a_takeover(script: &Script, printed: &str) -> Result {
 /// They only start with `STENTOR_FULL`, because each takes a minute.
 #[test]
 fn script_runs_databases_of_three_nodes() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let script = Script::new()?;
     script.is_refused(&["up", "--store", "other"], "--store must be postgres, patroni or mongodb");
     script.is_refused(&["database", "kill", "primary"], "there is no database of several nodes");
@@ -357,7 +354,6 @@ fn survives_its_primary(store: &str, change: &str) -> Result {
 
 #[test]
 fn down_keeps_a_database_that_does_not_stop() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let script = Script::new()?;
     let database = script.folder.path().join("database");
     let data = database.join("data");

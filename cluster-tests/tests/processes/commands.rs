@@ -35,7 +35,6 @@ fn script(name: &str) -> Result<Option<Command>> {
 
 #[test]
 fn person_removes_a_device_and_invites_somebody() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut command) = script("commands.py")? else { return Ok(()) };
     let server = Stentor::start(Mechanisms::ScramOnly)?;
     server.add_user("romeo", "romeo")?;
@@ -46,7 +45,6 @@ fn person_removes_a_device_and_invites_somebody() -> Result {
 
 #[test]
 fn administrator_manages_an_account_by_xep_0133() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut command) = script("administration.py")? else { return Ok(()) };
     let server = Stentor::start(Mechanisms::ScramOnly)?;
     server.add_user("admin", "admin")?;
@@ -59,7 +57,6 @@ fn administrator_manages_an_account_by_xep_0133() -> Result {
 /// The operator gets the report as a message, as a log line and as a metric.
 #[test]
 fn report_of_a_spammer_reaches_the_operator() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut command) = script("report.py")? else { return Ok(()) };
     let fault = |error: std::io::Error| error.to_string();
     let metrics = free_address().map_err(fault)?;
@@ -90,7 +87,6 @@ fn report_of_a_spammer_reaches_the_operator() -> Result {
 /// docs/compliance.md must have a row for each line that the script prints about the suites.
 #[test]
 fn server_has_all_that_the_compliance_suites_ask() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut command) = script("compliance.py")? else { return Ok(()) };
     let fault = |error: std::io::Error| error.to_string();
     let folder = tempfile::TempDir::new().map_err(fault)?;

@@ -18,7 +18,6 @@ const ACCOUNTS: usize = 4;
 
 #[test]
 fn domains_change_while_members_run() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     domains_change_on(Engine::Postgres)?;
     // The gate has a shorter test in `mongodb.rs`.
     if std::env::var_os("STENTOR_FULL").is_some() { domains_change_on(Engine::MongoDb) } else { Ok(()) }

@@ -14,7 +14,6 @@ const NAMES: [&str; 2] = ["alice", "bob"];
 
 #[test]
 fn strangers_exchange_encrypted_messages() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     meet(|_, people| {
         for ((driver, _), other) in people.iter_mut().zip(NAMES.iter().rev()) {
             driver.tell(json!({"do": "encrypt", "jid": jid(other)}))?;
@@ -29,7 +28,6 @@ fn strangers_exchange_encrypted_messages() -> Result {
 /// One of them owns the room, and the other is a member. Each has to find the other in the room's lists.
 #[test]
 fn members_exchange_encrypted_messages_in_room() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let room = format!("balcony@rooms.{DOMAIN}");
     meet(|server, people| {
         server.operate(&["room", "create", &room, "--owner", &jid("alice")])?;

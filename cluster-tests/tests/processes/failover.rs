@@ -16,7 +16,6 @@ const CLIENTS: u32 = 8;
 
 #[test]
 fn clients_reconnect_without_losing_messages() {
-    let _turn = crate::turn::wait(module_path!());
     let server = server::start("stentor", Mechanisms::ScramOnly).expect("it starts");
     let program = process::built("stentor-load").expect("it builds");
     for number in 0..CLIENTS {

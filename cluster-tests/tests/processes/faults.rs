@@ -33,7 +33,6 @@ const FAULTS: &[Fault] = &[
 /// One test for all steps, because each step needs the members of the previous one.
 #[test]
 fn cluster_survives_killed_hanging_and_leaving_members() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = cluster(&MEMBERS)? else { return Ok(()) };
     cluster.restore(&accounts::backup(CLIENTS, GROUP)?)?;
     cluster.start(&MEMBERS)?;
@@ -309,7 +308,6 @@ fn one_starts_alone(cluster: &mut Cluster) -> Result {
 
 #[test]
 fn member_with_different_settings_is_refused() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = cluster(&["a", "b"])? else { return Ok(()) };
     cluster.start(&["a"])?;
     cluster.launch("b", "keep = false")?;

@@ -69,7 +69,6 @@ impl Far {
 
 #[test]
 fn killing_the_connected_member_loses_no_message() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
     let far = Far::start(cluster.authority())?;
     cluster.federate(&format!(
@@ -136,7 +135,6 @@ fn killing_the_connected_member_loses_no_message() -> Result {
 /// XEP-0114: a component may connect to any member, whichever one owns its domain.
 #[test]
 fn a_component_connects_to_any_member() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;
     let slixmpp = CLIENTS.iter().find(|client| client.name == "slixmpp").ok_or("no slixmpp")?;
     let python = match slixmpp.install(target) {

@@ -16,7 +16,6 @@ fn ask(cluster: &Cluster, member: &str, command: &str, key: &str) -> Result<Valu
 
 #[test]
 fn change_of_a_group_survives_each_member() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&["a", "b"])? else { return Ok(()) };
     cluster.start(&["a", "b"])?;
     cluster.settled(&["a", "b"])?;

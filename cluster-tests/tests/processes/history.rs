@@ -49,7 +49,6 @@ fn expect(driver: &mut Driver, event: Value) -> Result<Value> {
 
 #[test]
 fn two_clients_show_the_same_history() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let (slixmpp, profanity) = match (install("slixmpp")?, install("profanity")?) {
         (Ok(slixmpp), Ok(profanity)) => (slixmpp, profanity),
         (Err(reason), _) | (_, Err(reason)) => {
@@ -102,7 +101,6 @@ fn talk(server: &dyn Server, slixmpp: &Program, profanity: &Program) -> Result {
 /// Gajim keeps its own history. So the test also sees messages that come twice.
 #[test]
 fn desktop_client_has_the_history_of_the_other() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let (slixmpp, gajim) = match (install("slixmpp")?, install("gajim")?) {
         (Ok(slixmpp), Ok(gajim)) => (slixmpp, gajim),
         (Err(reason), _) | (_, Err(reason)) => {
@@ -200,7 +198,6 @@ fn go(client: &mut Driver, how: &str) -> Result {
 /// same, without gaps or repeats.
 #[test]
 fn history_survives_the_death_of_its_member() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let program = match install("slixmpp")? {
         Ok(program) => program,
         Err(reason) => {
@@ -239,7 +236,6 @@ fn history_survives_the_death_of_its_member() -> Result {
 /// A client pages through 10,000 messages, from the first to the last and back, while two others write to each other.
 #[test]
 fn long_archive_is_read_whole_while_others_write() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let program = match install("slixmpp")? {
         Ok(program) => program,
         Err(reason) => {

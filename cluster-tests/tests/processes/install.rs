@@ -14,7 +14,6 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 #[test]
 fn installation_page_works_for_a_newcomer() {
-    let _turn = crate::turn::wait(module_path!());
     let program = process::built("stentor").expect("it builds");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/try-install");
     let output = Command::new(script).arg(program).output().expect("it runs");
@@ -24,7 +23,6 @@ fn installation_page_works_for_a_newcomer() {
 
 #[test]
 fn first_command_of_the_readme_starts_a_server() {
-    let _turn = crate::turn::wait(module_path!());
     let readme = fs::read_to_string(format!("{REPOSITORY}/README.md")).expect("it exists");
     let (_, commands) = readme.split_once("```sh\n").expect("it has commands");
     let command = commands.lines().next().expect("it has a first command");

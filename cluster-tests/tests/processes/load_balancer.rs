@@ -208,7 +208,6 @@ fn wrong_headers_end_their_connections(cluster: &Cluster, member: Ports) {
 
 #[test]
 fn haproxy_names_the_clients_of_three_members() {
-    let _turn = crate::turn::wait(module_path!());
     if let Err(reason) = debian_package("haproxy", "haproxy") {
         return println!("skipped: {reason}");
     }

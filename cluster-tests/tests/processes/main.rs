@@ -29,6 +29,5 @@ mod rotation;
 mod seed;
 mod sensors;
 mod standby;
-mod turn;
 mod upgrade;
 mod webhooks;

@@ -15,7 +15,6 @@ const MESSAGES: usize = 40;
 /// One test for all steps, because the database takes long to start.
 #[test]
 fn messages_survive_a_killed_member_and_a_move() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = cluster_on(Engine::MongoDb, &MEMBERS)? else { return Ok(()) };
     cluster.restore(&accounts::backup(CLIENTS, 4)?)?;
     check_warns(&cluster)?;

@@ -64,7 +64,6 @@ fn play<S: Server>(program: &Program, mut server: S, kill: impl Fn(&mut S) -> Re
 
 #[test]
 fn slixmpp_uses_every_pubsub_request() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(program) = slixmpp()? else { return Ok(()) };
     let server = server::Stentor::start(Mechanisms::ScramOnly)?;
     play(&program, server, |server| {
@@ -77,7 +76,6 @@ fn slixmpp_uses_every_pubsub_request() -> Result {
 /// use for it.
 #[test]
 fn personal_data_is_the_same_in_all_clients() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(program) = slixmpp()? else { return Ok(()) };
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
     let server = server::Stentor::start(Mechanisms::ScramOnly)?;
@@ -91,7 +89,6 @@ fn personal_data_is_the_same_in_all_clients() -> Result {
 
 #[test]
 fn guest_logs_in_without_an_account() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(program) = slixmpp()? else { return Ok(()) };
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
     let server = server::Stentor::with_guests()?;
@@ -109,7 +106,6 @@ fn guest_logs_in_without_an_account() -> Result {
 /// The members that owned the node are killed one after the other. A new member takes over.
 #[test]
 fn items_arrive_although_members_are_killed() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(program) = slixmpp()? else { return Ok(()) };
     let Some(mut cluster) = server::cluster(&["a", "b", "c"])? else { return Ok(()) };
     cluster.start(&["a", "b"])?;

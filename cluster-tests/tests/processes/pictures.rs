@@ -52,7 +52,6 @@ fn publish(server: &Stentor, (name, picture, sha1): (&str, &str, &str)) -> Resul
 
 #[test]
 fn contacts_see_each_others_pictures() {
-    let _turn = crate::turn::wait(module_path!());
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
     let gajim = CLIENTS.iter().find(|client| client.name == "gajim").unwrap();
     let program = match gajim.install(target) {

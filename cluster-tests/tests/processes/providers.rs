@@ -14,7 +14,6 @@ const PEOPLE: usize = 6;
 
 #[test]
 fn survivor_ends_the_sessions_of_disabled_people() -> Result<(), String> {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
     let service = MockService::start();
     service.always(200, r#"{"allow":true}"#);

@@ -74,7 +74,6 @@ fn write(folder: &Path, name: &str, text: &str) -> String {
 
 #[test]
 fn web_clients_talk_through_nginx() {
-    let _turn = crate::turn::wait(module_path!());
     through("nginx", "nginx-light", |folder, printed, _| {
         let own: String =
             printed.lines().filter(|line| !line.contains("[::]")).map(|line| format!("{line}\n")).collect();
@@ -94,7 +93,6 @@ fn web_clients_talk_through_nginx() {
 
 #[test]
 fn web_clients_talk_through_haproxy() {
-    let _turn = crate::turn::wait(module_path!());
     through("haproxy", "haproxy", |folder, printed, _| {
         // The printed configuration has a command that creates the file with certificate and key.
         let make = printed.lines().find_map(|line| line.strip_prefix("#     ")).expect("a command");
@@ -110,7 +108,6 @@ fn web_clients_talk_through_haproxy() {
 
 #[test]
 fn web_clients_talk_through_caddy() {
-    let _turn = crate::turn::wait(module_path!());
     through("caddy", "caddy", |folder, printed, _| {
         // The proxy must not change the machine's trusted certificates.
         let own = "{\n\tadmin off\n\tdefault_bind 127.0.0.1\n\tauto_https off\n\tskip_install_trust\n}\n";
@@ -124,7 +121,6 @@ fn web_clients_talk_through_caddy() {
 
 #[test]
 fn coturn_accepts_the_passwords_for_calls() {
-    let _turn = crate::turn::wait(module_path!());
     if !is_there("turnserver", "coturn") {
         return;
     }

@@ -25,7 +25,6 @@ const RENEWED: &str = "renewed";
 
 #[test]
 fn clients_notice_no_change_of_keys() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&ALL)? else { return Ok(()) };
     cluster.restore(&accounts::backup(CLIENTS, GROUP)?)?;
     cluster.start(&MEMBERS)?;

@@ -84,7 +84,6 @@ fn check_nodes(client: &mut Client) -> Result {
 
 #[test]
 fn restored_data_set_serves_clients() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let folder = tempfile::tempdir().map_err(|e| e.to_string())?;
     let (load, backup) = (built("stentor-load")?, folder.path().join("backup"));
     let sizes = "--accounts 30 --active 9 --contacts 2 --messages 4 --rooms 5 --nodes 3 --large 20";

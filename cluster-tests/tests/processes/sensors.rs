@@ -266,7 +266,6 @@ fn all<T: Send>(people: &mut [T], act: impl Fn(&mut T) -> Result + Sync) -> Resu
 
 #[test]
 fn readings_arrive_once_though_a_member_dies() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
     let size = Size::get();
     cluster.restore(&accounts::backup(size.sensors + size.subscribers, 1)?)?;

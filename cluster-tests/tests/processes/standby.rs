@@ -9,7 +9,6 @@ type Result<T = ()> = std::result::Result<T, String>;
 
 #[test]
 fn cluster_continues_from_a_standby_without_last_commits() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = cluster(&["a", "b", "c"])? else { return Ok(()) };
     let jid = |name: &str| format!("{name}@{DOMAIN}");
     cluster.start(&["a", "b"])?;

@@ -10,7 +10,6 @@ const HOST: &str = "[[host]]\ndomain = 'h.example'\ncertificate = '../made/certi
 
 #[test]
 fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
     cluster.run(&["init", "h.example", "--folder", "made"])?;
     cluster.restore(&accounts::backup_of_level(1, 2, 1)?)?;

@@ -35,7 +35,6 @@ fn backlog(cluster: &Cluster) -> Result<Option<u64>> {
 
 #[test]
 fn backlog_is_sent_after_a_takeover() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster_on(Engine::Postgres, &MEMBERS)? else { return Ok(()) };
     // Nobody accepts its connections yet.
     let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;

@@ -7,7 +7,6 @@ use super::{Result, message, until};
 
 #[test]
 fn errors_name_the_real_cause() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     super::inside("causes::errors_name_the_real_cause", ("prosody", "prosody"), story)
 }
 

@@ -16,7 +16,6 @@ const PYTHON: &str = "STENTOR_FEDERATION_PYTHON";
 
 #[test]
 fn users_of_both_servers_chat_with_a_component() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     // slixmpp must be installed outside the isolated network.
     if env::var_os(super::INSIDE).is_none() {
         let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;

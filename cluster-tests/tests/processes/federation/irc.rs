@@ -13,7 +13,6 @@ const IRC: &str = "127.0.0.20";
 
 #[test]
 fn users_chat_on_irc_through_a_bridge() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     if let Err(reason) = debian_package("biboumi", "biboumi") {
         println!("skipped: {reason}");
         return Ok(());

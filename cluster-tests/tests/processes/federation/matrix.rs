@@ -22,7 +22,6 @@ const SYNAPSE: (&str, u16) = ("127.0.0.30", 8008);
 
 #[test]
 fn users_talk_on_matrix_by_a_bridge() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     // The programs are downloaded outside the test network, because there is no internet inside.
     if env::var_os(super::INSIDE).is_none() {
         let target = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).parent().ok_or("no target folder")?;

@@ -33,7 +33,6 @@ const TUNE: &str = "http://jabber.org/protocol/tune";
 
 #[test]
 fn users_chat_with_prosody_users() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     inside("users_chat_with_prosody_users", ("prosody", "prosody"), |bench| {
         // The second Prosody does not support XEP-0198. This server sends pings to it instead.
         let peers = [true, false].map(|is_managed| Peer::Prosody { is_managed });
@@ -43,7 +42,6 @@ fn users_chat_with_prosody_users() -> Result {
 
 #[test]
 fn servers_authenticate_by_dialback() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     inside("servers_authenticate_by_dialback", ("prosody", "prosody"), |bench| {
         story(bench, [true, false].map(|is_managed| Peer::Prosody { is_managed }), Proof::Dialback, "DNS")
     })
@@ -54,7 +52,6 @@ fn servers_authenticate_by_dialback() -> Result {
 /// arrived.
 #[test]
 fn one_connection_with_prosody_serves_both_directions() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     inside("one_connection_with_prosody_serves_both_directions", ("prosody", "prosody"), |bench| {
         story(
             bench,
@@ -67,7 +64,6 @@ fn one_connection_with_prosody_serves_both_directions() -> Result {
 
 #[test]
 fn both_directions_begin_with_dialback() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     inside("both_directions_begin_with_dialback", ("prosody", "prosody"), |bench| {
         story(bench, [true, false].map(|is_managed| Peer::BothWays { is_managed }), Proof::Dialback, "DNS")
     })
@@ -75,7 +71,6 @@ fn both_directions_begin_with_dialback() -> Result {
 
 #[test]
 fn users_chat_with_ejabberd_users() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     inside("users_chat_with_ejabberd_users", ("ejabberdctl", "ejabberd"), |bench| {
         story(bench, [Peer::Ejabberd; 2], Proof::Certificate, "certificate")
     })

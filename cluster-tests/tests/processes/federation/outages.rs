@@ -7,7 +7,6 @@ use stentor_cluster_tests::client::Client;
 
 #[test]
 fn one_refused_message_and_an_outage_do_no_harm() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let name = "outages::one_refused_message_and_an_outage_do_no_harm";
     super::inside(name, ("prosody", "prosody"), story)
 }

@@ -7,7 +7,6 @@ use stentor_cluster_tests::client::Client;
 
 #[test]
 fn rooms_survive_the_crash_of_one_server() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     inside("rooms::rooms_survive_the_crash_of_one_server", ("prosody", "prosody"), meet)
 }
 

@@ -25,7 +25,6 @@ fn expect_contacts(juliet: &mut Client, expected: &[&str]) {
 
 #[test]
 fn nested_groups_become_contacts() {
-    let _turn = crate::turn::wait(module_path!());
     // The inner group is outside the base, and contains the outer one again.
     let (outer, inner) = ("cn=House Capulet,ou=groups,dc=test", "cn=Servants,dc=test");
     let entries = [
@@ -60,7 +59,6 @@ fn nested_groups_become_contacts() {
 
 #[test]
 fn posix_groups_have_their_primary_members() {
-    let _turn = crate::turn::wait(module_path!());
     let account = |(name, group)| {
         person_with(
             name,

@@ -5,7 +5,6 @@ use super::*;
 
 #[test]
 fn only_the_right_password_logs_in() {
-    let _turn = crate::turn::wait(module_path!());
     let twin = person("twin").replace("Dear", "Other");
     let locked = person_with("tybalt", "pwdAccountLockedTime: 000001010000Z\n");
     let people = [person("Juliet"), person("(x)"), person("o'brien"), person("twin"), twin, locked];
@@ -39,7 +38,6 @@ fn only_the_right_password_logs_in() {
 
 #[test]
 fn wrong_settings_are_never_a_wrong_password() {
-    let _turn = crate::turn::wait(module_path!());
     let Some(slapd) = Slapd::start("security tls=1\n", &person("juliet")) else { return };
     let other = Slapd::start("", &person("juliet")).unwrap();
     let (plain, port) = (slapd.plain, slapd.secure.port());
@@ -63,7 +61,6 @@ fn wrong_settings_are_never_a_wrong_password() {
 
 #[test]
 fn logins_pass_stopped_and_hanging_servers() {
-    let _turn = crate::turn::wait(module_path!());
     let people = person("juliet") + &person("romeo");
     let Some(mut first) = Slapd::start("", &people) else { return };
     let mut second = Slapd::start("", &people).unwrap();

@@ -7,7 +7,6 @@ use super::*;
 
 #[test]
 fn cluster_follows_the_directory_through_a_crash() {
-    let _turn = crate::turn::wait(module_path!());
     let Some(slapd) = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat()) else { return };
     let Some(mut cluster) = server::cluster(&["a", "b"]).unwrap() else { return };
     for member in ["a", "b"] {
@@ -49,7 +48,6 @@ fn cluster_follows_the_directory_through_a_crash() {
 
 #[test]
 fn doubtful_listings_disable_nobody() {
-    let _turn = crate::turn::wait(module_path!());
     let each = |numbers: std::ops::Range<u32>, ldif: fn(&str) -> String| -> String {
         numbers.map(|number| ldif(&format!("p{number:03}"))).collect()
     };
@@ -89,7 +87,6 @@ fn doubtful_listings_disable_nobody() {
 
 #[test]
 fn operators_ban_outlasts_the_directory() {
-    let _turn = crate::turn::wait(module_path!());
     let Some(slapd) = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat()) else { return };
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     ask(&server, "user disable romeo@DOMAIN").unwrap();
@@ -107,7 +104,6 @@ fn operators_ban_outlasts_the_directory() {
 
 #[test]
 fn reused_name_opens_no_old_account() {
-    let _turn = crate::turn::wait(module_path!());
     let Some(slapd) = Slapd::start("", &["juliet", "romeo"].map(person).concat()) else { return };
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     let mut romeo = log_in(&server, "romeo", PASSWORD).unwrap();
@@ -135,7 +131,6 @@ fn reused_name_opens_no_old_account() {
 
 #[test]
 fn stored_domains_share_a_directory() {
-    let _turn = crate::turn::wait(module_path!());
     let people = [("juliet", "JC@s.example"), ("romeo", "rm@t.example")];
     let people = people.map(|(name, mail)| person_with(name, &format!("mail: {mail}\n")));
     let Some(slapd) = Slapd::start("", &people.concat()) else { return };

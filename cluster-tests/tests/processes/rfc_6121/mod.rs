@@ -23,7 +23,6 @@ const PLAYS: &[fn(&mut Scene<'_>) -> Result] =
 
 #[test]
 fn rfc_6121_holds_between_members() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
     cluster.restore(&accounts::backup(ACCOUNTS, 1)?)?;
     cluster.start(&MEMBERS)?;

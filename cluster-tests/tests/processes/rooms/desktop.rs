@@ -10,7 +10,6 @@ const GAJIM: &str = "gajim";
 
 #[test]
 fn desktop_client_talks_and_reads_missed_messages() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let _alone = alone();
     // The bookmark is stored by a client that only supports PLAIN.
     let server = Stentor::start(Mechanisms::PlainToo)?;

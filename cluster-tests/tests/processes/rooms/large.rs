@@ -11,7 +11,6 @@ const PEOPLE: (usize, usize) = (8, 15);
 
 #[test]
 fn who_enters_a_large_room_sees_everybody() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let _alone = alone();
     let server = server::start("stentor", Mechanisms::PlainToo)?;
     let mut there: Vec<Client> = Vec::new();

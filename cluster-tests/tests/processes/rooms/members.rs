@@ -174,7 +174,6 @@ fn are_in(cluster: &Cluster, people: &[Person], room: &str) -> Result {
 
 #[test]
 fn room_and_occupants_survive_killed_members() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let _alone = alone();
     let Some(mut cluster) = cluster(&MEMBERS)? else { return Ok(()) };
     let told = play(&mut cluster);

@@ -103,7 +103,6 @@ fn room() -> String {
 
 #[test]
 fn three_clients_talk_and_read_missed_messages() -> Result {
-    let _turn = crate::turn::wait(module_path!());
     let _alone = alone();
     let mut server = server::start("stentor", Mechanisms::ScramOnly)?;
     let mut there = Vec::new();

@@ -51,7 +51,8 @@ fn waiting(folder: &Path) -> Command {
 #[test]
 fn member_reports_that_it_waits_for_the_store() {
     let folder = with_certificates();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    // No other test listens on this address, so none takes the port.
+    let free = std::net::TcpListener::bind("127.0.3.1:0").expect("a free port");
     let address = free.local_addr().expect("it has one");
     drop(free);
     let listen = format!("['{address}']");
