@@ -23,10 +23,11 @@ pub(crate) enum Handle {
 }
 
 impl Database {
-    /// One of each engine that is available.
+    /// One of each engine that is available. MongoDB repeats these tests only with `STENTOR_FULL=1`.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let postgres = postgres::Server::shared().map(Self::postgres);
-        postgres.into_iter().chain(mongo::Server::shared().into_iter().map(Self::mongodb))
+        let mongo = std::env::var_os("STENTOR_FULL").and_then(|_| mongo::Server::shared());
+        postgres.into_iter().chain(mongo.into_iter().map(Self::mongodb))
     }
 
     pub(crate) fn postgres(server: &postgres::Server) -> Self {

@@ -81,11 +81,6 @@ fn database_restart_loses_and_repeats_nothing() {
     let mut bench = bench(&server.config());
     let (member, mut lane) = bench.only_member();
     let acknowledged = AtomicUsize::new(0);
-    let reached = |n: usize| {
-        while acknowledged.load(Ordering::Relaxed) < n {
-            std::thread::yield_now();
-        }
-    };
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for id in 1..=300 {
@@ -95,7 +90,7 @@ fn database_restart_loses_and_repeats_nothing() {
             }
         });
         for n in [40, 150] {
-            reached(n);
+            until("more batches are acknowledged", || acknowledged.load(Ordering::Relaxed) >= n);
             server.restart();
             // The restart does not remove any member, and requests are answered.
             let renewed = bench.ask(RegisterRequest::Renew(member));
@@ -138,9 +133,7 @@ fn batch_is_committed_before_a_move_or_refused() {
                     }
                     unreachable!()
                 });
-                while begun.load(Ordering::Relaxed) < round {
-                    std::thread::yield_now();
-                }
+                until("batches are under way", || begun.load(Ordering::Relaxed) >= round);
                 assert_eq!(bench.shared.ask(&change), RegisterReply::Changed { version: base + 1 });
                 let seen = bench.lane(next).tail(&romeo());
                 (writing.join().unwrap(), seen)
@@ -241,10 +234,11 @@ fn silent_host_is_skipped() {
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
 }
 
-/// PostgreSQL sends this error first if it cannot start a process.
+/// PostgreSQL sends this error first if it cannot start a process. A refusal for good ends the test.
 #[test]
 fn overloaded_database_is_tried_again() {
-    for is_tls in [true, false] {
+    const OVERLOADED: &[u8] = b"Ecould not fork new process for connection: Cannot allocate memory\n\0";
+    for (is_tls, refusal) in [(true, &b"N"[..]), (false, b"E\0\0\0\x17SFATAL\0C28P01\0Mno\0\0")] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("postgresql://stentor@{}/postgres", listener.local_addr().unwrap());
         let connections = Arc::new(AtomicUsize::new(0));
@@ -252,17 +246,16 @@ fn overloaded_database_is_tried_again() {
         std::thread::spawn(move || {
             for client in listener.incoming() {
                 let mut client = client.unwrap();
-                count.fetch_add(1, Ordering::Relaxed);
-                let _ = client.read(&mut [0; 8]);
-                let _ = client
-                    .write_all(b"Ecould not fork new process for connection: Cannot allocate memory\n\0");
+                let is_overloaded = count.fetch_add(1, Ordering::Relaxed) < 4;
+                let _ = client.read(&mut [0; 512]);
+                let _ = client.write_all(if is_overloaded { OVERLOADED } else { refusal });
             }
         });
-        let patience = Duration::from_millis(300);
+        let patience = Duration::from_secs(60);
         let config = PostgresConfig { is_tls: Some(is_tls), patience, ..PostgresConfig::new(url) };
         let refused = Postgres::open(&config).map(|_| ()).unwrap_err();
         // Each attempt opens a new connection and asks again whether TLS is available.
-        assert!(connections.load(Ordering::Relaxed) > 2, "TLS: {is_tls}: {refused}");
+        assert!(connections.load(Ordering::Relaxed) > 4, "TLS: {is_tls}: {refused}");
     }
 }
 

@@ -87,7 +87,7 @@ fn postgres() {
     compare(CASES, || Bench::postgres(server));
 }
 
-/// Each query is a command of its own there, so the gate runs few cases.
+/// Each query is a command of its own there, so only the full size has many cases.
 #[test]
 fn mongodb() {
     let Some(server) = mongo::Server::shared() else { return };

@@ -164,7 +164,8 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !holds() {
         assert!(Instant::now() < deadline, "it never came to this: {what}");
-        std::thread::yield_now();
+        // Without a pause, the questions would take a core from what the test waits for.
+        std::thread::park_timeout(Duration::from_millis(2));
     }
 }
 
