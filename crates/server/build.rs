@@ -1,4 +1,5 @@
-//! Finds the commit that `stentor version` names. `STENTOR_COMMIT` overrides it, for sources without their repository.
+//! Finds the commit and the profile that `stentor version` names. `STENTOR_COMMIT` overrides the commit, for sources
+//! without their repository.
 
 use std::env;
 use std::path::Path;
@@ -9,7 +10,7 @@ const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
 
 fn main() {
     println!("cargo::rerun-if-env-changed=STENTOR_COMMIT");
-    // A commit alone rebuilds only a fully optimised program. Other builds name the commit at the last change of their sources.
+    // A commit alone rebuilds only the program of a package. Other builds name the commit at the last change of their sources.
     for folder in Path::new("..").read_dir().into_iter().flatten().flatten() {
         let sources = folder.path().join("src");
         if sources.exists() && !TOOLS.iter().any(|tool| folder.file_name() == *tool) {
@@ -17,11 +18,19 @@ fn main() {
         }
     }
     let history = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|path| Path::new(path).exists());
-    if let Some(history) = history.filter(|_| env::var("OPT_LEVEL").is_ok_and(|level| level == "3")) {
+    if let Some(history) = history.filter(|_| profile().is_some_and(|profile| profile == "dist")) {
         println!("cargo::rerun-if-changed={history}");
     }
     let commit = env::var("STENTOR_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(commit);
     println!("cargo::rustc-env=STENTOR_BUILT_FROM={}", commit.unwrap_or_default());
+    println!("cargo::rustc-env=STENTOR_PROFILE={}", profile().unwrap_or_default());
+    println!("cargo::rustc-env=STENTOR_OPT_LEVEL={}", env::var("OPT_LEVEL").unwrap_or_default());
+}
+
+/// Cargo's own variable only says `debug` or `release`. The name is in the folder `PROFILE/build/PACKAGE/out`.
+fn profile() -> Option<String> {
+    let folder = env::var("OUT_DIR").ok()?;
+    Some(Path::new(&folder).ancestors().nth(3)?.file_name()?.to_str()?.to_owned())
 }
 
 fn commit() -> Option<String> {

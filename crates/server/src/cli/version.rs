@@ -3,7 +3,7 @@
 use serde::Serialize;
 use stentor_admin::cli::{Failure, Output};
 use stentor_admin::socket::PROTOCOL_VERSION;
-use stentor_config::ENGINES;
+use stentor_config::{ENGINES, StoreEngine};
 
 #[derive(Serialize)]
 struct Version {
@@ -11,17 +11,62 @@ struct Version {
     commit: Option<&'static str>,
     engines: Vec<&'static str>,
     control_protocol: u16,
+    /// The profile of cargo.
+    profile: &'static str,
+    /// `yes`, `partly` or `no`.
+    optimised: &'static str,
 }
 
 pub(super) fn run(output: &Output) -> Result<(), Failure> {
-    let engines = ENGINES.iter().map(|(name, _)| *name).collect();
-    let commit = Some(env!("STENTOR_BUILT_FROM")).filter(|commit| !commit.is_empty());
-    let version =
-        Version { version: env!("CARGO_PKG_VERSION"), commit, engines, control_protocol: PROTOCOL_VERSION };
+    let profile = env!("STENTOR_PROFILE");
+    let version = Version {
+        version: env!("CARGO_PKG_VERSION"),
+        commit: Some(env!("STENTOR_BUILT_FROM")).filter(|commit| !commit.is_empty()),
+        engines: engines(cfg!(feature = "mongodb")),
+        control_protocol: PROTOCOL_VERSION,
+        profile,
+        optimised: optimised(profile, env!("STENTOR_OPT_LEVEL")),
+    };
     output.print(&version, |version| {
         let mut lines =
             vec![format!("stentor {}", version.version), format!("stores: {}", version.engines.join(", "))];
         lines.extend(version.commit.map(|commit| format!("commit: {commit}")));
+        lines.push(format!("optimised: {} (profile {})", version.optimised, version.profile));
         lines
     })
+}
+
+/// The engines that this program can open. The settings know MongoDB in every build, so that a mistake names the feature.
+fn engines(has_mongodb: bool) -> Vec<&'static str> {
+    let engines = ENGINES.iter().filter(|(_, engine)| has_mongodb || *engine != StoreEngine::MongoDb);
+    engines.map(|(name, _)| *name).collect()
+}
+
+/// `level` is that of this crate. Two profiles optimise only crates below it.
+fn optimised(profile: &str, level: &str) -> &'static str {
+    match (profile, level) {
+        ("quick" | "ci", "0") => "partly",
+        (_, "0") => "no",
+        _ => "yes",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mongodb_is_listed_only_with_its_feature() {
+        assert_eq!(engines(false), ["fjall", "sled", "memory", "postgres"]);
+        assert_eq!(engines(true), ["fjall", "sled", "memory", "postgres", "mongodb"]);
+    }
+
+    #[test]
+    fn level_and_profile_say_how_optimised() {
+        for (profile, level, expected) in
+            [("dist", "3", "yes"), ("release", "s", "yes"), ("quick", "0", "partly"), ("debug", "0", "no")]
+        {
+            assert_eq!(optimised(profile, level), expected, "{profile}");
+        }
+    }
 }

@@ -34,6 +34,10 @@ fn version_names_a_commit_of_the_sources() {
     };
     let version = printed(Path::new("."), &["version"]);
     assert_eq!(version.lines().next(), Some(concat!("stentor ", env!("CARGO_PKG_VERSION"))));
+    assert!(
+        version.lines().any(|line| line.starts_with("optimised: ") && !line.ends_with(" )")),
+        "{version}"
+    );
     let commit = version.lines().find_map(|line| line.strip_prefix("commit: "));
     // Sources without a repository have no commit.
     if git(&["ls-files", "--error-unmatch", "build.rs"]) && option_env!("STENTOR_COMMIT").is_none() {
