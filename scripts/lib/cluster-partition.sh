@@ -29,7 +29,7 @@ start_proxies() {
     if [ -z "${STENTOR_PROGRAM-}" ]; then
         need_rust
         ! has_nodes || mapfile -t flags < <(features "$(<"$FOLDER/store")")
-        cargo build --locked --release --package stentor-server --package stentor-load "${flags[@]}"
+        cargo build --locked --profile quick --package stentor-server --package stentor-load "${flags[@]}"
     fi
     [ -x "$load" ] || give_up "a partition needs stentor-load beside the program in STENTOR_PROGRAM"
     : >"$FOLDER/partition"

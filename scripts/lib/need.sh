@@ -12,6 +12,14 @@ give_up() {
     exit 1
 }
 
+# answer_help ARGUMENT...: if one of them asks for help, prints the comment at the top of the script, and ends it. The script
+# has changed its folder once.
+answer_help() {
+    [[ " $* " == *" --help "* || " $* " == *" -h "* ]] || return 0
+    (cd "$OLDPWD" && sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0")
+    exit
+}
+
 # need_program PROGRAM PACKAGE...: installs Debian's packages if there is no PROGRAM.
 need_program() {
     local program=$1
@@ -23,7 +31,8 @@ need_program() {
     [ -z "$as_root" ] || command -v sudo >/dev/null ||
         give_up "$program is missing; install it, for example with apt-get install $*"
     say "installing $*"
-    local apt="$as_root env DEBIAN_FRONTEND=noninteractive apt-get"
+    # Tests run side by side, and only one apt-get can work at a time.
+    local apt="$as_root flock --close /etc/apt env DEBIAN_FRONTEND=noninteractive apt-get"
     local install="$apt install --yes --no-install-recommends $*"
     # The list of packages may be old, or none.
     $install >/dev/null 2>&1 || { $apt update >/dev/null && $install >/dev/null; } || give_up "cannot install $*"
@@ -93,14 +102,14 @@ need_rust() {
     done
 }
 
-# compile_server [FLAG...]: compiles target/release/stentor, and says what to expect.
+# compile_server [FLAG...]: compiles target/quick/stentor, and says what to expect.
 compile_server() {
     need_rust
-    if [ -e "${CARGO_TARGET_DIR:-$PWD/target}/release/stentor" ]; then
+    if [ -e "${CARGO_TARGET_DIR:-$PWD/target}/quick/stentor" ]; then
         say "compiling what has changed since the last start"
     else
-        say "downloading and compiling about 300 crates: a few minutes on two cores, and only this once"
-        say "this build is made for a quick start; ./scripts/package makes a fully optimised one"
+        say "downloading and compiling about 350 crates: about 6 minutes on two cores, and only this once"
+        say "this build optimises messages and logins; cargo install and ./scripts/package optimise the rest too"
     fi
-    cargo build --locked --release --package stentor-server "$@"
+    cargo build --locked --profile quick --package stentor-server "$@"
 }

@@ -1,74 +1,75 @@
-# Stages of a longer run, each with its time, and the count of tests over all of them. To be sourced.
+# Stages of a longer run, and the count of tests over all of them. To be sourced. Stages may run side by side, so all that
+# they know is in files. A script that is called by another one adds to the files of its caller.
 
-passed=0
-failed=0
-skipped=0
-inapplicable=0
-stages_failed=()
-times=()
-failures=()
+if [ -z "${STENTOR_STAGES-}" ]; then
+    STENTOR_STAGES=$(realpath -m "${CARGO_TARGET_DIR:-target}/stages")
+    rm -rf "$STENTOR_STAGES"
+    mkdir -p "$STENTOR_STAGES"
+    export STENTOR_STAGES
+    is_outermost=yes
+fi
 
-# stage NAME COMMAND...: runs the command. If it fails, the run goes on and fails at its end.
+# stage NAME COMMAND...: runs the command with its output in a file, and prints one line. If it fails, the run goes on and
+# fails at its end.
 stage() {
-    local name=$1 start=$SECONDS result=passed
+    local name=$1 start=$SECONDS result=passed passed failed skipped inapplicable
+    local log=$STENTOR_STAGES/${name//[^[:alnum:]]/-}.log
     shift
-    printf '\n== %s\n' "$name"
-    "$@" || { result=FAILED && stages_failed+=("$name"); }
-    times+=("$(printf '%5d s  %-6s  %s' $((SECONDS - start)) "$result" "$name")")
+    "$@" >"$log" 2>&1 || result=FAILED
+    read -r passed failed skipped inapplicable < <(counts_of "$log")
+    if [ "${CI-}" = true ] && [ "$skipped" != 0 ]; then
+        failed=$((failed + skipped)) skipped=0
+    fi
+    [ "$failed" = 0 ] || result=FAILED
+    # What does not even compile has counted nothing.
+    [ "$result" = passed ] || [ "$failed" != 0 ] || failed=1
+    echo "$passed $failed $skipped $inapplicable" >"${log%.log}.counts"
+    {
+        [ "$result" = passed ] || { printf '\n== %s failed. All its output is in %s\n' "$name" "$log" && failures_of "$log"; }
+        grep --text -E '(^|: )skipped: ' "$log" | sort -u || true
+    } >"${log%.log}.report"
+    [ "$passed" = 0 ] || name+=" ($passed passed)"
+    printf '%5d s  %-6s  %s\n' $((SECONDS - start)) "$result" "$name"
 }
 
-# counted COMMAND...: runs tests and adds up what they say of themselves: cargo's own summaries, lines that begin with
-# `skipped:`, and summaries such as `3 passed, 0 failed, 1 skipped`. A test is skipped if a program is missing, which
-# is a failure in CI. It is `not applicable:` if no installation would help, as on a machine without IPv6.
-counted() {
-    local log status=0 counts
-    log=$(mktemp)
-    "$@" 2>&1 | tee "$log" || status=$?
-    counts=$(awk '
-        /^test result: / { passed += $4; failed += $6; skipped += $8 }
+# counts_of LOG: the tests that passed, failed, were skipped, and are not applicable. It adds up the summaries of Rust's
+# test programs, and others such as `3 passed, 0 failed, 1 skipped`. A test prints `skipped:` if a program is missing,
+# which is a failure in CI. It prints `not applicable:` if no installation would help, as on a machine without IPv6.
+counts_of() {
+    awk '
+        # A test may show the output of a program of its own. So only the last summary of a test program counts.
+        function add() { passed += last_passed; failed += last_failed; skipped += last_skipped; last_passed = last_failed = last_skipped = 0 }
+        /^test result: / { last_passed = $4; last_failed = $6; last_skipped = $8 }
+        /^ +(Running|Doc-tests) / { add() }
         /^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/ { passed += $1; failed += $3; skipped += $5 }
         /^skipped: / { skipped++; passed-- }
         /^not applicable: / { inapplicable++; passed-- }
         /^[0-9]+ not applicable$/ { inapplicable += $1 }
-        END { print passed + 0, failed + 0, skipped + 0, inapplicable + 0 }' "$log")
-    mapfile -t -O ${#failures[@]} failures < <(failures_of "$log")
-    local counted_passed counted_failed counted_skipped counted_inapplicable
-    read -r counted_passed counted_failed counted_skipped counted_inapplicable <<<"$counts"
-    if [ "${CI-}" = true ] && [ "$counted_skipped" != 0 ]; then
-        failures+=("In CI, no test may be skipped:")
-        mapfile -t -O ${#failures[@]} failures < <(grep -E '(^|: )skipped: ' "$log" | cut -c 1-400 | sort -u)
-        status=1 counted_failed=$((counted_failed + counted_skipped)) counted_skipped=0
-    fi
-    rm "$log"
-    # What does not even compile has counted nothing.
-    [ "$status" = 0 ] || [ "$counted_failed" != 0 ] || counted_failed=1
-    passed=$((passed + counted_passed))
-    failed=$((failed + counted_failed))
-    skipped=$((skipped + counted_skipped))
-    inapplicable=$((inapplicable + counted_inapplicable))
-    return "$status"
+        END { add(); print passed + 0, failed + 0, skipped + 0, inapplicable + 0 }' "$1"
 }
 
-# failures_of LOG: the first lines that each failed test has printed, and those of its first three panics. They are few,
-# because some places show only the end of a log.
+# failures_of LOG: the log without the progress of cargo, and without the tests that passed and their output.
 failures_of() {
     awk '
-        /^(failures|successes):$/ || /^test result: / { lines = 0 }
-        /^failures:$/ { failing = 1 }
-        /^test result: / { failing = 0 }
-        failing && /^---- / { lines = 4; panics = 0 }
-        failing && /^thread .* panicked at / && panics++ < 3 { lines = 10 }
-        /^stack backtrace:$/ { lines = 0 }
-        /./ && lines-- > 0 { print substr($0, 1, 400) }' "$1"
+        /^successes:$/ && !is_failing { is_hidden = 1 }
+        /^failures:$/ { is_hidden = 0; is_failing = 1 }
+        /^ +(Running|Doc-tests) / { is_hidden = is_failing = 0 }
+        /^ +(Compiling|Checking|Documenting|Download(ing|ed)) |^test .* (ok|for over 60 seconds)$|^(running [0-9]+ tests?)?$/ { next }
+        /^test result: / || /^[0-9]+ passed, / { next }
+        !is_hidden' "$1"
 }
 
-# Prints what failed, the stages with their times and the counts, and ends the script: with failure if anything failed.
+# Prints what failed or was skipped, and the counts. Ends the script: with failure if anything failed.
 finish() {
-    [ ${#failures[@]} = 0 ] || printf '%s\n' '' '== what failed' "${failures[@]}"
-    printf '\n'
-    printf '%s\n' "${times[@]}"
-    [ "$inapplicable" = 0 ] || printf '%d not applicable\n' "$inapplicable"
-    printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
-    [ ${#stages_failed[@]} = 0 ] && [ "$failed" = 0 ]
+    [ -n "${is_outermost-}" ] || exit 0
+    cat "$STENTOR_STAGES"/*.report
+    awk '
+        { passed += $1; failed += $2; skipped += $3; inapplicable += $4 }
+        END {
+            print ""
+            if (inapplicable) print inapplicable " not applicable"
+            print passed " passed, " failed " failed, " skipped " skipped"
+            exit failed != 0
+        }' "$STENTOR_STAGES"/*.counts
     exit
 }

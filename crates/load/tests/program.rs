@@ -50,3 +50,15 @@ fn invalid_arguments_are_reported() {
     }
     assert_eq!(run(&["--version"]).status.code(), Some(0));
 }
+
+/// `./scripts/chaos --help` shows this file, so that it needs no compiled program. `STENTOR_BLESS=1` writes it.
+#[test]
+fn script_has_the_help_of_chaos() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/chaos-flags.txt");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_stentor-load"));
+    let help = command.args(["chaos", "--help"]).env_clear().output().expect("it runs").stdout;
+    if std::env::var_os("STENTOR_BLESS").is_some() {
+        std::fs::write(file, &help).expect("written");
+    }
+    assert_eq!(std::fs::read_to_string(file).expect("it exists"), String::from_utf8_lossy(&help));
+}
