@@ -36,12 +36,11 @@ def number(value: float) -> str:
 
 def markdown(rows: dict[str, Any]) -> str:
     """The table of a run, from its JSON."""
-    lines = ["| | measured | must | aim | reached | from |", "|---|---:|---:|---:|---|---|"]
+    lines = ["| | measured | from |", "|---|---:|---|"]
     for name, row in rows.items():
         for figure in (Figure(**fields) for fields in row["figures"]):
-            cells = [figure.title, *map(number, (figure.value, figure.must, figure.aim)), figure.verdict().lower()]
             detail = "; ".join(filter(None, [figure.detail, figure.faults])).replace("|", "\\|").replace("<", "&lt;")
-            lines.append(f"| {' | '.join(cells)} | {detail} |")
+            lines.append(f"| {figure.title} | {number(figure.value)} | {detail} |")
         if row["error"]:
-            lines.append(f"| `{name}` | | | | missed | the measurement failed |")
+            lines.append(f"| `{name}` | | the measurement failed |")
     return "\n".join(lines) + "\n"
