@@ -1,4 +1,4 @@
-//! The list of specifications, the modules that implement them, and the table in the README.
+//! The list of specifications, the modules that implement them, and the table in the manual.
 
 use crate::assert_none;
 use crate::repository::{root, rust};
@@ -72,23 +72,23 @@ fn table() -> String {
 
 /// Compares the table. With `TIDY_WRITE=1`, it writes the table instead.
 #[test]
-fn the_table_in_the_readme_is_in_step() {
+fn the_table_in_the_manual_is_in_step() {
     const START: &str = "<!-- specifications: made by TIDY_WRITE=1 cargo test --package stentor-tidy -->\n";
     const END: &str = "<!-- end of specifications -->";
-    let path = root().join("README.md");
-    let readme = fs::read_to_string(&path).expect("README.md is there");
-    let (before, rest) = readme.split_once(START).expect("README.md has the start of the table");
-    let (stands, after) = rest.split_once(END).expect("README.md has the end of the table");
+    let path = root().join("docs/specifications.md");
+    let page = fs::read_to_string(&path).expect("the page is there");
+    let (before, rest) = page.split_once(START).expect("the page has the start of the table");
+    let (stands, after) = rest.split_once(END).expect("the page has the end of the table");
     let wanted = table();
     if stands == wanted {
         return;
     }
     if std::env::var_os("TIDY_WRITE").is_some() {
-        fs::write(&path, format!("{before}{START}{wanted}{END}{after}")).expect("README.md can be written");
+        fs::write(&path, format!("{before}{START}{wanted}{END}{after}")).expect("the page can be written");
         return;
     }
     let gone = stands.lines().filter(|line| !wanted.lines().any(|other| other == *line));
     let new = wanted.lines().filter(|line| !stands.lines().any(|other| other == *line));
     let lines: Vec<_> = gone.map(|l| format!("-{l}")).chain(new.map(|l| format!("+{l}"))).collect();
-    panic!("README.md's table is not in step; TIDY_WRITE=1 writes it:\n{}", lines.join("\n"));
+    panic!("docs/specifications.md is not in step; TIDY_WRITE=1 writes it:\n{}", lines.join("\n"));
 }
