@@ -1,0 +1,71 @@
+"""A preprocessor for mdBook, which book.toml names.
+
+It moves the pages of the repository's root into the site, and lists the decisions. It fails if a page is missing in
+SUMMARY.md, or if a link leads to a file that the site does not have.
+"""
+
+import json
+import posixpath
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+DOCS = Path(__file__).resolve().parent
+LINK = re.compile(r"(?<=\]\()(?![a-z]+:)[^)#\s]+")
+
+Chapter = dict[str, Any]
+
+
+def chapters(items: list[Any]) -> Iterator[Chapter]:
+    for item in items:
+        if isinstance(item, dict) and "Chapter" in item:
+            yield item["Chapter"]
+            yield from chapters(item["Chapter"]["sub_items"])
+
+
+def add_decisions(parent: Chapter) -> None:
+    for number, file in enumerate(sorted(DOCS.glob("decisions/*.md")), 1):
+        content, path = file.read_text(encoding="utf-8"), f"decisions/{file.name}"
+        parent["sub_items"].append({"Chapter": {
+            "name": content.splitlines()[0].removeprefix("# "), "content": content, "path": path, "source_path": path,
+            "number": [*parent["number"], number], "sub_items": [], "parent_names": [parent["name"]],
+        }})
+
+
+def in_site(path: str) -> str:
+    """The place of a file in the site, for its path from docs/."""
+    return path.removeprefix("../docs/").removeprefix("../")
+
+
+def move(page: Chapter, pages: set[str]) -> None:
+    """Gives the page and its links their places in the site."""
+    source = page["path"]
+    page["path"] = in_site(source)
+
+    def moved(link: re.Match[str]) -> str:
+        target = posixpath.normpath(posixpath.join(posixpath.dirname(source), link[0])).removeprefix("../docs/")
+        is_copied = not target.startswith("../") and not target.endswith(".md") and (DOCS / target).is_file()
+        if target not in pages and not is_copied:
+            sys.exit(f"{source}: the site does not have {link[0]}")
+        return posixpath.relpath(in_site(target), posixpath.dirname(page["path"]) or ".")
+
+    page["content"] = LINK.sub(moved, page["content"])
+
+
+def main() -> None:
+    _, book = json.load(sys.stdin.buffer)
+    add_decisions(next(chapter for chapter in chapters(book["items"]) if chapter["name"] == "Decisions"))
+    pages = {chapter["path"]: chapter for chapter in chapters(book["items"]) if chapter["path"]}
+    missing = {file.name for file in DOCS.glob("*.md")} - {"SUMMARY.md", *pages}
+    if missing:
+        sys.exit(f"SUMMARY.md lacks {', '.join(sorted(missing))}")
+    for page in pages.values():
+        move(page, set(pages))
+    json.dump(book, sys.stdout)
+
+
+# mdBook first asks, by arguments, whether its renderer is supported.
+if __name__ == "__main__" and len(sys.argv) == 1:
+    main()
