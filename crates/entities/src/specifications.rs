@@ -1,4 +1,4 @@
-//! The implemented specifications, for the README's table. `user/features.rs` lists those that a user takes
+//! The implemented specifications, for the manual's table. `user/features.rs` lists those that a user takes
 //! part in.
 
 use crate::user::{FEATURES, Feature};

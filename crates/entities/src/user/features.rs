@@ -1,4 +1,4 @@
-//! The features of users, one line for each. Service discovery, the dispatch of requests and the README's table use
+//! The features of users, one line for each. Service discovery, the dispatch of requests and the manual's table use
 //! this list.
 
 use super::{Feature, account, components, contacts, messages, pep, push, rooms, services};

@@ -1,4 +1,4 @@
-//! The verdict: a pure function of the history. It judges the promise of `docs/operate.md`, and nothing that the
+//! The verdict: a pure function of the history. It judges the promise of `docs/promise.md`, and nothing that the
 //! manual leaves open. Each rule names what it permits.
 
 mod archives;
