@@ -8,6 +8,7 @@ mod packaging;
 mod policy;
 mod programs;
 mod repository;
+mod scripts;
 mod secrets;
 mod sources;
 mod specifications;

@@ -1,0 +1,62 @@
+//! The help of scripts, and the report of `scripts/test`.
+
+use crate::assert_none;
+use crate::repository::{root, texts};
+use std::path::Path;
+use std::process::{Command, Output};
+
+/// Runs it as a user would, in a folder other than the root. A script that tries to compile fails at once.
+fn run(command: &mut Command) -> Output {
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("scripts");
+    command.current_dir(root().join("scripts")).env("CARGO_TARGET_DIR", target).env("RUSTC", "false");
+    command.env_remove("STENTOR_STAGES").env_remove("CI").output().expect("it runs")
+}
+
+#[test]
+fn each_script_has_help_without_compiling() {
+    let folder = |path: &'static str| path.rsplit_once('/').map_or("", |(folder, _)| folder);
+    let paths = texts().iter().map(|text| text.path.as_str());
+    let scripts = paths.filter(|path| [".ci", "scripts", "scripts/test.d"].contains(&folder(path)));
+    let has_help = |path: &&str| {
+        let output = run(Command::new("env").arg(format!("../{path}")).arg("--help"));
+        output.status.success() && !output.stdout.is_empty() && output.stderr.is_empty()
+    };
+    let (good, broken): (Vec<_>, Vec<_>) = scripts.partition(has_help);
+    assert_none("--help fails", &broken.into_iter().map(str::to_owned).collect::<Vec<_>>());
+    assert!(good.contains(&"scripts/run"));
+}
+
+/// The failed test has run a test program of its own, as those with other servers do.
+const PRINTED: &str = "running 3 tests
+test good ... ok
+test lacking ... ok
+test bad ... FAILED
+
+successes:
+
+---- good stdout ----
+a panic that is meant
+
+---- lacking stdout ----
+skipped: no browser
+
+failures:
+
+---- bad stdout ----
+the reason
+test result: FAILED. 0 passed; 1 failed; 0 ignored; 0 measured; 78 filtered out
+
+test result: FAILED. 2 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out
+";
+
+#[test]
+fn report_shows_failures_and_counts_them_once() {
+    let script = "source lib/stages.sh; stage first true; stage second printf %s \"$0\"; finish";
+    let output = run(Command::new("bash").args(["-euc", script, PRINTED]));
+    let report = String::from_utf8_lossy(&output.stdout);
+    for expected in ["passed  first\n", "FAILED  second", "the reason\n", "skipped: no browser\n"] {
+        assert!(report.contains(expected), "{expected}: {report}");
+    }
+    assert!(!report.contains("meant") && report.ends_with("\n1 passed, 1 failed, 1 skipped\n"), "{report}");
+    assert_eq!(output.status.code(), Some(1));
+}
