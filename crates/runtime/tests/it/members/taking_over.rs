@@ -54,6 +54,8 @@ fn unavailable(heard: &[String]) -> Vec<&str> {
     let gone = heard.iter().filter(|stanza| stanza.contains("type='unavailable'"));
     let mut from: Vec<&str> =
         gone.filter_map(|stanza| stanza.split("from='").nth(1)?.split('\'').next()).collect();
+    // A contact who is offline answers the probe of a login with the bare address. That answer can come at any time.
+    from.retain(|from| from.contains('/'));
     from.sort_unstable();
     from
 }
@@ -104,7 +106,10 @@ async fn sessions_of_a_dead_member_are_detached() {
     juliet.hears("romeo@a.example/orchard").await;
     pair.dead.store(B.0, Ordering::Relaxed);
     pair.a.runtime.shared().gone(B);
-    let heard = juliet.hears("type='unavailable'").await;
+    let mut heard = Vec::new();
+    while unavailable(&heard).is_empty() {
+        heard.extend(juliet.hears("type='unavailable'").await);
+    }
     assert_eq!(unavailable(&heard), ["romeo@a.example/orchard"]);
 }
 
