@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Stages of a longer run, and the count of tests over all of them. To be sourced. Stages may run side by side, so all that
 # they know is in files. A script that is called by another one adds to the files of its caller.
 
