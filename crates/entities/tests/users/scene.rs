@@ -8,6 +8,7 @@ mod hosts;
 mod moving;
 mod orders;
 mod others;
+mod pins;
 mod resting;
 mod stored;
 mod webhooks;
@@ -65,6 +66,7 @@ pub(crate) struct Scene {
     serial: u64,
     batches: u64,
     pub(crate) now: Now,
+    pins: pins::Pins,
 }
 
 impl Scene {
@@ -111,6 +113,7 @@ impl Scene {
             serial: 0,
             batches: 0,
             now: Now { monotonic: 1_000, unix: START },
+            pins: pins::Pins::default(),
         }
     }
 
@@ -352,6 +355,7 @@ impl Scene {
         let mut out: VecDeque<Output> = out.into();
         while let Some(output) = out.pop_front() {
             let mut more = Vec::new();
+            self.pins.note(key, &output);
             match output {
                 Output::Write(_) if self.refuses.as_ref() == Some(key) => {
                     self.refuses = None;

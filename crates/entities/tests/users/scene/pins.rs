@@ -1,0 +1,139 @@
+//! Compares what a scene does with the files in `tests/golden/`. `STENTOR_BLESS=1` writes them.
+//!
+//! - `formats.txt` has one example of each internal element and each record, with the test that makes it. Members of
+//!   the previous release read these bytes, so a change needs a format level.
+//! - `effects.txt` has a digest of the ordered effects of each scene. `STENTOR_EFFECTS=FOLDER` writes them out, to
+//!   compare two commits.
+
+use sha2::{Digest, Sha256};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::sync::{LazyLock, Mutex, PoisonError};
+use stentor_engine::{Event, Key, Output, Reply, Sent, Write};
+use stentor_xmpp::Stanza;
+
+/// The effects of one scene that count. Scenes with more only repeat themselves.
+const EFFECTS_MAX: usize = 2_000;
+
+static FORMATS: LazyLock<Golden> = LazyLock::new(|| Golden::read("formats.txt"));
+static EFFECTS: LazyLock<Golden> = LazyLock::new(|| Golden::read("effects.txt"));
+
+thread_local! {
+    /// The scenes that this thread's test has ended.
+    static SCENES: Cell<usize> = const { Cell::new(0) };
+}
+
+/// A file whose lines have a name, a tab and a value.
+struct Golden(String, Mutex<BTreeMap<String, String>>);
+
+impl Golden {
+    fn read(name: &str) -> Self {
+        let path = format!("{}/tests/golden/{name}", env!("CARGO_MANIFEST_DIR"));
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let lines = text.lines().filter_map(|line| line.split_once('\t'));
+        Self(path, Mutex::new(lines.map(|(name, value)| (name.into(), value.into())).collect()))
+    }
+
+    /// Checks a value, if the file's line with this name `is_meant`.
+    fn check(&self, name: &str, value: String, is_meant: impl Fn(&str) -> bool) {
+        let mut lines = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = lines.get(name);
+        if known.is_some_and(|known| *known == value || !is_meant(known)) {
+            return;
+        }
+        let is_blessed = std::env::var_os("STENTOR_BLESS").is_some();
+        assert!(is_blessed, "{name} differs from {}:\n  {known:?}\n  {value:?}", self.0);
+        lines.insert(name.into(), value);
+        let text: Vec<String> = lines.iter().map(|(name, value)| format!("{name}\t{value}\n")).collect();
+        std::fs::write(&self.0, text.concat()).unwrap();
+    }
+}
+
+/// What a scene has done so far.
+#[derive(Default)]
+pub(super) struct Pins {
+    effects: String,
+    count: usize,
+    /// The first example of each format.
+    formats: BTreeMap<String, String>,
+}
+
+impl Pins {
+    pub(super) fn note(&mut self, key: &Key, output: &Output) {
+        self.count += 1;
+        if self.count > EFFECTS_MAX {
+            return;
+        }
+        match output {
+            // The token of a timer never leaves its entity.
+            Output::Timer(after, _) => writeln!(self.effects, "{} timer {after}", key.jid()).unwrap(),
+            output => writeln!(self.effects, "{} {output:?}", key.jid()).unwrap(),
+        }
+        match output {
+            Output::Write(set) => set.writes.iter().for_each(|write| self.note_write(key, write)),
+            Output::Sent(Sent::Event(_, Event::Forward(forward))) => self.note_stanza(&forward.stanza),
+            Output::Sent(Sent::Event(_, Event::Relay(stanza)) | Sent::Reply(_, Reply::Answer(stanza))) => {
+                self.note_stanza(stanza);
+            }
+            _ => {}
+        }
+    }
+
+    fn note_stanza(&mut self, stanza: &Stanza) {
+        for child in stanza.children().filter(|child| child.namespace.starts_with("urn:stentor:")) {
+            let element = stanza.element(child);
+            let names = element.root().attributes().map(|it| it.name);
+            let names: Vec<&str> = names.chain(element.children().take(1).map(|it| it.name())).collect();
+            self.add(format!("{} {} {}", child.namespace, child.name, names.join(",")), &stanza.to_bytes());
+        }
+    }
+
+    fn note_write(&mut self, key: &Key, write: &Write) {
+        let owner = format!("{key:?}");
+        let owner = owner.split('(').next().unwrap();
+        match write {
+            Write::Put { collection, key, value, .. } => {
+                let is_single = ["state", "room", "account"].contains(&collection.0);
+                let name = key.split([' ', ':', '/']).next().filter(|_| is_single).unwrap_or_default();
+                self.add(format!("{owner} record {} {name}", collection.0), value);
+            }
+            Write::Append(entry) => {
+                let head = String::from_utf8_lossy(&entry.value);
+                let names = head.split('>').next().unwrap().split(' ').filter_map(|it| it.split_once('='));
+                let names: Vec<&str> = names.map(|(name, _)| name).collect();
+                self.add(format!("{owner} entry {}", names.join(",")), &entry.value);
+            }
+            _ => {}
+        }
+    }
+
+    fn add(&mut self, name: String, bytes: &[u8]) {
+        if bytes.len() <= 2_000 {
+            let text = || String::from_utf8_lossy(bytes).replace('\n', "\\n");
+            self.formats.entry(name.trim_end().to_owned()).or_insert_with(text);
+        }
+    }
+}
+
+impl Drop for Pins {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            return;
+        }
+        let thread = std::thread::current();
+        // The folder is left out, so that a file of tests can move.
+        let mut path = thread.name().unwrap().rsplit("::");
+        let (test, file) = (path.next().unwrap(), path.next().unwrap_or_default());
+        let scene = format!("{file}::{test} {}", SCENES.replace(SCENES.get() + 1));
+        if let Some(folder) = std::env::var_os("STENTOR_EFFECTS") {
+            std::fs::write(std::path::Path::new(&folder).join(&scene), &self.effects).unwrap();
+        }
+        let by = format!("{scene}\t");
+        for (name, bytes) in &self.formats {
+            FORMATS.check(name, format!("{by}{bytes}"), |known| known.starts_with(&by));
+        }
+        let digest = data_encoding::HEXLOWER.encode(&Sha256::digest(&self.effects)[..8]);
+        EFFECTS.check(&scene, digest, |_| true);
+    }
+}
