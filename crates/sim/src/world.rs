@@ -33,6 +33,8 @@ pub struct Options {
     pub planted: Planted,
     /// True to print each event to standard error.
     pub traces: bool,
+    /// True to sum up the same events in [`Coverage::digest`].
+    pub has_digest: bool,
 }
 
 impl Default for Options {
@@ -44,6 +46,7 @@ impl Default for Options {
             has_devices: false,
             planted: Planted::default(),
             traces: false,
+            has_digest: false,
         }
     }
 }
@@ -111,6 +114,7 @@ pub fn run(seed: u64, options: Options) -> Result<Coverage, Failure> {
 impl World {
     fn new(seed: u64, options: Options) -> Self {
         let mut stage = Stage::new(Random::new(seed), options.members, options.traces);
+        stage.digest = options.has_digest.then(Default::default);
         stage.trace(|| format!("{:?}", stage.plan));
         stage.abroad = options.is_federated.then(Abroad::default);
         stage.devices = options.has_devices.then(Devices::default);
@@ -167,6 +171,7 @@ impl World {
         }
         let mut coverage = stage.coverage;
         stage.history.count(&mut coverage);
+        coverage.digest = stage.digest.map_or(0, |digest| digest.get() >> 8);
         Ok(coverage)
     }
 

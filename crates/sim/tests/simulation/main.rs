@@ -1,6 +1,7 @@
 //! Runs of the simulator. `crowd.rs` counts allocations, so it is a program of its own.
 
 mod devices;
+mod digests;
 mod federated;
 mod members;
 mod planted;
