@@ -1,10 +1,10 @@
 //! The kinds of entity, and how each is created. The runtime and the simulator hold entities as [`Resident`]s,
 //! without knowing their kinds.
 
+use crate::administration::ledger::Ledger;
 use crate::catalog::{self, Catalog};
 use crate::groups::{self, Groups};
 use crate::keystore::{self, Keystore};
-use crate::ledger::Ledger;
 use crate::registry::{self, Registry};
 use crate::webhooks::{Queue, webhook_of};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};

@@ -5,7 +5,7 @@
 //! ones, so the rules can be checked against the member's table.
 
 use super::{DomainRecord, Rules, State};
-use crate::ledger::{self, Content};
+use crate::administration::ledger::{self, Content};
 use crate::stored;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -15,10 +15,12 @@
 //! This entity stores nothing. If it is lost, the senders offer their messages again. In a planned move, presence and
 //! errors go to the next entity of the domain ([`inherited`]).
 
+mod arrival;
 mod asked;
 mod component;
 mod connections;
 mod guests;
+mod incoming;
 mod inherited;
 mod limits;
 mod link;
@@ -33,7 +35,8 @@ mod superseded;
 mod watchers;
 mod xep_0288_offers;
 
-pub(crate) use sending::is_of_own_ping;
+pub use arrival::Arrival;
+pub use incoming::{Dispatch, Incoming};
 
 use crate::{Hosts, Watched};
 use inherited::Newer;

@@ -8,7 +8,7 @@
 use super::RemoteDomain;
 use super::link::{Item, Link, State};
 use super::outage::Outage;
-use crate::stay::{Advance, Progress, plain};
+use crate::protocol::stay::{Advance, Progress, plain};
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Event, Key, LogId, Now};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};

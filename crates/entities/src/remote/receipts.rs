@@ -1,7 +1,7 @@
 //! Tells a room whether the peer has handled its presence (`room/unconfirmed.rs`).
 
 use super::RemoteDomain;
-use crate::stay::Receipt;
+use crate::protocol::stay::Receipt;
 use std::collections::HashMap;
 use stentor_engine::{Effects, Event, Key};
 use stentor_xmpp::{BareJid, Jid, Stanza};

@@ -339,7 +339,7 @@ impl Open {
 
 /// The stanza as it is sent. A message that has waited is stamped with its time (XEP-0203).
 fn stamped(now: Now, from: &str, item: &Item) -> Stanza {
-    let mut stanza = crate::stay::plain(&item.stanza);
+    let mut stanza = crate::protocol::stay::plain(&item.stanza);
     if stanza.kind() == Kind::Message && item.at.saturating_add(DELAYED_AFTER) <= now.unix {
         crate::stanza::xep_0203_delay::stamp(&mut stanza, served_domain(from), item.at);
     }

@@ -1,6 +1,6 @@
 //! Reports of a room to its service, which lists the room for others (XEP-0045 6.3, XEP-0433).
 
-use super::load::Stage;
+use super::lifecycle::Stage;
 use super::{Room, timer};
 use crate::room_service::Listing;
 use stentor_engine::{Effects, Key, Now};

@@ -2,9 +2,8 @@
 //! operator names one.
 
 use super::Room;
-use super::affiliations::Affiliated;
 use super::collection::ROOM;
-use super::privileges::Affiliation;
+use super::rights::{Affiliated, Affiliation};
 use crate::groups::messages::{Message, RoomUpdate, RoomUpdated};
 use crate::groups::{self, ROOM_RECORD, RoomClaim};
 use stentor_engine::{Effects, Now};

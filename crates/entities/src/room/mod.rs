@@ -12,50 +12,15 @@
 //! - [`administration`] changes affiliations and roles, [`ownership`] the configuration. [`privileges`] has the
 //!   tables, and [`voice`] says who may speak.
 
-mod access;
-mod administration;
-mod affiliations;
-mod catch_up;
-mod changes;
-mod chores;
-mod closing;
-mod config;
-mod crowd;
-mod defaults;
 mod directory;
-mod domains;
-mod entering;
-mod foreign;
 mod group;
-mod history;
-mod invitations;
-mod iq_relay;
-mod leaving;
-mod lists;
-mod load;
-mod log;
-mod message_relay;
+mod lifecycle;
 mod messages;
-mod missed;
-mod moderation;
 mod occupants;
-mod ownership;
-mod presence;
-mod presence_resync;
-mod privileges;
-mod registration;
-mod renewals;
+mod readers;
 mod requests;
-mod resting;
-mod restored;
-mod submitted;
-mod transfer;
-mod unconfirmed;
-mod voice;
+mod rights;
 mod webhooks;
-mod xep_0313_archive;
-mod xep_0317_hats;
-mod xep_0421_occupant_ids;
 mod xep_0452_mentions;
 mod xep_0486_avatar;
 
@@ -63,42 +28,23 @@ use crate::Hosts;
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, REPEAT};
 use crate::seldom::Seldom;
-use affiliations::Affiliations;
-use catch_up::Reads;
-use changes::Changes;
-use chores::Orders;
-use config::Config;
-pub use config::OWN_FIELDS;
-use crowd::Crowd;
-pub use defaults::room_defaults;
 use directory::Listed;
-use domains::Domains;
-use foreign::Foreign;
-use history::Recent;
-use iq_relay::Passing;
-use lists::Lists;
-use load::{Stage, Subject};
-use log::Log;
-use message_relay::Errands;
-use missed::Missed;
-use moderation::Retractions;
-use occupants::Occupants;
-use presence_resync::Owed;
-use renewals::Renewals;
-use resting::Untold;
-use restored::Asked;
+pub(crate) use lifecycle::EXPORTED;
+pub use lifecycle::OWN_FIELDS;
+pub use lifecycle::room_defaults;
+use lifecycle::{Config, Stage, Subject};
+use messages::{ASKED, EXPIRED, Errands, Log, Orders, Questions, Recent, Retractions};
+use occupants::{
+    Asked, Changes, Crowd, Foreign, Hats, Lists, Occupants, Owed, Passing, Renewals, Secret, Unconfirmed,
+};
+use readers::{Domains, Missed, Reads, Untold};
+use rights::{Affiliations, Voices};
 use std::sync::Arc;
 use stentor_engine::{
     Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query,
     Retirement, Rows,
 };
 use stentor_xmpp::{BareJid, Kind, Stanza};
-pub(crate) use transfer::EXPORTED;
-use unconfirmed::Unconfirmed;
-use voice::Voices;
-use xep_0313_archive::{ASKED, EXPIRED, Questions};
-use xep_0317_hats::Hats;
-use xep_0421_occupant_ids::Secret;
 use xep_0486_avatar::Avatar;
 
 /// Collections of a room's records, besides those of its mail.
@@ -259,7 +205,7 @@ impl Entity for Room {
             avatar: Seldom::default(),
             is_unreadable: false,
         };
-        (room, load::queries())
+        (room, lifecycle::queries())
     }
 
     fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
@@ -285,11 +231,11 @@ impl Entity for Room {
             Event::Rows(token, rows) if token & xep_0486_avatar::ASKED != 0 => {
                 self.vcard_goes_on(token, &rows, effects);
             }
-            Event::Rows(token, rows) if token & catch_up::READ != 0 => {
+            Event::Rows(token, rows) if token & readers::READ != 0 => {
                 self.read_goes_on(now, token, &rows, effects)
             }
-            Event::Rows(log::OLDER, rows) => self.load_older(now, &rows, effects),
-            Event::Rows(token, rows) if token & chores::READ != 0 => {
+            Event::Rows(messages::OLDER, rows) => self.load_older(now, &rows, effects),
+            Event::Rows(token, rows) if token & messages::READ != 0 => {
                 self.order_goes_on(now, token, &rows, effects)
             }
             Event::Rows(token, rows) => self.retraction_goes_on(now, token, &rows, effects),

@@ -1,11 +1,10 @@
 //! Requests to a room, or to an occupant by the address in the room. This file handles service discovery (XEP-0045
 //! 6.4 to 6.6, 7.12) and pings (XEP-0410), and passes on the others.
 
-use super::Room;
-use super::iq_relay::is_answer;
-use super::moderation::{FASTEN, MODERATE_BEFORE};
-use super::privileges::Role;
-use super::xep_0317_hats as hats;
+use super::messages::{FASTEN, MODERATE_BEFORE};
+use super::occupants::is_answer;
+use super::rights::Role;
+use super::{Room, occupants};
 use crate::Archive;
 use crate::archive;
 use crate::groups::messages::{Message, RoomUpdate};
@@ -34,14 +33,14 @@ const FEATURES: &[&str] = &[
     MODERATE_BEFORE,
     ns::VCARD,
     ns::COMMANDS,
-    hats::NS,
+    occupants::NS,
 ];
 
 /// The service discovery node that lists what may be sent through the room.
 const TRAFFIC: &str = "http://jabber.org/protocol/muc#traffic";
 
 /// The answer to a request: an empty result, a result with this payload, or an answer that is sent elsewhere.
-pub(super) enum Answer {
+pub(crate) enum Answer {
     Done,
     With(Element),
     Itself,

@@ -1,8 +1,8 @@
 //! The events of a room for webhooks.
 
 use super::Room;
-use super::load::Stage;
-use super::privileges::Affiliation;
+use super::lifecycle::Stage;
+use super::rights::Affiliation;
 use crate::user::notable_message;
 use crate::webhooks::{Change, Kind, Text, message_data};
 use serde_json::json;

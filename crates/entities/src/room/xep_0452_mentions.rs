@@ -3,8 +3,8 @@
 //! address with the nickname that is reserved for him.
 
 use super::Room;
-use super::privileges::Affiliation;
-use crate::internal;
+use super::rights::Affiliation;
+use crate::protocol;
 use crate::stanza::xep_0297_forwarding::Forwarded;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
@@ -49,7 +49,7 @@ impl Room {
             told.set_to(Some(person.to_jid()));
             told.push(&mentions);
             if let Some(author) = author {
-                internal::name_author(&mut told, author, &self.hosts);
+                protocol::name_author(&mut told, author, &self.hosts);
             }
             self.mail.post(now, target, told, effects);
         }

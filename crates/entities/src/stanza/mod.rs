@@ -1,8 +1,10 @@
 //! Parts of stanzas that all kinds of entity read and write.
 
+pub(crate) mod limit;
 pub mod xep_0004_forms;
 pub(crate) mod xep_0045_status;
 pub(crate) mod xep_0059_paging;
+pub(crate) mod xep_0115_caps;
 pub(crate) mod xep_0203_delay;
 pub(crate) mod xep_0297_forwarding;
 pub(crate) mod xep_0334_hints;

@@ -2,7 +2,7 @@
 
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
-use crate::{internal, pubsub, room, stored, user};
+use crate::{protocol, pubsub, room, stored, user};
 use stentor_engine::{Collection, Key, LOG, LogId, OPEN, OpenRuns, Query, Record, Rows};
 use stentor_transfer::{Cursor, Message, Page, Piece};
 use stentor_xmpp::{Kind, Stanza};
@@ -123,7 +123,7 @@ impl<'a> Log<'a> {
         if !(has_id || is_waiting) || same.is_some() || stanza.kind() != Kind::Message {
             return None;
         }
-        internal::strip(&mut stanza).ok()?;
+        protocol::strip(&mut stanza).ok()?;
         user::strip_own(&mut stanza, self.key.jid());
         Some(Piece::Message(Message {
             id: has_id.then(|| alias.map_or_else(|| self.ids.text(id), Into::into)),

@@ -4,7 +4,7 @@ use crate::Archive;
 use crate::archive::aliases;
 use crate::mail::entry::Entry;
 use crate::mail::first_of;
-use crate::{internal, user};
+use crate::{protocol, user};
 use stentor_engine::{Effects, LogId, Now};
 use stentor_transfer::Message;
 use stentor_xmpp::{BareJid, Kind, Stanza};
@@ -19,7 +19,7 @@ pub(crate) fn read_message(
     let stanza = Stanza::parse(&message.xml).ok().filter(|stanza| stanza.kind() == Kind::Message);
     let mut stanza = stanza.ok_or("its XML, or an address in it, is invalid")?;
     // This only fails for a request.
-    let _ = internal::strip(&mut stanza);
+    let _ = protocol::strip(&mut stanza);
     user::strip_own(&mut stanza, owner);
     // A time in the future would put the ids of all later messages ahead.
     let at = if message.at == 0 { now.unix } else { message.at.min(now.unix) };

@@ -8,7 +8,7 @@ use super::sessions::Source;
 use crate::mail::entry::Entry;
 use crate::mail::{Letter, Mark};
 use crate::stanza::xep_0334_hints;
-use crate::{Responsible, internal, webhooks};
+use crate::{Responsible, protocol, webhooks};
 use stentor_engine::{Effects, Event, Key, Now, ToSession};
 use stentor_xmpp::{
     Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, StreamCondition,
@@ -129,7 +129,7 @@ impl User {
         let Some(resource) = self.resources.get(index) else { return };
         // RFC 6120 8.1.2.1: the server stamps the full JID, whatever the client wrote.
         stanza.set_from(Some(resource.jid.clone().into()));
-        if let Err(condition) = internal::strip(&mut stanza) {
+        if let Err(condition) = protocol::strip(&mut stanza) {
             return self.refuse(index, &stanza, condition, effects);
         }
         if let Some(error) = self.guarded(Passing::Sent, &stanza) {

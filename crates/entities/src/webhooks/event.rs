@@ -2,7 +2,7 @@
 
 use super::{NS, webhook_of};
 use crate::chores::cut;
-use crate::internal;
+use crate::protocol;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::stored;
 use serde::{Deserialize, Serialize};
@@ -142,7 +142,7 @@ impl Text<'_> {
             Self::Message(message) => {
                 let mut message = message.clone();
                 // This only fails for a request.
-                let _ = internal::strip(&mut message);
+                let _ = protocol::strip(&mut message);
                 let xml = message.to_bytes();
                 json!({ "body": message.text_of("body"), "xml": String::from_utf8_lossy(&xml) })
             }

@@ -8,7 +8,7 @@ use crate::user::feature::{Asked, Feature, Passing};
 use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::received::{Received, Step};
 use crate::user::{User, messages};
-use crate::{Hosts, Responsible, Rights, Watched, internal};
+use crate::{Hosts, Responsible, Rights, Watched, protocol};
 use stentor_engine::{Effects, Event, Now, Outcome};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
@@ -110,7 +110,7 @@ fn stanza(element: &Element) -> Result<Stanza, Condition> {
     let mut text = String::new();
     element.write_to(ns::CLIENT, &mut text);
     let mut stanza = Stanza::parse(&text).map_err(|_| Condition::BadRequest)?;
-    internal::strip(&mut stanza).map_err(|_| Condition::Forbidden)?;
+    protocol::strip(&mut stanza).map_err(|_| Condition::Forbidden)?;
     Ok(stanza)
 }
 

@@ -1,7 +1,7 @@
 //! Rules about senders, for messages that a room sends for somebody: invitations and their answers, private messages,
 //! and mentions. The sender of the stanza is the room, so the rules are applied to its author too.
 
-use crate::internal;
+use crate::protocol;
 use crate::user::User;
 use crate::user::received::{Received, Step, refused};
 use stentor_engine::Effects;
@@ -28,7 +28,7 @@ impl User {
     /// to the author. Another room gets no error, since it might remove the user for it (XEP-0045 16.1.2).
     pub(crate) fn judge_author(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { stanza, is_kept, .. } = received;
-        let split = internal::split_author(stanza);
+        let split = protocol::split_author(stanza);
         let is_unwanted = split
             .as_ref()
             .is_some_and(|(author, _)| self.is_blocked(author) || self.is_unwanted_stranger(author))

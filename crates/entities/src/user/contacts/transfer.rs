@@ -2,7 +2,7 @@
 
 use super::rfc_6121_subscription::Subscription;
 use super::roster::Item;
-use crate::internal;
+use crate::protocol;
 use crate::transfer::{Taken, invalid_address, stored_text};
 use crate::user::User;
 use stentor_engine::{Effects, Record};
@@ -51,7 +51,7 @@ impl User {
         let request = Stanza::parse(xml).ok().filter(is_request);
         let mut request = request.unwrap_or_else(|| Stanza::presence(PresenceType::Subscribe));
         // This only fails for an iq.
-        let _ = internal::strip(&mut request);
+        let _ = protocol::strip(&mut request);
         request.set_from(Some(jid.to_jid()));
         request.set_to(Some(self.jid.to_jid()));
         let mut item = self.roster.get(&jid).cloned().unwrap_or_else(|| Item::new(jid));

@@ -4,7 +4,7 @@
 
 use super::asks::Asks;
 use super::stays::has_no_room;
-use crate::stay::{Signal, plain};
+use crate::protocol::stay::{Signal, plain};
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::received::Step;

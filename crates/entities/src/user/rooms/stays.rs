@@ -5,7 +5,7 @@
 //! directed presence in the room. In both states the account repeats itself until the room has answered
 //! ([`catch_up`](super::catch_up)).
 
-use crate::stay::{Signal, plain};
+use crate::protocol::stay::{Signal, plain};
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::received::{Received, Step};

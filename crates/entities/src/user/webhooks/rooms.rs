@@ -37,7 +37,7 @@ impl User {
             && self.resources.iter().all(|resource| resource.address_in(room).is_none())
             && !self.is_of_blocked(message)
         {
-            self.announce_in_room(now, &crate::stay::plain(message), effects);
+            self.announce_in_room(now, &crate::protocol::stay::plain(message), effects);
         }
     }
 

@@ -1,0 +1,7 @@
+//! What operators store for the whole server, how they read archives, and the stanzas that their backends submit.
+
+pub(crate) mod archived;
+pub mod keystore;
+pub(crate) mod ledger;
+pub mod registry;
+pub mod submission;

@@ -1,0 +1,119 @@
+//! Stanzas that a backend submits by the API: a message of an account, a post in a room, a publication at a node.
+//!
+//! The entity that decides about the stanza stores a *receipt* in the same write. The API reads the receipt before it
+//! submits, and so recognises a repeat. Two members can both find no receipt, so the entity also remembers its latest
+//! ones. The store refuses a second receipt too, but that ends the entity, and with it the first write if both are in
+//! one batch.
+
+use crate::{protocol, stored};
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+use stentor_engine::{Collection, Command, Effects, Expect, Now, Reply, Write};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, ns};
+
+/// The receipts of an entity, each under a digest of its idempotency key.
+pub const RECEIPTS: Collection = Collection("receipts");
+
+/// How long an entity remembers a receipt, in milliseconds. It is far above the time of a commit.
+const REMEMBERED_MS: u64 = 60_000;
+/// How many it remembers at most. The limits for running operations keep fewer than this under way.
+const REMEMBERED_MAX: usize = 4_096;
+
+/// The latest receipts of an entity, oldest first: the time on the monotonic clock, and the name.
+#[derive(Debug, Default)]
+pub(crate) struct Latest(VecDeque<(u64, String)>);
+
+impl Latest {
+    fn has(&self, now: Now, name: &str) -> bool {
+        self.0.iter().any(|(at, known)| known == name && at + REMEMBERED_MS > now.monotonic)
+    }
+
+    fn add(&mut self, now: Now, name: String) {
+        let over = self.0.partition_point(|(at, _)| at + REMEMBERED_MS <= now.monotonic);
+        self.0.drain(..over.max((self.0.len() + 1).saturating_sub(REMEMBERED_MAX)));
+        self.0.push_back((now.monotonic, name));
+    }
+}
+
+/// The proof that a stanza was accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receipt {
+    v: u8,
+    /// Milliseconds since 1970 UTC.
+    pub at: u64,
+    /// The digest of the request, which a repeat must have too.
+    pub digest: String,
+    /// The id with which the request was answered.
+    pub id: String,
+}
+
+impl Receipt {
+    /// Decodes a record. `None` if it is damaged, or has a newer version.
+    pub fn read(value: &[u8]) -> Option<Self> {
+        stored::checked(value).ok()
+    }
+}
+
+/// A stanza on its way to the entity that decides about it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Submission {
+    /// The stanza, as XML.
+    pub stanza: String,
+    /// The name of its receipt, and the digest for it. `None` without an idempotency key.
+    pub receipt: Option<(String, String)>,
+    /// The names of old receipts, which are deleted with it.
+    pub expired: Vec<String>,
+}
+
+impl Submission {
+    /// The command for the entity. The id of the result is that of the receipt.
+    pub fn command(&self) -> Command {
+        let text = serde_json::to_string(self).unwrap_or_default();
+        let mut request = Stanza::iq(IqType::Set, "submit");
+        request.push(&ElementBuilder::new("submit", ns::STENTOR_ADMIN).text(&text).build());
+        Command::Request(request)
+    }
+
+    /// True if a request is a submission.
+    pub(crate) fn is_in(request: &Stanza) -> bool {
+        request.has_child("submit", ns::STENTOR_ADMIN)
+    }
+
+    /// Answers a submission. `accept` gets its stanza, and returns the id for the answer. A repeat of one of
+    /// the entity's `latest` receipts gets [`Reply::Exists`], which leaves once that receipt is on disk.
+    pub(crate) fn decide<E>(
+        entity: &mut E,
+        latest: fn(&mut E) -> &mut Option<Box<Latest>>,
+        now: Now,
+        request: &Stanza,
+        effects: &mut Effects,
+        accept: impl FnOnce(&mut E, Stanza, &mut Effects) -> Result<String, StanzaError>,
+    ) -> Reply {
+        let text = request.payload().map(|payload| payload.root().text()).unwrap_or_default();
+        let Ok(Self { stanza, receipt, expired }) = serde_json::from_str(&text) else { return Reply::Failed };
+        if latest(entity).as_ref().zip(receipt.as_ref()).is_some_and(|(it, (name, _))| it.has(now, name)) {
+            return Reply::Exists;
+        }
+        let stanza = Stanza::parse(&stanza).map_err(|_| Condition::BadRequest);
+        let stanza = stanza.and_then(|mut stanza| protocol::strip(&mut stanza).map(|()| stanza));
+        let id = match stanza.map_err(StanzaError::from).and_then(|stanza| accept(entity, stanza, effects)) {
+            Ok(id) => id,
+            Err(error) => return request.error_reply(error).map_or(Reply::Failed, Reply::Answer),
+        };
+        let answer = Stanza::iq(IqType::Result, &id);
+        expired.into_iter().for_each(|name| effects.delete(RECEIPTS, name));
+        if let Some((name, digest)) = receipt {
+            latest(entity).get_or_insert_default().add(now, name.clone());
+            let value =
+                serde_json::to_vec(&Receipt { v: 1, at: now.unix, digest, id }).unwrap_or_default().into();
+            effects.write(Write::Put {
+                collection: RECEIPTS,
+                key: name.into(),
+                value,
+                expect: Expect::Absent,
+            });
+        }
+        Reply::Answer(answer)
+    }
+}

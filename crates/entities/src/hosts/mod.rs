@@ -1,0 +1,243 @@
+//! The data that all entities of a process share: the table of domains, the limits, and facts about the program.
+
+mod address_book;
+mod by_host;
+mod component;
+
+pub use address_book::Responsible;
+pub use by_host::{ByHost, OfHost};
+pub use component::{Access, Component, Delegation, Delegations, Rights, Watched};
+
+use crate::pubsub::node::People;
+use crate::user::KnownHashes;
+use crate::webhooks::Webhook;
+use crate::{CallServers, Domains, Host, Profile, Role};
+use std::sync::Arc;
+use stentor_engine::{FormatLevel, Planted};
+use stentor_upload::SlotKey;
+
+/// The limits of one account.
+#[derive(Clone, Debug)]
+pub struct UserLimits {
+    /// Resources of one account.
+    pub resources_max: usize,
+    /// Roster items of one account.
+    pub roster_items_max: usize,
+    /// Messages that wait until the user is online.
+    pub offline_messages_max: usize,
+    /// Their size in bytes.
+    pub offline_bytes_max: usize,
+    /// Messages on their way to connected clients. If more may wait for an offline user, that limit counts.
+    pub online_messages_max: usize,
+    /// The same for their size in bytes.
+    pub online_bytes_max: usize,
+    /// Errors for messages of one account that no client has acknowledged. The log has room for them in addition to
+    /// messages that wait or are under way. If there is no room for the error of a refused message, that message
+    /// stays under way.
+    pub errors_max: usize,
+    /// Messages of one account that their recipients have not confirmed.
+    pub outbox_max: usize,
+    /// Their size in bytes.
+    pub outbox_bytes_max: usize,
+    /// Seconds for which a stream can be resumed after its connection was lost (XEP-0198).
+    pub resume_seconds: u32,
+    /// The same for a client that can be woken (XEP-0357), if it is more.
+    pub push_resume_seconds: u32,
+    /// Stanzas that a client has not acknowledged. With more, its stream cannot be resumed.
+    pub unacknowledged_stanzas_max: usize,
+    /// Their size in bytes.
+    pub unacknowledged_bytes_max: usize,
+}
+
+/// The limits without a configuration. The configuration takes its defaults from here.
+impl Default for UserLimits {
+    fn default() -> Self {
+        Self {
+            resources_max: 20,
+            roster_items_max: 2_000,
+            offline_messages_max: 1_000,
+            offline_bytes_max: 5 * 1024 * 1024,
+            online_messages_max: 1_000,
+            online_bytes_max: 5 * 1024 * 1024,
+            errors_max: 1_024,
+            outbox_max: 1_000,
+            outbox_bytes_max: 4 * 1024 * 1024,
+            resume_seconds: 600,
+            push_resume_seconds: 3 * 24 * 3_600,
+            unacknowledged_stanzas_max: 1_000,
+            unacknowledged_bytes_max: 256 * 1024,
+        }
+    }
+}
+
+/// The limits of one account at publish-subscribe services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeLimits {
+    /// Nodes that it may create.
+    pub nodes_per_account_max: u32,
+    /// Items that it may publish at one node in a minute.
+    pub items_per_minute_max: u32,
+}
+
+/// The limits without a configuration.
+impl Default for NodeLimits {
+    fn default() -> Self {
+        Self { nodes_per_account_max: 1_000, items_per_minute_max: 6_000 }
+    }
+}
+
+/// Settings for communication with other servers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Federation {
+    /// How long a message waits for a server that cannot be reached. Then its sender gets an error.
+    pub wait_milliseconds_max: u64,
+    /// True if users get messages from people on other servers who are not on their rosters.
+    pub takes_strangers: bool,
+}
+
+/// The public HTTP port, which has uploaded files and the pages of invitations.
+#[derive(Clone, Debug)]
+pub struct Web {
+    /// The beginning of its addresses, in which [`Web::DOMAIN`] stands for a host's domain.
+    pub url: Box<str>,
+    /// The key that signs upload slots.
+    pub key: SlotKey,
+}
+
+impl Web {
+    /// The placeholder in [`Web::url`].
+    pub const DOMAIN: &str = "{domain}";
+
+    /// The beginning of the addresses for the users of a host: `https://example.org:5443`.
+    pub fn url_of(&self, host: &str) -> String {
+        self.url.replace(Self::DOMAIN, host)
+    }
+}
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct Hosts {
+    /// The domains that are served.
+    pub domains: Domains,
+    /// The limits of each account.
+    pub limits: UserLimits,
+    /// The limits of publishers.
+    pub nodes: NodeLimits,
+    /// The program's version (XEP-0092).
+    pub version: Box<str>,
+    /// When the process started, milliseconds since 1970 UTC (XEP-0012).
+    pub started: u64,
+    /// `None` without a public HTTP port.
+    pub web: Option<Web>,
+    /// The space for uploaded files, of all services together.
+    pub upload_space: Arc<stentor_upload::Space>,
+    /// The components that may connect, by their domains.
+    pub components: ByHost<Component>,
+    /// The namespaces that are delegated to components (XEP-0355).
+    pub delegations: Delegations,
+    /// The servers for calls (XEP-0215).
+    pub calls: CallServers,
+    /// The receivers of events.
+    pub webhooks: Arc<[Webhook]>,
+    /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
+    /// takes over.
+    pub is_clustered: bool,
+    /// The format level in force. Entities store and send nothing of a higher one.
+    pub level: FormatLevel,
+    /// The meaning of the capability hashes that clients send (XEP-0115), as far as a client has explained them.
+    pub(crate) known_hashes: Arc<KnownHashes>,
+    /// The people who have subscribed to nodes.
+    pub(crate) subscribers: Arc<People>,
+    /// Random bytes of this process. Entities make the secrets that they store from them.
+    pub seed: [u8; 32],
+    /// Settings for communication with other servers. `None` if there is none.
+    pub federation: Option<Federation>,
+    /// Bugs that are switched on, to test the simulator's checkers.
+    pub planted: Planted,
+}
+
+impl Hosts {
+    /// Serves these hosts.
+    pub fn new(hosts: Vec<Host>, limits: UserLimits, version: &str, started: u64) -> Self {
+        Self {
+            domains: Domains::new(hosts),
+            limits,
+            nodes: NodeLimits::default(),
+            version: version.into(),
+            started,
+            web: None,
+            upload_space: Arc::default(),
+            components: ByHost::default(),
+            delegations: Delegations::default(),
+            calls: CallServers::default(),
+            webhooks: Arc::default(),
+            is_clustered: false,
+            level: FormatLevel::NEWEST,
+            known_hashes: Arc::default(),
+            subscribers: Arc::default(),
+            seed: [0; 32],
+            federation: None,
+            planted: Planted::default(),
+        }
+    }
+
+    /// These settings, with the data of `before` that belongs to the process: its stored domains, its format level, its
+    /// start time, its secrets, the known capabilities of clients, the addresses of subscribers, and the space for uploads.
+    pub fn instead_of(self, before: &Self) -> Self {
+        Self {
+            domains: self.domains.instead_of(&before.domains),
+            level: before.level,
+            started: before.started,
+            seed: before.seed,
+            known_hashes: Arc::clone(&before.known_hashes),
+            subscribers: Arc::clone(&before.subscribers),
+            upload_space: Arc::clone(&before.upload_space),
+            ..self
+        }
+    }
+
+    /// True if a room service has this domain.
+    pub fn has_rooms(&self, domain: &str) -> bool {
+        self.domains.with_role(domain, Role::Rooms).is_some()
+    }
+
+    /// True if a publish-subscribe service has this domain.
+    pub fn has_nodes(&self, domain: &str) -> bool {
+        self.domains.with_role(domain, Role::Nodes).is_some()
+    }
+
+    /// The domain of a host's publish-subscribe service, if it has one.
+    pub fn nodes_of(&self, host: &str) -> Option<&str> {
+        self.domains.service(host, Role::Nodes)
+    }
+
+    /// True if this is the domain of a host, or of its rooms or nodes.
+    pub fn serves(&self, domain: &str) -> bool {
+        self.domains.find(domain).is_some()
+    }
+
+    /// The domain of a host's room service, if it has one.
+    pub fn rooms_of(&self, host: &str) -> Option<&str> {
+        self.domains.service(host, Role::Rooms)
+    }
+
+    /// The settings of the host whose room service has this domain.
+    pub fn host_of_rooms(&self, service: &str) -> Option<&Arc<Profile>> {
+        Some(self.domains.with_role(service, Role::Rooms)?.profile)
+    }
+
+    /// The services of a host, for service discovery: domain and name.
+    pub(crate) fn services(&self, host: &str) -> impl Iterator<Item = (String, &str)> {
+        let rooms = self.rooms_of(host).map(|domain| (domain.to_owned(), "Rooms"));
+        let nodes = self.nodes_of(host).map(|domain| (domain.to_owned(), "Nodes"));
+        let uploads = self.web.as_ref().and_then(|_| self.domains.uploads_of(host));
+        let uploads = uploads.map(|domain| (domain, "HTTP File Upload"));
+        let components = self.components.of_host(host).map(|domain| (domain.to_owned(), domain));
+        rooms.into_iter().chain(nodes).chain(uploads).chain(components)
+    }
+
+    /// The settings of the host with this domain, if it is served here.
+    pub fn get(&self, domain: &str) -> Option<&Arc<Profile>> {
+        Some(self.domains.host(domain)?.profile)
+    }
+}

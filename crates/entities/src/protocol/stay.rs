@@ -1,0 +1,263 @@
+//! The elements by which a room and its readers agree on who has got which message. A reader is the account of a local
+//! client, or the entity of another server. [Decision 0023](../../../../docs/decisions/0023-stays.md) describes the
+//! protocol.
+//!
+//! An account names a position by the id that clients see, because a session learns it from the stanzas that it
+//! writes. The entity of another server uses the numbers of the log.
+
+use stentor_engine::LogId;
+use stentor_xml::{ElementBuilder, written_attribute};
+use stentor_xmpp::ns::STENTOR_ROOMS as NS;
+use stentor_xmpp::{BareJid, FullJid, MessageType, Stanza};
+
+/// An element between a room and the account of an occupant. A stanza has at most one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Signal<'a> {
+    /// In a client's presence to the room, and in the room's presence about that client: the id of the stay.
+    Stay(u64),
+    /// In the presence that lets a client in: the stay begins behind this position.
+    Welcome { stay: u64, position: &'a str },
+    /// In the error that refuses a client's presence. If the client is in the room, its stay `kept` goes on.
+    Refusal { stay: u64, kept: Option<u64> },
+    /// In a message. It counts only at the position `after`, and moves the reader to `id`. Messages of the history have
+    /// no `id`, since they were said before the stay.
+    Said { after: &'a str, id: Option<&'a str> },
+    /// From the room, which may have failed to deliver something: the position at which the reader should be. `None` if
+    /// the client is not in the room.
+    Last(Option<&'a str>),
+    /// From the account: asks for the messages behind a position. Without one, the client waits to enter or to leave.
+    Ask { stay: u64, after: Option<&'a str>, wants_changes: bool },
+    /// From the room, behind the messages that were asked for.
+    Page { stay: u64, after: &'a str, id: &'a str, has_more: bool },
+    /// From the room: the client is still getting the list of occupants.
+    Entering(u64),
+    /// From the room: it has no such stay, or the client has missed its beginning.
+    Out(u64),
+}
+
+impl<'a> Signal<'a> {
+    /// The signal of a stanza.
+    pub(crate) fn of(stanza: &'a Stanza) -> Option<Self> {
+        // Only this server writes them, and no value needs an escape.
+        let (_, element) = stanza.child_in(NS)?;
+        if let Some(said) = Self::new_message(element.bytes) {
+            return Some(said);
+        }
+        let text = |name| written_attribute(element.bytes.as_bytes(), name);
+        let number = |name| text(name)?.parse().ok();
+        let has = |name| text(name).is_some();
+        Some(match element.name {
+            "stay" => Self::Stay(number("stay")?),
+            "welcome" => Self::Welcome { stay: number("stay")?, position: text("id")? },
+            "refusal" => Self::Refusal { stay: number("stay")?, kept: number("kept") },
+            "said" => Self::Said { after: text("after")?, id: text("id") },
+            "last" => Self::Last(text("id")),
+            "ask" => Self::Ask { stay: number("stay")?, after: text("after"), wants_changes: has("changes") },
+            "page" => Self::Page {
+                stay: number("stay")?,
+                after: text("after")?,
+                id: text("id")?,
+                has_more: has("more"),
+            },
+            "entering" => Self::Entering(number("stay")?),
+            "out" => Self::Out(number("stay")?),
+            _ => return None,
+        })
+    }
+
+    /// A short cut for the signal that each occupant reads for each message, in the form that [`Self::add_to`] writes.
+    fn new_message(element: &'a str) -> Option<Self> {
+        let values = element.strip_prefix("<said xmlns='")?.get(NS.len()..)?.strip_prefix("' after='")?;
+        let (after, rest) = values.split_at_checked(values.bytes().position(|byte| byte == b'\'')?)?;
+        Some(Self::Said { after, id: Some(rest.strip_prefix("' id='")?.strip_suffix("'/>")?) })
+    }
+
+    /// Adds it to a stanza.
+    pub(crate) fn add_to(self, stanza: &mut Stanza) {
+        let number = |number: u64| Some(number.to_string());
+        let text = |text: &str| Some(text.to_owned());
+        let element = match self {
+            Self::Stay(stay) => element("stay", [("stay", number(stay))]),
+            Self::Welcome { stay, position } => {
+                element("welcome", [("stay", number(stay)), ("id", text(position))])
+            }
+            Self::Refusal { stay, kept } => {
+                element("refusal", [("stay", number(stay)), ("kept", kept.and_then(number))])
+            }
+            Self::Said { after, id } => element("said", [("after", text(after)), ("id", id.and_then(text))]),
+            Self::Last(id) => element("last", [("id", id.and_then(text))]),
+            Self::Ask { stay, after, wants_changes } => element(
+                "ask",
+                [("stay", number(stay)), ("after", after.and_then(text)), ("changes", flag(wants_changes))],
+            ),
+            Self::Page { stay, after, id, has_more } => element(
+                "page",
+                [("stay", number(stay)), ("after", text(after)), ("id", text(id)), ("more", flag(has_more))],
+            ),
+            Self::Entering(stay) => element("entering", [("stay", number(stay))]),
+            Self::Out(stay) => element("out", [("stay", number(stay))]),
+        };
+        stanza.push(&element.build());
+    }
+}
+
+/// From a room to the entity of another server: a step in the room's log. The stanza that has it is the message of
+/// that step, if there are `clients`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Advance {
+    /// When the room was created. A room that is created again has another log.
+    pub founded: u64,
+    /// The other server has acknowledged all messages up to here.
+    pub settled: LogId,
+    /// The step counts only for a reader that has got this far.
+    pub after: LogId,
+    pub id: LogId,
+    /// True if the reader has to ask for further messages.
+    pub has_more: bool,
+    pub clients: Vec<FullJid>,
+}
+
+impl Advance {
+    /// The step of a stanza.
+    pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
+        let element = stanza.child("advance", NS)?;
+        let number = |name| element.attribute(name)?.parse().ok();
+        let clients = element.root().children().filter_map(|to| FullJid::parse(to.attribute("jid")?).ok());
+        Some(Self {
+            founded: number("founded")?,
+            settled: LogId(number("settled")?),
+            after: LogId(number("after")?),
+            id: LogId(number("id")?),
+            has_more: element.attribute("more").is_some(),
+            clients: clients.collect(),
+        })
+    }
+
+    /// Adds it to a stanza.
+    pub(crate) fn add_to(self, stanza: &mut Stanza) {
+        let Self { founded, settled, after, id, has_more, clients } = self;
+        let number = |number: u64| Some(number.to_string());
+        let (founded, settled, after, id) =
+            (number(founded), number(settled.0), number(after.0), number(id.0));
+        let attributes = [
+            ("founded", founded),
+            ("settled", settled),
+            ("after", after),
+            ("id", id),
+            ("more", flag(has_more)),
+        ];
+        let to =
+            |advance: ElementBuilder, to: &FullJid| advance.open("to", NS).attr("jid", to.as_str()).close();
+        stanza.push(&clients.iter().fold(element("advance", attributes), to).build());
+    }
+}
+
+/// From the entity of another server to a room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The other server has acknowledged all messages up to here.
+    pub handled: LogId,
+    /// True if the room is to send the messages behind that position.
+    pub is_behind: bool,
+}
+
+impl Progress {
+    /// The report in a stanza.
+    pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
+        let element = stanza.child("progress", NS)?;
+        let handled = LogId(element.attribute("id")?.parse().ok()?);
+        Some(Self { handled, is_behind: element.attribute("behind").is_some() })
+    }
+
+    /// Adds it to a stanza.
+    pub(crate) fn add_to(self, stanza: &mut Stanza) {
+        let attributes = [("id", Some(self.handled.0.to_string())), ("behind", flag(self.is_behind))];
+        stanza.push(&element("progress", attributes).build());
+    }
+}
+
+/// Between a room and the entity of another server, about the room's presence. That entity stores nothing. So it can
+/// confirm only a *round* whose beginning it has seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Receipt {
+    /// From the room, together with the first presence of this round.
+    Begin(u64),
+    /// From the room: asks whether the other server has acknowledged the presence so far, which ends with this change.
+    Ask { round: u64, change: u64 },
+    /// The answer, if it has.
+    Confirmed { round: u64, change: u64 },
+    /// The answer for an unknown round. Presence of it may be lost, or out of order.
+    Lost(u64),
+}
+
+impl Receipt {
+    /// The element of a stanza.
+    pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
+        let element = stanza.child("receipt", NS)?;
+        let number = |name| element.attribute(name)?.parse().ok();
+        let round = number("round")?;
+        Some(match element.attribute("step")? {
+            "begin" => Self::Begin(round),
+            "ask" => Self::Ask { round, change: number("change")? },
+            "confirmed" => Self::Confirmed { round, change: number("change")? },
+            "lost" => Self::Lost(round),
+            _ => return None,
+        })
+    }
+
+    /// A message with it. Nobody answers an error, so it has that type.
+    pub(crate) fn message(self, from: &BareJid, to: &BareJid) -> Stanza {
+        let (step, round, change) = match self {
+            Self::Begin(round) => ("begin", round, None),
+            Self::Ask { round, change } => ("ask", round, Some(change)),
+            Self::Confirmed { round, change } => ("confirmed", round, Some(change)),
+            Self::Lost(round) => ("lost", round, None),
+        };
+        let attributes = [
+            ("step", Some(step.to_owned())),
+            ("round", Some(round.to_string())),
+            ("change", change.map(|change| change.to_string())),
+        ];
+        let mut stanza = Stanza::message(MessageType::Error);
+        stanza.set_from(Some(from.to_jid()));
+        stanza.set_to(Some(to.to_jid()));
+        stanza.push(&element("receipt", attributes).build());
+        stanza
+    }
+}
+
+/// A stanza without these elements, as a client may see it.
+pub(crate) fn plain(stanza: &Stanza) -> Stanza {
+    let mut stanza = stanza.clone();
+    match stanza.child_in(NS).map(|(at, _)| at + 1 == stanza.children().len()) {
+        Some(true) => stanza.pop(),
+        Some(false) => stanza.remove(|child| child.namespace == NS),
+        None => {}
+    }
+    stanza
+}
+
+fn element<const N: usize>(name: &str, attributes: [(&str, Option<String>); N]) -> ElementBuilder {
+    let attributes = attributes.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    attributes.fold(ElementBuilder::new(name, NS), |element, (name, value)| element.attr(name, value))
+}
+
+fn flag(is_set: bool) -> Option<String> {
+    is_set.then(|| "1".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_cut_reads_only_new_messages() {
+        for id in [Some("b"), None] {
+            let (signal, mut stanza) =
+                (Signal::Said { after: "a", id }, Stanza::message(MessageType::Groupchat));
+            signal.add_to(&mut stanza);
+            assert_eq!(Signal::of(&stanza), Some(signal));
+            assert_eq!(Signal::new_message(stanza.child_in(NS).unwrap().1.bytes), id.map(|_| signal));
+        }
+    }
+}

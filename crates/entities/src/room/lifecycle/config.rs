@@ -1,0 +1,428 @@
+//! A room's configuration (XEP-0045 10.2). One table has a line for each field of the form, and is also used for
+//! storing. `muc#roomconfig_enablelogging` is absent, since no discussions are published.
+
+use crate::room::rights::Role;
+use crate::stanza::xep_0004_forms::{Field, Submitted, boolean};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use stentor_xmpp::{Condition, StanzaError};
+use subtle::ConstantTimeEq;
+
+/// Occupants of a room that has no limit of its own.
+pub(crate) const OCCUPANTS_MAX: usize = 10_000;
+/// The most messages that a room shows to somebody who enters.
+pub(crate) const HISTORY_MAX: usize = 200;
+/// The default number of occupants that a room shows to the others, besides moderators.
+const SHOWN_MAX: usize = 500;
+/// Days for which a room may keep messages: a century.
+const ARCHIVE_DAYS_MAX: usize = 36_500;
+/// Characters of a text in the form.
+const TEXT_MAX: usize = 1_024;
+/// The prefix of fields that no specification defines (XEP-0068 3.4).
+pub const OWN_FIELDS: &str = "{urn:stentor:room-config:0}";
+/// The prefix that these fields had at first. Forms may still use it.
+const REGISTERED_FIELDS: &str = "muc#roomconfig_";
+
+/// The occupants who may send private messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Senders {
+    Anyone,
+    Participants,
+    Moderators,
+    None,
+}
+
+impl Senders {
+    /// The value in forms.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Anyone => "anyone",
+            Self::Participants => "participants",
+            Self::Moderators => "moderators",
+            Self::None => "none",
+        }
+    }
+}
+
+/// See the module. A value that is not stored is as in a new room.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Config {
+    v: u8,
+    pub name: String,
+    pub description: String,
+    pub language: String,
+    /// True if every participant may change the subject. If not, only moderators may.
+    pub is_subject_open: bool,
+    /// A client that asks for another person's nickname gets a similar one, instead of an error.
+    pub finds_nicknames: bool,
+    /// True if members may invite others to a members-only room.
+    pub members_invite: bool,
+    pub private_messages: Senders,
+    /// `None` if only the server's limit applies.
+    pub occupants_max: Option<usize>,
+    /// The roles whose presence is shown to others.
+    pub shown_roles: BTreeSet<Role>,
+    /// The number of occupants that are shown to the others, besides moderators. Zero means all.
+    pub shown_max: usize,
+    /// The roles that may read the list of members, if the room shows addresses.
+    pub list_readers: BTreeSet<Role>,
+    /// True if the service lists the room.
+    pub is_public: bool,
+    /// True if the room stays when the last occupant leaves.
+    pub is_persistent: bool,
+    pub is_moderated: bool,
+    pub is_members_only: bool,
+    pub is_password_protected: bool,
+    pub password: String,
+    /// True if everybody in the room sees the addresses of the others. If not, only moderators do.
+    pub is_non_anonymous: bool,
+    pub history_max: usize,
+    /// True if old messages can be read by everybody who may enter.
+    pub is_archived: bool,
+    /// A message is forwarded to members who are mentioned in it and are not in the room.
+    pub forwards_mentions: bool,
+    /// The room announces its picture by presence from its own address.
+    pub announces_picture: bool,
+    /// Days for which messages are kept. Zero: as long as the host allows.
+    pub archive_days: usize,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        let everybody = BTreeSet::from([Role::Visitor, Role::Participant, Role::Moderator]);
+        Self {
+            v: 1,
+            name: String::new(),
+            description: String::new(),
+            language: String::new(),
+            is_subject_open: false,
+            finds_nicknames: false,
+            members_invite: false,
+            private_messages: Senders::Anyone,
+            occupants_max: None,
+            shown_roles: everybody.clone(),
+            shown_max: SHOWN_MAX,
+            list_readers: everybody,
+            is_public: true,
+            is_persistent: true,
+            is_moderated: false,
+            is_members_only: false,
+            is_password_protected: false,
+            password: String::new(),
+            is_non_anonymous: false,
+            history_max: 50,
+            is_archived: true,
+            forwards_mentions: true,
+            announces_picture: true,
+            archive_days: 0,
+        }
+    }
+}
+
+/// How the value of a field is read and written.
+enum Value {
+    Text(fn(&mut Config) -> &mut String),
+    Secret(fn(&mut Config) -> &mut String),
+    Flag(fn(&mut Config) -> &mut bool),
+    Number(fn(&mut Config) -> &mut usize, usize),
+    Limit(fn(&mut Config) -> &mut Option<usize>),
+    Roles(fn(&mut Config) -> &mut BTreeSet<Role>),
+    Senders,
+    Whois,
+}
+
+/// The form: the name of each field, its label, and its value in [`Config`].
+const FIELDS: &[(&str, &str, Value)] = &[
+    ("muc#roomconfig_roomname", "Name", Value::Text(|config| &mut config.name)),
+    ("muc#roomconfig_roomdesc", "Description", Value::Text(|config| &mut config.description)),
+    ("muc#roomconfig_lang", "Language of the discussion", Value::Text(|config| &mut config.language)),
+    (
+        "muc#roomconfig_changesubject",
+        "Participants may change the subject",
+        Value::Flag(|config| &mut config.is_subject_open),
+    ),
+    (
+        "{urn:stentor:room-config:0}findnickname",
+        "Who wants a nickname that is taken gets one like it",
+        Value::Flag(|config| &mut config.finds_nicknames),
+    ),
+    (
+        "muc#roomconfig_allowinvites",
+        "Members may invite others to a members-only room",
+        Value::Flag(|config| &mut config.members_invite),
+    ),
+    ("muc#roomconfig_allowpm", "Who may send private messages", Value::Senders),
+    ("muc#roomconfig_maxusers", "Occupants at most", Value::Limit(|config| &mut config.occupants_max)),
+    (
+        "muc#roomconfig_presencebroadcast",
+        "Roles whose presence others see",
+        Value::Roles(|config| &mut config.shown_roles),
+    ),
+    (
+        "{urn:stentor:room-config:0}presencemax",
+        "Occupants whom others see in a large room, beside moderators; 0: all",
+        Value::Number(|config| &mut config.shown_max, OCCUPANTS_MAX),
+    ),
+    (
+        "muc#roomconfig_getmemberlist",
+        "Roles that may read the list of members",
+        Value::Roles(|config| &mut config.list_readers),
+    ),
+    ("muc#roomconfig_publicroom", "Listed for everybody", Value::Flag(|config| &mut config.is_public)),
+    (
+        "muc#roomconfig_persistentroom",
+        "Stays when everybody has left",
+        Value::Flag(|config| &mut config.is_persistent),
+    ),
+    (
+        "muc#roomconfig_moderatedroom",
+        "Only who has voice may speak",
+        Value::Flag(|config| &mut config.is_moderated),
+    ),
+    (
+        "muc#roomconfig_membersonly",
+        "Only members may enter",
+        Value::Flag(|config| &mut config.is_members_only),
+    ),
+    (
+        "muc#roomconfig_passwordprotectedroom",
+        "A password is needed to enter",
+        Value::Flag(|config| &mut config.is_password_protected),
+    ),
+    ("muc#roomconfig_roomsecret", "The password", Value::Secret(|config| &mut config.password)),
+    ("muc#roomconfig_whois", "Who sees the addresses of occupants", Value::Whois),
+    (
+        "muc#maxhistoryfetch",
+        "Earlier messages shown on entering, at most",
+        Value::Number(|config| &mut config.history_max, HISTORY_MAX),
+    ),
+    (
+        "muc#roomconfig_enablearchiving",
+        "Messages are archived",
+        Value::Flag(|config| &mut config.is_archived),
+    ),
+    (
+        "muc#roomconfig_forwardmentions",
+        "Members who are away get messages that mention them",
+        Value::Flag(|config| &mut config.forwards_mentions),
+    ),
+    (
+        "{urn:stentor:room-config:0}avatarpresence",
+        "The room's picture is also announced by presence",
+        Value::Flag(|config| &mut config.announces_picture),
+    ),
+    (
+        "{urn:stentor:room-config:0}archivedays",
+        "Days for which messages are archived; 0: as long as the server keeps them",
+        Value::Number(|config| &mut config.archive_days, ARCHIVE_DAYS_MAX),
+    ),
+];
+
+const SENDERS: &[&str] = &["anyone", "participants", "moderators", "none"];
+const LIMITS: &[&str] = &["10", "30", "100", "300", "1000", "none"];
+const ROLES: &[&str] = &["moderator", "participant", "visitor"];
+const WHOIS: &[&str] = &["moderators", "anyone"];
+
+/// A field of the form with its current value.
+#[derive(Clone, Debug)]
+pub(crate) struct Shown {
+    pub name: &'static str,
+    pub kind: &'static str,
+    pub label: &'static str,
+    pub options: &'static [&'static str],
+    pub values: Vec<String>,
+}
+
+impl Shown {
+    /// The field as it is written to a form.
+    pub(crate) fn field(&self) -> Field<'_> {
+        let Self { name, kind, label, options, values } = self;
+        Field {
+            name,
+            kind,
+            label,
+            options,
+            values: values.iter().map(String::as_str).collect(),
+            is_required: false,
+        }
+    }
+}
+
+impl Value {
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Text(_) | Self::Number(..) => "text-single",
+            Self::Secret(_) => "text-private",
+            Self::Flag(_) => "boolean",
+            Self::Limit(_) | Self::Senders | Self::Whois => "list-single",
+            Self::Roles(_) => "list-multi",
+        }
+    }
+
+    fn options(&self) -> &'static [&'static str] {
+        match self {
+            Self::Senders => SENDERS,
+            Self::Limit(_) => LIMITS,
+            Self::Roles(_) => ROLES,
+            Self::Whois => WHOIS,
+            _ => &[],
+        }
+    }
+
+    fn get(&self, config: &mut Config) -> Vec<String> {
+        let one = match self {
+            Self::Text(of) | Self::Secret(of) => of(config).clone(),
+            Self::Flag(of) => u8::from(*of(config)).to_string(),
+            Self::Number(of, _) => of(config).to_string(),
+            Self::Limit(of) => of(config).map_or("none".to_owned(), |limit| limit.to_string()),
+            Self::Roles(of) => return of(config).iter().map(|role| role.name().to_owned()).collect(),
+            Self::Senders => config.private_messages.name().to_owned(),
+            Self::Whois => if config.is_non_anonymous { "anyone" } else { "moderators" }.to_owned(),
+        };
+        vec![one]
+    }
+
+    /// The values that the field accepts, in words.
+    fn rule(&self) -> String {
+        match self {
+            Self::Text(_) | Self::Secret(_) => format!("at most {TEXT_MAX} characters"),
+            Self::Flag(_) => "0 or 1".to_owned(),
+            Self::Number(_, most) => format!("a number from 0 to {most}"),
+            Self::Limit(_) => "a number above 0, or none".to_owned(),
+            Self::Roles(_) | Self::Senders | Self::Whois => self.options().join(", "),
+        }
+    }
+
+    /// Sets the value of the field. `None` if the values are invalid.
+    fn set(&self, config: &mut Config, values: &[String]) -> Option<()> {
+        let first = values.first().map_or("", String::as_str);
+        match self {
+            Self::Text(of) | Self::Secret(of) if first.chars().count() <= TEXT_MAX => {
+                *of(config) = first.to_owned()
+            }
+            Self::Text(_) | Self::Secret(_) => return None,
+            Self::Flag(of) => *of(config) = boolean(first)?,
+            Self::Number(of, most) => {
+                *of(config) = first.trim().parse().ok().filter(|number| number <= most)?
+            }
+            Self::Limit(of) if matches!(first, "none" | "") => *of(config) = None,
+            Self::Limit(of) => *of(config) = Some(first.trim().parse().ok().filter(|limit| *limit > 0)?),
+            Self::Roles(of) => {
+                let roles: Option<BTreeSet<Role>> = values.iter().map(|name| Role::from_name(name)).collect();
+                *of(config) = roles?.into_iter().filter(|role| *role != Role::None).collect();
+            }
+            Self::Senders => {
+                config.private_messages = match first {
+                    "anyone" => Senders::Anyone,
+                    "participants" => Senders::Participants,
+                    "moderators" => Senders::Moderators,
+                    "none" => Senders::None,
+                    _ => return None,
+                }
+            }
+            Self::Whois => config.is_non_anonymous = WHOIS.iter().position(|value| *value == first)? == 1,
+        }
+        Some(())
+    }
+}
+
+impl Config {
+    /// The status code that notifies occupants of a change (10.2.1).
+    pub(crate) const CHANGED: u16 = 104;
+
+    /// The fields of the form with their current values.
+    pub(crate) fn fields(&self) -> Vec<Shown> {
+        let mut config = self.clone();
+        let field = |(name, label, value): &'static (&str, &str, Value)| {
+            let (values, options) = (value.get(&mut config), value.options());
+            // XEP-0004 3.3: the value of a list must be one of its options. But the command line can set any number
+            // of occupants.
+            let is_listed = values.iter().all(|value| options.contains(&&**value));
+            match value {
+                Value::Limit(_) if !is_listed => {
+                    Shown { name, kind: "text-single", label, values, options: &[] }
+                }
+                _ => Shown { name, kind: value.kind(), label, values, options },
+            }
+        };
+        FIELDS.iter().map(field).collect()
+    }
+
+    /// This configuration with the values of a form. Fields that the form omits stay.
+    ///
+    /// # Errors
+    /// `not-acceptable`: a value is invalid, or the required password is empty (10.1.3).
+    pub(crate) fn with(&self, form: &Submitted) -> Result<Self, StanzaError> {
+        let refused = |text: String| StanzaError::new(Condition::NotAcceptable).with_text(text);
+        let mut config = self.clone();
+        // A password protects the room, unless the same form turns that off. Other servers have no field for that.
+        config.is_password_protected |=
+            form.value("muc#roomconfig_roomsecret").is_some_and(|it| !it.is_empty());
+        for (var, label, value) in FIELDS {
+            let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));
+            if let Some(values) = earlier.and_then(|name| form.values(&name)).or_else(|| form.values(var)) {
+                let invalid = || refused(format!("The field \"{label}\" accepts {}.", value.rule()));
+                value.set(&mut config, values).ok_or_else(invalid)?;
+            }
+        }
+        if config.is_password_protected && config.password.is_empty() {
+            return Err(refused("The room needs a password, and it is empty.".to_owned()));
+        }
+        Ok(config)
+    }
+
+    /// The configuration with the fields of an import. A field that does not fit keeps its default, and is noted.
+    pub(crate) fn imported(fields: &stentor_transfer::Fields, notes: &mut Vec<String>) -> Self {
+        let mut config = Self::default();
+        for (name, values) in fields {
+            match FIELDS.iter().find(|(known, ..)| known == name) {
+                Some((.., value)) if value.set(&mut config, values).is_some() => {}
+                Some((.., value)) => {
+                    notes.push(format!("{name} keeps its default, since it accepts {}", value.rule()))
+                }
+                None => notes.push(format!("there is no option {name} here")),
+            }
+        }
+        if config.is_password_protected && config.password.is_empty() {
+            (config.is_password_protected, config.is_members_only) = (false, true);
+            notes.push("its password cannot be used, so only members may enter".to_owned());
+        }
+        config
+    }
+
+    /// Occupants that the room admits. Owners and admins may exceed this (7.2.9).
+    pub(crate) fn occupants_max(&self) -> usize {
+        self.occupants_max.unwrap_or(OCCUPANTS_MAX).min(OCCUPANTS_MAX)
+    }
+
+    /// The password that is needed to enter, if there is one.
+    pub(crate) fn password(&self) -> Option<&str> {
+        self.is_password_protected.then_some(&self.password)
+    }
+
+    /// True if this password allows somebody to enter. The time of the check reveals nothing about the right
+    /// password.
+    pub(crate) fn takes(&self, given: Option<&str>) -> bool {
+        let given = given.unwrap_or_default().as_bytes();
+        self.password().is_none_or(|needed| needed.as_bytes().ct_eq(given).into())
+    }
+
+    /// The features that describe the kind of room (6.4, 15.3).
+    pub(crate) fn features(&self) -> [&'static str; 6] {
+        let one = |is: bool, yes, no| if is { yes } else { no };
+        [
+            one(self.is_password_protected, "muc_passwordprotected", "muc_unsecured"),
+            one(self.is_public, "muc_public", "muc_hidden"),
+            one(self.is_persistent, "muc_persistent", "muc_temporary"),
+            one(self.is_members_only, "muc_membersonly", "muc_open"),
+            one(self.is_moderated, "muc_moderated", "muc_unmoderated"),
+            one(self.is_non_anonymous, "muc_nonanonymous", "muc_semianonymous"),
+        ]
+    }
+}
+
+#[cfg(test)]
+#[path = "config_tests.rs"]
+mod tests;

@@ -1,0 +1,67 @@
+//! The settings with which an operator lets the new rooms of a host begin. They have the short names of the fields of a
+//! room's form, such as `membersonly`.
+
+use super::config::{Config, OWN_FIELDS};
+use crate::room::Room;
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use std::collections::BTreeMap;
+use stentor_engine::Effects;
+use stentor_xmpp::ns;
+
+/// Settings that only make sense for one room.
+const OF_ONE_ROOM: [&str; 4] = ["roomname", "roomdesc", "roomsecret", "passwordprotectedroom"];
+
+fn short(name: &str) -> &str {
+    ["muc#roomconfig_", "muc#", OWN_FIELDS]
+        .iter()
+        .find_map(|prefix| name.strip_prefix(prefix))
+        .unwrap_or(name)
+}
+
+/// All settings of a new room, after these changes. Several values are separated by commas.
+///
+/// # Errors
+/// A sentence that names an unknown setting, or an invalid value.
+pub fn room_defaults(changes: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>, String> {
+    let fields = changed(changes)?.fields().into_iter();
+    let all = fields.map(|field| (short(field.name).to_owned(), field.values.join(", ")));
+    Ok(all.filter(|(name, _)| !OF_ONE_ROOM.contains(&name.as_str())).collect())
+}
+
+fn changed(changes: &BTreeMap<String, String>) -> Result<Config, String> {
+    let mut config = Config::default();
+    let mut known = config.fields();
+    known.retain(|field| !OF_ONE_ROOM.contains(&short(field.name)));
+    for (name, value) in changes {
+        let Some(field) = known.iter().find(|field| short(field.name) == name) else {
+            let names: Vec<&str> = known.iter().map(|field| short(field.name)).collect();
+            return Err(format!("new rooms have no default for {name}; they have: {}", names.join(", ")));
+        };
+        let values = match field.kind.ends_with("-multi") {
+            true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),
+            false => vec![value.as_str()],
+        };
+        let form = forms::write(
+            "submit",
+            ns::MUC_ROOMCONFIG,
+            [Field { name: field.name, values, ..Field::default() }],
+        );
+        let next = config.with(&Submitted::read(form.root()).unwrap_or_default());
+        config = next.map_err(|error| format!("{name}={value}: {}", error.text.unwrap_or_default()))?;
+    }
+    Ok(config)
+}
+
+impl Room {
+    /// The configuration with which this room begins.
+    pub(crate) fn first_config(&self, effects: &mut Effects) -> Config {
+        let host = self.hosts.domains.find(self.jid.domain());
+        let Some(rules) = host.and_then(|served| self.hosts.domains.rules(&served.host.domain)) else {
+            return Config::default();
+        };
+        changed(&rules.room_defaults).unwrap_or_else(|why| {
+            effects.limit_reached(format!("The defaults for new rooms were not applied: {why}"));
+            Config::default()
+        })
+    }
+}

@@ -1,0 +1,378 @@
+//! Creating, loading and ending a room.
+
+use super::config::Config;
+use crate::archive::{IDS, Ids};
+use crate::mail::entry::{Entry, Way};
+use crate::mail::{Letter, SEEN};
+use crate::room::collection::{
+    AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, READERS, ROOM, UNCONFIRMED, VOICES,
+};
+use crate::room::messages::{LOG_READ, Log, Recent};
+use crate::room::occupants::{HATS, Secret};
+use crate::room::readers::{Domains, Reads, Untold};
+use crate::room::rights::{Affiliated, Affiliation, Affiliations, Voices};
+use crate::room::xep_0486_avatar::{AVATAR, Avatar};
+use crate::room::{Room, timer};
+use crate::seldom::Seldom;
+use crate::stored::{self, ROWS_MAX};
+use crate::submission::Submission;
+use crate::transfer::{self, IMPORTED, Importer};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Command, Effects, LOG, LogId, LogRow, Now, Query, Record, Reply, Rows, Write};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Jid, ns};
+
+/// Milliseconds that the creator has to configure a new room. After that, the default configuration applies (10.1.1).
+const LOCKED_MAX: u64 = 120_000;
+/// Milliseconds for which only its former owners may create a destroyed room again.
+const TOMBSTONE_STAYS: u64 = 30 * 24 * 3_600 * 1_000;
+
+/// The stage in the life of a room.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Stage {
+    /// Nobody has created it.
+    #[default]
+    Vacant,
+    /// An owner has destroyed it.
+    Destroyed(Tombstone),
+    /// It was created, and must be configured before others may enter.
+    Locked,
+    Open,
+}
+
+impl Stage {
+    /// True if the room exists.
+    pub(crate) fn exists(&self) -> bool {
+        matches!(self, Self::Locked | Self::Open)
+    }
+
+    /// The element that tells an occupant that the room has ended (10.9), if it has.
+    pub(crate) fn end(&self) -> Option<Element> {
+        let mut destroy = ElementBuilder::new("destroy", ns::MUC_USER);
+        if let Self::Destroyed(Tombstone { venue, reason, .. }) = self {
+            if let Some(venue) = venue {
+                destroy = destroy.attr("jid", venue);
+            }
+            if let Some(reason) = reason {
+                destroy = destroy.open("reason", ns::MUC_USER).text(reason).close();
+            }
+        }
+        (!self.exists()).then(|| destroy.build())
+    }
+}
+
+/// The record that remains of a destroyed room.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Tombstone {
+    v: u8,
+    /// When, milliseconds since 1970 UTC.
+    at: u64,
+    /// The address of the room that replaces it.
+    pub venue: Option<String>,
+    pub reason: Option<String>,
+    owners: Vec<String>,
+}
+
+impl Tombstone {
+    /// True if this person may create the room again.
+    pub(crate) fn yields_to(&self, now: Now, person: &BareJid) -> bool {
+        self.at.saturating_add(TOMBSTONE_STAYS) <= now.unix
+            || self.owners.iter().any(|owner| owner == person.as_str())
+    }
+}
+
+/// The room's own record.
+#[derive(Serialize, Deserialize)]
+struct Founded {
+    v: u8,
+    /// When, milliseconds since 1970 UTC.
+    at: u64,
+    secret: String,
+    is_locked: bool,
+}
+
+/// The record of the end of the log when the room last began to show addresses to everybody.
+#[derive(Serialize, Deserialize)]
+struct Revealed {
+    v: u8,
+    after: u64,
+}
+
+/// The subject, who set it, and when.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Subject {
+    v: u8,
+    pub at: u64,
+    /// The stanza as it was sent to occupants.
+    pub stanza: String,
+}
+
+impl Subject {
+    /// A subject that this stanza sets at the current time.
+    pub(crate) fn new(now: Now, stanza: String) -> Self {
+        Self { v: 1, at: now.unix, stanza }
+    }
+}
+
+/// The questions to the store before the first event.
+pub(crate) fn queries() -> Vec<Query> {
+    let all = |collection| Query::Records { collection, after: None, limit: ROWS_MAX };
+    vec![
+        all(ROOM),
+        all(AFFILIATIONS),
+        all(OCCUPANTS),
+        all(SEEN),
+        all(ERRANDS),
+        all(ENTERING),
+        all(LEFT),
+        all(VOICES),
+        all(READERS),
+        all(UNCONFIRMED),
+        Query::Tail,
+        all(LOG),
+        Query::LogOpen { limit: ROWS_MAX },
+        Query::LogBefore { before: None, limit: LOG_READ },
+    ]
+}
+
+impl Room {
+    /// Restores the state from the store's answers, in the order of [`queries`].
+    pub(crate) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
+        let Ok(rows) = <[Rows; 14]>::try_from(rows) else { return self.is_unreadable = true };
+        let [
+            Rows::Records(room),
+            Rows::Records(affiliations),
+            Rows::Records(occupants),
+            Rows::Records(seen),
+            Rows::Records(errands),
+            Rows::Records(entering),
+            Rows::Records(left),
+            Rows::Records(voices),
+            Rows::Records(readers),
+            Rows::Records(unconfirmed),
+            Rows::Tail(tail),
+            Rows::Records(about_log),
+            Rows::Log(open),
+            Rows::Log(log),
+        ] = rows
+        else {
+            return self.is_unreadable = true;
+        };
+        self.mail.recover_tail(tail);
+        self.mail.recover_open(&about_log, !log.is_empty());
+        self.load_room(&room, effects);
+        self.errands.recover(&errands);
+        self.affiliations = Affiliations::recover(&affiliations);
+        self.voices = Voices::recover(&voices);
+        for record in &seen {
+            let sender = Jid::parse(&record.key).ok().and_then(|sender| self.hosts.entity_of(&sender));
+            if let Some(sender) = sender {
+                self.mail.recover_seen(sender, &record.value);
+            }
+        }
+        open.iter().for_each(|row| self.load_open(row));
+        self.load_log(&log, effects);
+        self.recover_domains(&readers, effects);
+        self.expire(now, effects);
+        self.mail.repeat(now, None, effects);
+        let restored = occupants.iter().filter_map(|record| {
+            let person = Jid::parse(&record.key).ok()?.to_bare();
+            self.occupants.recover(&self.jid, record, self.secret.id_of(&person))
+        });
+        let restored: Vec<_> = restored.collect();
+        self.recover_changes(now, &restored, &left);
+        self.recover_unconfirmed(&unconfirmed, effects);
+        let restored = restored.into_iter().map(|(client, _)| client).collect();
+        self.recover_count();
+        // The room may have been lost while it showed or hid occupants.
+        self.unsettle_crowd();
+        self.ask(restored, effects);
+        self.enter_again(now, &entering, effects);
+        if self.mail.first_refused().is_some() {
+            self.clear_mail(now, effects);
+        }
+    }
+
+    fn load_room(&mut self, records: &[Record], effects: &mut Effects) {
+        if let Some(founded) = read::<Founded>(records, "founded") {
+            self.stage = if founded.is_locked { Stage::Locked } else { Stage::Open };
+            self.secret = Secret::stored(&founded.secret);
+            self.founded = founded.at;
+            self.mail.begin_at(founded.at);
+            if founded.is_locked {
+                effects.timer(LOCKED_MAX, timer::UNLOCK);
+            }
+        } else if let Some(tombstone) = read::<Tombstone>(records, "destroyed") {
+            self.mail.begin_at(tombstone.at);
+            self.stage = Stage::Destroyed(tombstone);
+        }
+        self.config = read(records, "config").unwrap_or_default();
+        let ids = records.iter().find(|record| &*record.key == IDS);
+        let avatar = records.iter().find(|record| &*record.key == AVATAR);
+        self.avatar = avatar.map(|record| Seldom::new(Avatar::recover(&record.value))).unwrap_or_default();
+        self.ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
+        self.imported = read(records, IMPORTED);
+        self.claim = read(records, crate::groups::ROOM_RECORD);
+        self.subject = read(records, "subject");
+        self.revealed_after = LogId(read::<Revealed>(records, "revealed").map_or(0, |it| it.after));
+        self.hats = read(records, HATS).map(Seldom::new).unwrap_or_default();
+    }
+
+    /// Restores an entry that is not settled, according to the store.
+    fn load_open(&mut self, row: &LogRow) {
+        let Ok(Entry { at, way, stanza, .. }) = Entry::parse(&row.value) else { return };
+        match way {
+            Way::Said(_) => self.untold.push(row.id),
+            Way::Out(_) => {
+                let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
+                self.mail.recover_sent(row.id, at, letter, &self.hosts);
+            }
+            Way::In(_) | Way::Own(..) => {}
+        }
+    }
+
+    /// Creates the room with this owner. Nobody else may enter before it is configured (10.1).
+    pub(crate) fn found(&mut self, now: Now, owner: Option<&BareJid>, effects: &mut Effects) {
+        self.discard_import(now, effects);
+        self.config = self.first_config(effects);
+        self.subject = None;
+        self.recent = Recent::default();
+        self.affiliations = Affiliations::default();
+        self.mail.begin_at(now.unix);
+        self.secret = Secret::new(&self.hosts.seed, &self.jid, now.unix);
+        self.stage = Stage::Locked;
+        self.founded = now.unix;
+        self.ids = Ids::default();
+        if let Some(record) = self.ids.make(&self.hosts.seed, &self.jid, now.unix) {
+            effects.put(ROOM, IDS, record);
+        }
+        self.expire(now, effects);
+        if let Some(owner) = owner {
+            self.set_affiliation(now, owner, Affiliated::new(Affiliation::Owner), effects);
+        }
+        effects.delete(ROOM, "destroyed");
+        self.put_founded(effects);
+        self.put_config(effects);
+        effects.timer(LOCKED_MAX, timer::UNLOCK);
+    }
+
+    fn put_founded(&self, effects: &mut Effects) {
+        let is_locked = matches!(self.stage, Stage::Locked);
+        let founded = Founded { v: 1, at: self.founded, secret: self.secret.as_str().to_owned(), is_locked };
+        put(ROOM_RECORD, &founded, effects);
+    }
+
+    /// Stores the configuration.
+    pub(crate) fn put_config(&self, effects: &mut Effects) {
+        put("config", &self.config, effects);
+    }
+
+    /// The room begins to show addresses to everybody. The authors of earlier messages stay hidden in the archive.
+    pub(crate) fn reveal_addresses(&mut self, effects: &mut Effects) {
+        self.revealed_after = self.mail.tail();
+        put("revealed", &Revealed { v: 1, after: self.revealed_after.0 }, effects);
+    }
+
+    /// Stores the subject.
+    pub(crate) fn put_subject(&self, effects: &mut Effects) {
+        put("subject", &self.subject, effects);
+    }
+
+    /// Accepts the configuration, so that others may enter.
+    pub(crate) fn unlock(&mut self, now: Now, effects: &mut Effects) {
+        if matches!(self.stage, Stage::Locked) {
+            self.stage = Stage::Open;
+            self.put_founded(effects);
+            self.list(now, effects);
+            self.announce_created(now, effects);
+        }
+    }
+
+    /// Ends the room, and deletes everything but the mail that it still has to deliver. There must be no occupants left.
+    pub(crate) fn end(&mut self, now: Now, effects: &mut Effects) {
+        self.erase(now, effects);
+        let before = std::mem::take(&mut self.stage);
+        self.announce_destroyed(now, &before, effects);
+        self.list(now, effects);
+    }
+
+    /// The same. In addition, only the former owners may create the room again for a while.
+    pub(crate) fn bury(
+        &mut self,
+        now: Now,
+        venue: Option<String>,
+        reason: Option<String>,
+        effects: &mut Effects,
+    ) {
+        let owners = self.affiliations.list(Affiliation::Owner).map(|(owner, _)| owner.to_string()).collect();
+        self.erase(now, effects);
+        let tombstone = Tombstone { v: 1, at: now.unix, venue, reason, owners };
+        put("destroyed", &tombstone, effects);
+        let before = std::mem::replace(&mut self.stage, Stage::Destroyed(tombstone));
+        self.announce_destroyed(now, &before, effects);
+        self.list(now, effects);
+    }
+
+    pub(crate) fn erase(&mut self, now: Now, effects: &mut Effects) {
+        effects.write(Write::Erase);
+        (self.imported, self.claim) = (None, None);
+        self.affiliations = Affiliations::default();
+        self.recent = Recent::default();
+        self.config = Config::default();
+        self.subject = None;
+        (self.log, self.reads, self.domains) = (Log::default(), Reads::default(), Domains::default());
+        (self.last_said, self.revealed_after) = Default::default();
+        self.mail.outlive_erasure(effects);
+        self.mail.begin_at(now.unix);
+        self.errands.record_all(effects);
+        self.untold = Untold::default();
+        self.unconfirmed = Seldom::default();
+        self.avatar = Seldom::default();
+        self.hats = Seldom::default();
+        self.voices = Voices::default();
+    }
+
+    /// Handles a command of an operator, or a stanza from a user of another server.
+    pub(crate) fn command(&mut self, now: Now, command: Command, effects: &mut Effects) -> Reply {
+        match command {
+            Command::Deliver(delivery) => self.mail.known_delivery(&delivery).unwrap_or_else(|| {
+                self.relayed(now, delivery.stanza.clone(), effects);
+                self.mail.delivered(&delivery, effects)
+            }),
+            Command::Settle => Reply::Done,
+            Command::Request(it) if crate::erasure::is_request(&it) => {
+                self.erase_with_host(now, &it, effects)
+            }
+            Command::Request(it) if Submission::is_in(&it) => self.submitted(now, &it, effects),
+            Command::Request(it) if transfer::is_request(&it) => transfer::answer(self, now, &it, effects),
+            Command::Request(stanza) => {
+                let found = stanza.child("found", ns::STENTOR_ROOMS);
+                let owner = found.and_then(|found| BareJid::parse(found.attribute("owner")?).ok());
+                match (owner, self.stage.exists()) {
+                    (Some(_), true) => Reply::Exists,
+                    (Some(owner), false) => {
+                        self.found(now, Some(&owner), effects);
+                        self.unlock(now, effects);
+                        Reply::Done
+                    }
+                    (None, false) => Reply::NotFound,
+                    (None, true) => self.reply_to(now, &stanza, effects).map_or(Reply::Done, Reply::Answer),
+                }
+            }
+            _ => Reply::NotFound,
+        }
+    }
+}
+
+/// The name of the room's own record.
+const ROOM_RECORD: &str = "founded";
+
+fn read<T: DeserializeOwned>(records: &[Record], name: &str) -> Option<T> {
+    let record = records.iter().find(|record| &*record.key == name)?;
+    stored::read(&record.value)
+}
+
+fn put(name: &str, value: &impl Serialize, effects: &mut Effects) {
+    effects.put(ROOM, name, serde_json::json!(value).to_string());
+}

@@ -1,0 +1,175 @@
+//! The import and export of a room.
+
+use super::config::Config;
+use super::load::Subject;
+use crate::archive::{IDS, Ids};
+use crate::mail::entry::{Entry, Way};
+use crate::room::Room;
+use crate::room::collection::{AFFILIATIONS, ROOM, VCARD};
+use crate::room::occupants::Secret;
+use crate::room::rights::{Affiliated, Affiliation};
+use crate::transfer::{Imported, Importer, Stage, Taken, invalid_address, read_message, stored_text};
+use crate::{Archive, protocol, stored};
+use stentor_engine::{Collection, Effects, Now, Record};
+use stentor_transfer::{Message, Piece};
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+
+/// The data that a room exports.
+pub(crate) const EXPORTED: &[Stage] = &[
+    Stage::Records(ROOM, exported_single),
+    Stage::Records(AFFILIATIONS, |record| {
+        let Affiliated { affiliation, nick, reason, .. } = stored::read(&record.value)?;
+        let (jid, affiliation) = (record.key.to_string(), affiliation.name().to_owned());
+        Some(vec![(0, Piece::Affiliation { node: String::new(), jid, affiliation, nick, reason })])
+    }),
+    Stage::Records(VCARD, |record| {
+        Some(vec![(0, Piece::Card(str::from_utf8(&record.value).ok()?.to_owned()))])
+    }),
+    Stage::Log(ROOM, "revealed"),
+];
+
+fn exported_single(record: &Record) -> Option<Vec<(u64, Piece)>> {
+    let piece = match &*record.key {
+        "config" => {
+            let fields = stored::read::<Config>(&record.value)?.fields().into_iter();
+            let fields = fields.map(|field| (field.name.to_owned(), field.values)).collect();
+            Some(Piece::Settings { node: String::new(), fields })
+        }
+        "subject" => stored::read::<Option<Subject>>(&record.value)?
+            .map(|it| Piece::Subject { at: it.at, xml: it.stanza }),
+        "founded" => {
+            let founded: serde_json::Value = stored::read(&record.value)?;
+            Some(Piece::OccupantKey(founded.get("secret")?.as_str()?.to_owned()))
+        }
+        _ => None,
+    };
+    Some(piece.map(|piece| (0, piece)).into_iter().collect())
+}
+
+impl Importer for Room {
+    const COLLECTION: Collection = ROOM;
+
+    fn imported(&mut self) -> &mut Option<Box<Imported>> {
+        &mut self.imported
+    }
+
+    fn is_taken(&self) -> bool {
+        self.stage.exists()
+    }
+
+    fn discard_import(&mut self, now: Now, effects: &mut Effects) {
+        // A room that has ended still has the key of its ids in memory, but not in the store.
+        self.ids = Ids::default();
+        if self.imported.as_ref().is_some_and(|imported| !imported.is_finished) {
+            self.erase(now, effects);
+            self.mail.keep_tail(effects);
+        }
+    }
+
+    fn take_piece(
+        &mut self,
+        now: Now,
+        piece: &Piece,
+        notes: &mut Vec<String>,
+        effects: &mut Effects,
+    ) -> Taken {
+        match piece {
+            Piece::Settings { fields, .. } => self.config = Config::imported(fields, notes),
+            Piece::Message(message) => self.import_message(now, message, notes, effects)?,
+            Piece::Affiliation { jid, affiliation, nick, reason, .. } => {
+                let person = BareJid::parse(jid).map_err(invalid_address)?;
+                let affiliation =
+                    Affiliation::from_name(affiliation).ok_or("there is no such affiliation")?;
+                // A ban is never dropped for a limit.
+                notes.extend(self.affiliations.check_room_for(&person).err().and_then(|it| it.text));
+                let affiliated =
+                    Affiliated { nick: nick.clone(), reason: reason.clone(), ..Affiliated::new(affiliation) };
+                self.set_affiliation(now, &person, affiliated, effects);
+            }
+            Piece::Subject { at, xml } => {
+                let mut stanza =
+                    Stanza::parse(xml).map_err(|_| "its XML, or an address in it, is invalid")?;
+                protocol::strip(&mut stanza).map_err(|_| "it is no message")?;
+                self.check_imported(&mut stanza)?;
+                let set = Now { unix: if *at == 0 { now.unix } else { *at }, ..now };
+                self.subject = Some(Subject::new(set, stored_text(&stanza)));
+                self.put_subject(effects);
+            }
+            Piece::Card(xml) => {
+                let card = Element::parse(xml, "").map_err(|_| "its XML is invalid")?;
+                self.set_vcard(&card, effects).map_err(|error| error.text.unwrap_or_default())?;
+                if self.avatar.hashes.is_empty() {
+                    return Err("a room keeps its vCard only with a picture".to_owned());
+                }
+            }
+            Piece::OccupantKey(_) => {}
+            _ => return Err("a room has no such data".to_owned()),
+        }
+        Ok(())
+    }
+
+    fn end_portion(&mut self, effects: &mut Effects) {
+        self.put_config(effects);
+        self.mail.record_open(effects);
+        if self.mail.is_quiet() {
+            self.mail.note_quiet(true, effects);
+        }
+    }
+
+    fn finish(&mut self, now: Now, last: Option<&Piece>, _: &mut Vec<String>, effects: &mut Effects) {
+        self.secret = match last {
+            Some(Piece::OccupantKey(key)) => Secret::stored(key),
+            _ => Secret::new(&self.hosts.seed, &self.jid, now.unix),
+        };
+        self.make_ids(now, effects);
+        self.mail.begin_at(now.unix);
+        (self.stage, self.founded) = (super::load::Stage::Locked, now.unix);
+        effects.delete(ROOM, "destroyed");
+        self.unlock(now, effects);
+    }
+}
+
+impl Room {
+    fn make_ids(&mut self, now: Now, effects: &mut Effects) {
+        if let Some(record) = self.ids.make(&self.hosts.seed, &self.jid, now.unix) {
+            effects.put(ROOM, IDS, record);
+        }
+    }
+
+    /// Makes sure that a stored stanza shows no real address. The archive adds it for those who may see it.
+    fn check_imported(&self, stanza: &mut Stanza) -> Taken {
+        if stanza.from().map(Jid::bare) != Some(self.jid.as_str()) {
+            return Err("it is not from a nickname in the room".to_owned());
+        }
+        stanza.set_to(None);
+        stanza.remove(|child| child.is("x", ns::MUC_USER));
+        Ok(())
+    }
+
+    fn import_message(
+        &mut self,
+        now: Now,
+        message: &Message,
+        notes: &mut Vec<String>,
+        effects: &mut Effects,
+    ) -> Taken {
+        let archive = self.archive();
+        let (at, mut stanza) = read_message(now, message, (&self.jid, archive), notes)?;
+        self.check_imported(&mut stanza)?;
+        if message.is_archived && archive == Archive::Off {
+            notes.push("the room has no archive, so only its last messages stay, as history".to_owned());
+        }
+        // Prosody does not store who wrote in an anonymous room. The room itself stands for an unknown author.
+        let author = message.author.as_deref().and_then(|author| Jid::parse(author).ok());
+        let author = author.map_or_else(|| self.jid.clone(), Jid::into_bare);
+        let mut entry = Entry::new(Now { unix: at, ..now }, Way::Said(author), stanza);
+        entry.is_archived = message.is_archived && archive != Archive::Off;
+        self.make_ids(now, effects);
+        self.append_imported(entry, message, effects);
+        if message.is_author_hidden {
+            self.reveal_addresses(effects);
+        }
+        Ok(())
+    }
+}

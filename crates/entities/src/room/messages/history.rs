@@ -1,0 +1,215 @@
+//! The last messages of a room, from the end of its log. They are shown to clients that enter (XEP-0045 7.2.13,
+//! 7.2.14). They are kept in memory, so that the history ends exactly where live messages begin.
+
+use crate::room::lifecycle::HISTORY_MAX;
+use crate::stanza::xep_0203_delay;
+use std::collections::VecDeque;
+use stentor_engine::LogId;
+use stentor_xml::Node;
+use stentor_xmpp::{BareJid, Stanza};
+
+/// The limit of bytes of the stored messages. An entering client gets them at once, after the end of the list of
+/// occupants, and it may enter many rooms at once. The largest message does not count. Otherwise, one long message would
+/// empty the history.
+const BYTES_MAX: usize = 96 * 1024;
+
+/// A message that was said in the room.
+#[derive(Clone, Debug)]
+pub(crate) struct Said {
+    pub id: LogId,
+    /// The message before it. Zero if there is none, or it is not known.
+    pub after: LogId,
+    /// Milliseconds since 1970 UTC.
+    pub at: u64,
+    /// The stanza as it is sent to occupants, without `to`.
+    pub stanza: Stanza,
+}
+
+impl Said {
+    /// The message as the room repeats it, with the time at which it was said.
+    pub(crate) fn repeated(&self, room: &BareJid) -> Stanza {
+        let mut stanza = self.stanza.clone();
+        xep_0203_delay::stamp(&mut stanza, room.as_str(), self.at);
+        stanza
+    }
+}
+
+/// See the module. Oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct Recent {
+    said: VecDeque<Said>,
+    bytes: usize,
+    /// True if an older message has found no room.
+    is_full: bool,
+}
+
+/// The part of the history that a client asks for when it enters (7.2.14).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Wanted {
+    characters: usize,
+    stanzas: usize,
+    /// Only messages since this time, in milliseconds since 1970 UTC.
+    since: u64,
+}
+
+impl Wanted {
+    /// Reads `<history/>` from the request to enter. Invalid values are ignored.
+    pub(crate) fn of(join: Node<'_>, now: u64) -> Self {
+        let history = join.children().find(|child| child.name() == "history");
+        let text = |name: &str| history.and_then(|history| history.attribute(name));
+        let number = |name: &str| text(name).and_then(|text| text.trim().parse::<u64>().ok());
+        let count =
+            |name: &str| number(name).map_or(usize::MAX, |n| usize::try_from(n).unwrap_or(usize::MAX));
+        let by_age = number("seconds").map_or(0, |seconds| now.saturating_sub(seconds.saturating_mul(1_000)));
+        let by_date = text("since")
+            .and_then(|since| xep_0203_delay::parse_timestamp(since.trim()))
+            .map_or(0, |(since, _)| since);
+        Self { characters: count("maxchars"), stanzas: count("maxstanzas"), since: by_age.max(by_date) }
+    }
+}
+
+/// All messages that the room shows.
+impl Default for Wanted {
+    fn default() -> Self {
+        Self { characters: usize::MAX, stanzas: usize::MAX, since: 0 }
+    }
+}
+
+impl Recent {
+    /// Adds a message. Returns those that had to make room for it.
+    pub(crate) fn push(&mut self, said: Said) -> Vec<LogId> {
+        self.bytes += said.stanza.size();
+        self.said.push_back(said);
+        let mut gone = Vec::new();
+        while self.said.len() > HISTORY_MAX || !self.has_room_for(0) {
+            let Some(oldest) = self.said.pop_front() else { break };
+            self.bytes -= oldest.stanza.size();
+            self.is_full = true;
+            gone.push(oldest.id);
+        }
+        gone
+    }
+
+    /// True if the messages stay within [`BYTES_MAX`] together with a further one of this size.
+    fn has_room_for(&self, size: usize) -> bool {
+        let largest = || self.said.iter().map(|said| said.stanza.size()).fold(size, usize::max);
+        self.bytes + size <= BYTES_MAX || self.bytes + size - largest() <= BYTES_MAX
+    }
+
+    /// The oldest message that is kept in memory.
+    pub(crate) fn oldest(&self) -> Option<LogId> {
+        self.said.front().map(|said| said.id)
+    }
+
+    /// Adds a message before all others, if there is room.
+    pub(crate) fn push_older(&mut self, said: Said) {
+        self.is_full |= self.said.len() >= HISTORY_MAX || !self.has_room_for(said.stanza.size());
+        if !self.is_full {
+            self.bytes += said.stanza.size();
+            self.said.push_front(said);
+        }
+    }
+
+    /// True if it has so many messages, or no room for more.
+    pub(crate) fn has_enough(&self, count: usize) -> bool {
+        self.is_full || self.said.len() >= count
+    }
+
+    /// True if it has the message with this id in the log.
+    pub(crate) fn has(&self, id: LogId) -> bool {
+        self.said.binary_search_by_key(&id, |said| said.id).is_ok()
+    }
+
+    /// Removes a message that was retracted, or has left the log.
+    pub(crate) fn remove(&mut self, id: LogId) {
+        if let Some(place) = self.said.iter().position(|said| said.id == id)
+            && let Some(said) = self.said.remove(place)
+        {
+            self.bytes -= said.stanza.size();
+        }
+    }
+
+    /// The messages that a client asks for, at most `most`, oldest first. The room stamps them with their times.
+    pub(crate) fn wanted(&self, wanted: Wanted, most: usize, room: &BareJid) -> Vec<Stanza> {
+        let mut left = wanted.characters;
+        let mut chosen: Vec<Stanza> = Vec::new();
+        for said in self.said.iter().rev().take(most.min(wanted.stanzas)) {
+            let stanza = said.repeated(room);
+            let Some(rest) = left.checked_sub(stanza.size()).filter(|_| said.at >= wanted.since) else {
+                break;
+            };
+            left = rest;
+            chosen.push(stanza);
+        }
+        chosen.reverse();
+        chosen
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_xml::Element;
+
+    const NOW: u64 = 1_700_000_100_000;
+
+    fn room() -> BareJid {
+        BareJid::parse("coven@rooms.a").expect("an address")
+    }
+
+    /// Ten messages, ten seconds apart. The last one has the current time.
+    fn recent() -> Recent {
+        let mut recent = Recent::default();
+        for number in 1..=10 {
+            let text = format!("<message type='groupchat'><body>{number}</body></message>");
+            let stanza = Stanza::parse(&text).expect("a stanza");
+            recent.push(Said {
+                id: LogId(number),
+                after: LogId(0),
+                at: NOW - (10 - number) * 10_000,
+                stanza,
+            });
+        }
+        recent
+    }
+
+    #[test]
+    fn client_chooses_length_of_history() {
+        let check = |history: &str, first: u64| {
+            let join = format!("<x xmlns='http://jabber.org/protocol/muc'>{history}</x>");
+            let join = Element::parse(&join, "").expect("XML");
+            let got = recent().wanted(Wanted::of(join.root(), NOW), 8, &room());
+            let bodies: Vec<String> = got.iter().filter_map(|stanza| stanza.text_of("body")).collect();
+            let expected: Vec<String> = (first..=10).map(|number| number.to_string()).collect();
+            assert_eq!(bodies, expected, "{history}");
+        };
+        check("", 3);
+        check("<history/>", 3);
+        check("<history maxstanzas='2'/>", 9);
+        check("<history maxstanzas='0'/>", 11);
+        check("<history maxchars='0'/>", 11);
+        check("<history maxchars='400'/>", 9);
+        check("<history seconds='25'/>", 8);
+        check("<history since='2023-11-14T22:14:31Z'/>", 8);
+        check("<history since='1970-01-01T00:00:00Z'/>", 3);
+        check("<history seconds='25' maxstanzas='1'/>", 10);
+        check("<history maxstanzas='many'/>", 3);
+    }
+
+    #[test]
+    fn largest_message_does_not_count_for_the_limit() {
+        let cases: [(&[usize], usize); 5] =
+            [(&[24; 10], 4), (&[1, 1, 200], 3), (&[1, 200, 1], 3), (&[1, 200, 1, 200], 2), (&[200, 200], 1)];
+        for (kibibytes, kept) in cases {
+            let said = |(number, size): (usize, &usize)| {
+                let text = format!("<message><body>{}</body></message>", "x".repeat(size * 1024));
+                let stanza = Stanza::parse(&text).expect("a stanza");
+                Said { id: LogId(number as u64), after: LogId(0), at: 0, stanza }
+            };
+            let (mut live, mut loaded) = (Recent::default(), Recent::default());
+            kibibytes.iter().enumerate().for_each(|it| drop(live.push(said(it))));
+            kibibytes.iter().enumerate().rev().for_each(|it| loaded.push_older(said(it)));
+            assert_eq!((live.said.len(), loaded.said.len()), (kept, kept), "{kibibytes:?}");
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! What is said in the room: its log, history and archive, private messages, invitations and moderation.
+
+mod chores;
+mod groupchat;
+mod history;
+mod invitations;
+mod log;
+mod message_relay;
+mod moderation;
+mod submitted;
+mod xep_0313_archive;
+
+pub(super) use chores::{Orders, READ};
+pub(super) use history::{Recent, Said, Wanted};
+pub(super) use log::{LOG_READ, Log, OLDER};
+pub(super) use message_relay::Errands;
+pub(super) use moderation::{FASTEN, MODERATE_BEFORE, Retractions};
+pub(super) use xep_0313_archive::{ASKED, EXPIRED, Questions};

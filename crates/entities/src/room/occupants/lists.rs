@@ -1,0 +1,250 @@
+//! The list of occupants that an entering client gets. A long list is sent in portions, because the client and the
+//! connections on the way accept only a limited amount at a time. After each portion, the room sends the client a
+//! ping (XEP-0199), to find out when the portion has arrived. For clients of this server, their user answers the
+//! ping.
+//!
+//! The client is in the room when it has the whole list. Until then it is notified of changes to the occupants that
+//! it has already been shown. So the list is correct at its end.
+
+use super::presence::Notice;
+use super::table::Occupant;
+use crate::room::collection::ENTERING;
+use crate::room::{Room, timer};
+use std::collections::HashMap;
+use stentor_engine::{Effects, Event, Now, Record};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, StanzaError, ns};
+
+/// The number of stanzas in a portion.
+const PORTION: usize = 100;
+/// A portion ends when it has this many bytes.
+const PORTION_BYTES: usize = 64 * 1024;
+/// The prefix of the ids of the pings. The number of the portion follows.
+const ID: &str = "list-";
+/// The milliseconds after which the room repeats a ping. A client of another server gets the next portion instead,
+/// because some clients never answer.
+const AGAIN_AFTER: u64 = 10_000;
+
+/// The step after a client has the whole list.
+#[derive(Debug)]
+pub(crate) enum Then {
+    /// The client enters with this request.
+    Enter(Stanza),
+    /// The client is in the room already. It gets the rest of what an entering client gets. The field is its request.
+    Welcome(Stanza),
+    /// No further step: the list was only sent because the client may now see the others' addresses.
+    Nothing,
+}
+
+/// A list that is being sent to a client.
+#[derive(Debug)]
+pub(crate) struct List {
+    pub client: FullJid,
+    /// The client's own address in the room.
+    pub address: FullJid,
+    pub then: Then,
+    /// The last nickname that the client was shown.
+    last: Option<Box<str>>,
+    /// The number of the portion after which the last ping was sent.
+    number: u64,
+    /// The ping was sent before the timer last expired.
+    has_waited: bool,
+}
+
+impl List {
+    /// A list of which nothing has been sent yet.
+    pub(crate) fn new(client: &FullJid, address: &FullJid, then: Then) -> Self {
+        let (client, address) = (client.clone(), address.clone());
+        Self { client, address, then, last: None, number: 0, has_waited: false }
+    }
+}
+
+/// The lists that are being sent, by client.
+#[derive(Debug, Default)]
+pub(crate) struct Lists {
+    under_way: HashMap<FullJid, List>,
+    last: u64,
+    is_timed: bool,
+}
+
+impl Lists {
+    /// True if no list is being sent.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.under_way.is_empty()
+    }
+
+    /// True if this client is getting a list.
+    pub(crate) fn has(&self, client: &FullJid) -> bool {
+        self.under_way.contains_key(client)
+    }
+
+    /// The request of a client that is entering.
+    pub(crate) fn request_of(&mut self, client: &FullJid) -> Option<&mut Stanza> {
+        match &mut self.under_way.get_mut(client)?.then {
+            Then::Enter(request) => Some(request),
+            Then::Welcome(_) | Then::Nothing => None,
+        }
+    }
+
+    /// True if a client was admitted, and will be in the room when it has the whole list.
+    pub(crate) fn lets_in(&self, client: &FullJid) -> bool {
+        self.address_of(client).is_some()
+    }
+
+    /// The address in the room that an entering client will have.
+    pub(crate) fn address_of(&self, client: &FullJid) -> Option<&FullJid> {
+        let list = self.under_way.get(client)?;
+        matches!(list.then, Then::Enter(_)).then_some(&list.address)
+    }
+
+    /// The lists of entering clients that have been shown this nickname.
+    fn who_know(&self, nick: &str) -> impl Iterator<Item = &List> {
+        self.under_way.values().filter(move |list| {
+            matches!(list.then, Then::Enter(_)) && list.last.as_deref().is_some_and(|last| nick <= last)
+        })
+    }
+
+    /// The requests of clients that are entering. The room that replaces this one handles them again.
+    pub(crate) fn take_requests(&mut self) -> impl Iterator<Item = Event> {
+        std::mem::take(&mut self.under_way).into_values().filter_map(|list| match list.then {
+            Then::Enter(request) => Some(Event::Relay(request)),
+            Then::Welcome(_) | Then::Nothing => None,
+        })
+    }
+}
+
+impl Room {
+    /// A client no longer wants to enter.
+    pub(crate) fn forget_list(&mut self, client: &FullJid, effects: &mut Effects) {
+        self.asked.forget(client);
+        if self.lists.under_way.remove(client).is_some() {
+            effects.delete(ENTERING, client.as_str());
+        }
+    }
+
+    /// The room's process died while clients were entering. Repeats their requests.
+    pub(crate) fn enter_again(&mut self, now: Now, entering: &[Record], effects: &mut Effects) {
+        for record in entering {
+            effects.delete(ENTERING, record.key.clone());
+            if let Some(request) = Stanza::from_bytes(&record.value) {
+                self.presence(now, &request, effects);
+            }
+        }
+    }
+
+    /// True if a client has asked to enter, and is not in the room yet.
+    pub(crate) fn is_entering(&self, client: &FullJid) -> bool {
+        self.asked.defers(client) || self.lists.lets_in(client)
+    }
+
+    /// Sends the next portion of a list. Returns the list if this was its last portion.
+    pub(crate) fn show_list(&mut self, mut list: List, effects: &mut Effects) -> Option<List> {
+        if !self.show_portion(&mut list, effects) {
+            return Some(list);
+        }
+        if list.number == 0
+            && let Then::Enter(request) = &list.then
+        {
+            effects.put(ENTERING, list.client.as_str(), request.to_bytes());
+        }
+        self.lists.last += 1;
+        (list.number, list.has_waited) = (self.lists.last, false);
+        self.ask_of(&list, effects);
+        self.lists.under_way.insert(list.client.clone(), list);
+        if !std::mem::replace(&mut self.lists.is_timed, true) {
+            effects.timer(AGAIN_AFTER, timer::LISTS);
+        }
+        None
+    }
+
+    /// The room moves to another member. Entering clients get the rest of the list at once, and are then in the room.
+    pub(crate) fn end_lists(&mut self, now: Now, effects: &mut Effects) {
+        for (client, mut list) in std::mem::take(&mut self.lists.under_way) {
+            effects.delete(ENTERING, client.as_str());
+            if self.may_go_on(now, &list, effects) {
+                while self.show_portion(&mut list, effects) {}
+                self.finish_list(now, list, effects);
+            }
+        }
+    }
+
+    /// Sends a portion. Returns whether there is more.
+    fn show_portion(&self, list: &mut List, effects: &mut Effects) -> bool {
+        let sees_addresses = self.sees_addresses(self.role_of(&list.client, &list.address));
+        let (mut count, mut bytes, mut last) = (0, 0, None);
+        let before = list.last.take();
+        let others = self.occupants.after(before.as_deref());
+        for other in others.filter(|other| other.is_shown && other.address != list.address) {
+            if count >= PORTION || bytes >= PORTION_BYTES {
+                list.last = last.map(Into::into);
+                return true;
+            }
+            let presence = self.presence_of(other, &Notice::default(), sees_addresses, false);
+            (count, bytes, last) = (count + 1, bytes + presence.size(), Some(other.nick()));
+            self.send_to(&presence, &list.client, effects);
+        }
+        false
+    }
+
+    fn ask_of(&self, list: &List, effects: &mut Effects) {
+        let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", list.number));
+        ping.set_from(Some(self.jid.to_jid()));
+        ping.push(&ElementBuilder::new("ping", ns::PING).build());
+        self.send_to(&ping, &list.client, effects);
+    }
+
+    /// Handles the answer to a ping after a portion. Returns whether the stanza is such an answer. An error is also
+    /// an answer: it shows that the portion has arrived. Only `resource-constraint` does not. With this error, the
+    /// server refuses a stanza for which a link between members has no room. The timer then repeats the ping.
+    pub(crate) fn list_goes_on(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse::<u64>().ok());
+        let Some((number, client)) = number.zip(stanza.from().and_then(Jid::to_full)) else { return false };
+        let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
+        let has_arrived = error.is_none_or(|error| error.condition != Condition::ResourceConstraint);
+        if has_arrived && self.lists.under_way.get(&client).is_some_and(|list| list.number == number) {
+            self.next_portion(now, &client, effects);
+        }
+        true
+    }
+
+    fn next_portion(&mut self, now: Now, client: &FullJid, effects: &mut Effects) {
+        let Some(list) = self.lists.under_way.remove(client) else { return };
+        // In the meantime, the room may have changed, or another client may have taken the nickname.
+        if !self.may_go_on(now, &list, effects) {
+            effects.delete(ENTERING, client.as_str());
+        } else if let Some(list) = self.show_list(list, effects) {
+            effects.delete(ENTERING, client.as_str());
+            self.finish_list(now, list, effects);
+        }
+    }
+
+    /// The timer has expired: repeats the pings that were not answered.
+    pub(crate) fn look_at_lists(&mut self, now: Now, effects: &mut Effects) {
+        self.lists.is_timed = false;
+        let mut late = Vec::new();
+        for list in self.lists.under_way.values_mut() {
+            if std::mem::replace(&mut list.has_waited, true) {
+                late.push(list.client.clone());
+            }
+        }
+        for client in late {
+            if self.is_foreign(&client) {
+                self.next_portion(now, &client, effects);
+            } else if let Some(list) = self.lists.under_way.get(&client) {
+                self.ask_of(list, effects);
+            }
+        }
+        if !self.lists.is_empty() && !std::mem::replace(&mut self.lists.is_timed, true) {
+            effects.timer(AGAIN_AFTER, timer::LISTS);
+        }
+    }
+
+    /// An occupant has changed or left. Notifies entering clients that have already been shown him.
+    pub(crate) fn show_newcomers(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
+        for list in self.lists.who_know(occupant.nick()) {
+            let sees_address = self.sees_addresses(self.role_of(&list.client, &list.address));
+            let presence = self.presence_of(occupant, notice, sees_address, false);
+            self.send_to(&presence, &list.client, effects);
+        }
+    }
+}

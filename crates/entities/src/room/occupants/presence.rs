@@ -1,0 +1,153 @@
+//! The presence that occupants see of each other, with `muc#user` (XEP-0045 7.2.2 to 7.2.5).
+
+use super::table::{Client, Occupant};
+use super::xep_0421_occupant_ids::stamp;
+use crate::protocol::stay::Signal;
+use crate::room::Room;
+use crate::room::rights::Role;
+use stentor_engine::Effects;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{FullJid, PresenceType, Stanza, ns};
+
+/// Additional information in an occupant's presence.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Notice<'a> {
+    /// True if the occupant has left the room or the nickname.
+    pub is_gone: bool,
+    /// The room has ended too.
+    pub is_end: bool,
+    /// The presence that the occupant sent on leaving.
+    pub farewell: Option<&'a Stanza>,
+    /// The occupant's next nickname.
+    pub new_nick: Option<&'a str>,
+    /// The nickname of the person who caused the change, and the reason.
+    pub actor: Option<&'a str>,
+    pub reason: Option<&'a str>,
+    /// Status codes for everybody, and those for the occupant alone, besides 110.
+    pub codes: &'a [u16],
+    pub own_codes: &'a [u16],
+    /// The id of the stanza to which this presence answers, for the occupant alone.
+    pub id: Option<&'a str>,
+    /// The client whose stay begins with this presence.
+    pub newcomer: Option<&'a FullJid>,
+}
+
+impl Room {
+    /// True if an occupant with this role sees the addresses of others.
+    pub(crate) fn sees_addresses(&self, role: Role) -> bool {
+        self.config.is_non_anonymous || role == Role::Moderator
+    }
+
+    /// An occupant's presence for the clients of one other occupant, or for the occupant's own.
+    pub(crate) fn presence_of(
+        &self,
+        occupant: &Occupant,
+        notice: &Notice<'_>,
+        sees_address: bool,
+        is_own: bool,
+    ) -> Stanza {
+        let shown = occupant.shown();
+        let mut stanza = match notice.farewell {
+            Some(farewell) => farewell.clone(),
+            None if notice.is_gone => Stanza::presence(PresenceType::Unavailable),
+            None => shown.map_or_else(|| Stanza::presence(PresenceType::Available), Client::presence),
+        };
+        stanza.set_from(Some(occupant.address.clone().into()));
+        stanza.set_id(notice.id.filter(|_| is_own));
+        let address = shown.map(|client| &client.jid).filter(|_| sees_address || is_own);
+        stanza.push(&self.user_element(occupant, notice, address, is_own));
+        if let Some(hats) = self.hats.of(&occupant.person()).filter(|_| !notice.is_gone) {
+            stanza.push(&hats);
+        }
+        stamp(&mut stanza, &occupant.id);
+        stanza
+    }
+
+    fn user_element(
+        &self,
+        occupant: &Occupant,
+        notice: &Notice<'_>,
+        address: Option<&FullJid>,
+        is_own: bool,
+    ) -> Element {
+        let role = if notice.is_gone && notice.new_nick.is_none() { Role::None } else { occupant.role };
+        let affiliation = self.affiliations.of(&occupant.person()).name();
+        let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        x = x.attr("affiliation", affiliation).attr("role", role.name());
+        if let Some(address) = address {
+            x = x.attr("jid", address.as_str());
+        }
+        if let Some(nick) = notice.new_nick {
+            x = x.attr("nick", nick);
+        }
+        if let Some(actor) = notice.actor {
+            x = x.open("actor", ns::MUC_USER).attr("nick", actor).close();
+        }
+        if let Some(reason) = notice.reason {
+            x = x.open("reason", ns::MUC_USER).text(reason).close();
+        }
+        x = x.close();
+        if notice.is_end {
+            x = x.open("destroy", ns::MUC_USER).close();
+        }
+        let own = [110].iter().chain(notice.own_codes).filter(|_| is_own);
+        let codes = own.chain(notice.codes);
+        codes.fold(x, |x, code| x.open("status", ns::MUC_USER).attr("code", code.to_string()).close()).build()
+    }
+
+    /// Shows an occupant to all others in the room, and then to the occupant's own clients.
+    pub(crate) fn show(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
+        self.show_others(occupant, notice, effects);
+        self.show_self(occupant, notice, effects);
+    }
+
+    /// Shows an occupant to their own clients.
+    pub(crate) fn show_self(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
+        let own = self.presence_of(occupant, notice, true, true);
+        for client in &occupant.clients {
+            self.send_own(&own, client, notice, effects);
+        }
+    }
+
+    /// Sends a client its own presence. For the account of a local client, it names the stay.
+    pub(crate) fn send_own(&self, own: &Stanza, client: &Client, notice: &Notice<'_>, effects: &mut Effects) {
+        let mut own = own.clone();
+        if notice.newcomer == Some(&client.jid) && client.stay.id != 0 {
+            Signal::Welcome { stay: client.stay.id, position: &self.ids.text(client.stay.start) }
+                .add_to(&mut own);
+        } else {
+            client.stay.add_to(&mut own);
+        }
+        self.send_to(&own, &client.jid, effects);
+    }
+
+    /// Sends to all occupants with another nickname, if they may see this one. Stanzas with the same content are sent
+    /// directly after each other, so those for one member of the cluster become one frame.
+    pub(crate) fn show_others(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
+        if !occupant.is_shown {
+            return;
+        }
+        for sees_address in [true, false] {
+            let stanza = self.presence_of(occupant, notice, sees_address, false);
+            let others = self.occupants.iter().filter(|other| other.address != occupant.address);
+            for other in others.filter(|other| self.sees_addresses(other.role) == sees_address) {
+                other.clients.iter().for_each(|client| self.send_to(&stanza, &client.jid, effects));
+            }
+        }
+        self.show_newcomers(occupant, notice, effects);
+    }
+
+    /// Sends a stanza to every client in the room.
+    pub(crate) fn send_to_all(&self, stanza: &Stanza, effects: &mut Effects) {
+        for client in self.occupants.clients() {
+            self.send_to(stanza, client, effects);
+        }
+    }
+
+    /// Sends a stanza to one client.
+    pub(crate) fn send_to(&self, stanza: &Stanza, client: &FullJid, effects: &mut Effects) {
+        let mut stanza = stanza.clone();
+        stanza.set_to(Some(client.clone().into()));
+        self.hosts.send(stanza, effects);
+    }
+}

@@ -1,0 +1,134 @@
+//! Repeats presence that an occupant did not get, because his slot was about to move, or because a link between
+//! members was full. Presence is not in a log, so his list would stay wrong. A moment later, the room sends him the
+//! current state instead.
+
+use super::presence::Notice;
+use crate::room::lifecycle::OCCUPANTS_MAX;
+use crate::room::{Room, timer};
+use crate::seldom::Empty;
+use std::collections::BTreeSet;
+use stentor_engine::Effects;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, ns};
+
+/// The milliseconds until an entry is sent again. By then, a full link usually has room. If not, the stanza is refused
+/// and repeated again.
+const AGAIN_AFTER: u64 = 2_000;
+/// The entries that are remembered one by one. It is also the number of further stanzas that are sent at a time.
+const OWED_MAX: usize = 4_096;
+/// The nicknames that are remembered beyond that: all occupants of a room, and as many that have left.
+pub(crate) const NICKS_MAX: usize = 2 * OCCUPANTS_MAX;
+
+/// Presence that clients did not get.
+#[derive(Debug, Default)]
+pub(crate) struct Owed {
+    /// Clients, each with a nickname.
+    entries: BTreeSet<(FullJid, Box<str>)>,
+    /// The clients and the nicknames of further entries. Each of these clients gets all of these nicknames. A full link
+    /// refuses the same presence for many clients, so this sends little more than is needed.
+    clients: BTreeSet<FullJid>,
+    nicks: BTreeSet<Box<str>>,
+}
+
+impl Empty for Owed {
+    const EMPTY: &'static Self =
+        &Self { entries: BTreeSet::new(), clients: BTreeSet::new(), nicks: BTreeSet::new() };
+}
+
+impl Owed {
+    /// True if nothing has to be repeated.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.nicks.is_empty()
+    }
+
+    /// The client gets the presence of this nickname a moment later.
+    pub(crate) fn add(&mut self, client: FullJid, nick: &str, effects: &mut Effects) {
+        if self.is_empty() {
+            effects.timer(AGAIN_AFTER, timer::OWED);
+        }
+        if self.entries.len() < OWED_MAX {
+            self.entries.insert((client, nick.into()));
+        } else if self.nicks.len() < NICKS_MAX || self.nicks.contains(nick) {
+            self.clients.insert(client);
+            self.nicks.insert(nick.into());
+        } else {
+            effects.limit_reached(format!(
+                "The limit of nicknames whose presence a room repeats is {NICKS_MAX}. A client has a wrong list."
+            ));
+        }
+    }
+}
+
+impl Room {
+    /// Notes that this client did not get the presence of this address. The client must be in the room, or entering.
+    /// Otherwise, a stranger could fill the list.
+    pub(crate) fn owe(&mut self, client: FullJid, address: Option<&Jid>, effects: &mut Effects) {
+        let Some(nick) = address.and_then(Jid::resource) else { return };
+        if self.occupants.of(&client).is_none() && !self.lists.lets_in(&client) {
+            if !self.is_foreign(&client) {
+                // It may have missed its removal.
+                self.note_missed(client, effects);
+            }
+            return;
+        }
+        self.owed.add(client, nick, effects);
+    }
+
+    /// Sends the current state to these clients, or the next portion of it.
+    pub(crate) fn show_owed(&mut self, effects: &mut Effects) {
+        for (client, nick) in std::mem::take(&mut self.owed.entries) {
+            self.show_current(&client, &nick, effects);
+        }
+        for _ in 0..OWED_MAX.div_ceil(self.owed.clients.len().max(1)) {
+            let Some(nick) = self.owed.nicks.pop_first() else { break };
+            self.owed.clients.iter().for_each(|client| self.show_current(client, &nick, effects));
+        }
+        if self.owed.nicks.is_empty() {
+            self.owed.clients.clear();
+        } else {
+            effects.timer(AGAIN_AFTER, timer::OWED);
+        }
+    }
+
+    /// The room moves to another member. Sends as much as the links may take at once.
+    pub(crate) fn end_owed(&mut self, effects: &mut Effects) {
+        self.show_owed(effects);
+        if !self.owed.is_empty() {
+            effects.limit_reached(format!(
+                "The limit of presence that a moving room repeats is {}. {} clients can have a wrong list.",
+                2 * OWED_MAX,
+                self.owed.clients.len()
+            ));
+        }
+    }
+
+    /// Sends a client the current presence of a nickname.
+    pub(crate) fn show_current(&self, client: &FullJid, nick: &str, effects: &mut Effects) {
+        // An entering client has no presence of its own yet.
+        let own = self.occupants.of(client).map(|own| &own.address);
+        let Some(address) = own.or_else(|| self.lists.address_of(client)) else { return };
+        let sees_addresses = self.sees_addresses(self.role_of(client, address));
+        let presence = match self.occupants.get(nick) {
+            Some(other) if own == Some(&other.address) || other.is_shown => {
+                let is_own = own == Some(&other.address);
+                let mut presence = self.presence_of(other, &Notice::default(), sees_addresses, is_own);
+                if let Some(stay) = self.occupants.stay_of(client).filter(|_| is_own) {
+                    stay.add_to(&mut presence);
+                }
+                presence
+            }
+            _ => self.absence_of(nick),
+        };
+        self.send_to(&presence, client, effects);
+    }
+
+    /// Presence that says that nobody has this nickname, without any detail.
+    fn absence_of(&self, nick: &str) -> Stanza {
+        let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        let x = x.attr("affiliation", "none").attr("role", "none").close();
+        let mut stanza = Stanza::presence(PresenceType::Unavailable);
+        stanza.set_from(self.jid.with_resource(nick).ok().map(Jid::from));
+        stanza.push(&x.build());
+        stanza
+    }
+}

@@ -1,0 +1,417 @@
+//! The occupants of a room: nicknames, each of one person with one or more clients. Each client has a record, so
+//! occupants survive the process with the room.
+
+use super::xep_0421_occupant_ids::OccupantId;
+use crate::protocol::stay::Signal;
+use crate::room::collection::OCCUPANTS;
+use crate::room::rights::Role;
+use crate::stored;
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use stentor_engine::{Effects, LogId, Record};
+use stentor_xmpp::{BareJid, FullJid, PresenceType, Stanza, compared_nickname};
+
+/// A person in the room, under one nickname.
+#[derive(Clone, Debug)]
+pub(crate) struct Occupant {
+    /// The room's address with the nickname.
+    pub address: FullJid,
+    pub role: Role,
+    /// The others can see him. A large room does not show everybody.
+    pub is_shown: bool,
+    /// XEP-0421: the id of this person, which is the same at each visit.
+    pub id: OccupantId,
+    /// At least one. The presence of the last one is shown.
+    pub clients: SmallVec<[Client; 1]>,
+}
+
+/// One client of an occupant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Client {
+    pub jid: FullJid,
+    pub stay: Stay,
+    /// Its last presence as XML. A `Stanza` takes several times as much memory, and a room keeps this for as long as
+    /// the client stays.
+    presence: Box<str>,
+}
+
+/// A client's time in the room, from one request to enter until it leaves or asks again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Stay {
+    /// The number that the client's account gave it. Zero for a client of another server.
+    pub id: u64,
+    /// The last message before the stay.
+    pub start: LogId,
+}
+
+impl Stay {
+    /// The stay that a client's presence names, if it began behind this message.
+    pub(crate) fn named_in(presence: &Stanza, start: LogId) -> Self {
+        Self { id: if let Some(Signal::Stay(id)) = Signal::of(presence) { id } else { 0 }, start }
+    }
+
+    /// Names the stay in a presence for its client, if the client's account knows it.
+    pub(crate) fn add_to(self, presence: &mut Stanza) {
+        if self.id != 0 {
+            Signal::Stay(self.id).add_to(presence);
+        }
+    }
+}
+
+impl Client {
+    /// A client with this presence, from which addresses and elements that only the room may add were removed.
+    pub(crate) fn new(jid: FullJid, stay: Stay, presence: &Stanza) -> Self {
+        Self { jid, stay, presence: String::from_utf8_lossy(&presence.to_bytes()).into() }
+    }
+
+    /// Its last presence.
+    pub(crate) fn presence(&self) -> Stanza {
+        Stanza::parse(&self.presence).unwrap_or_else(|_| Stanza::presence(PresenceType::Available))
+    }
+}
+
+impl Occupant {
+    /// The nickname.
+    pub(crate) fn nick(&self) -> &str {
+        self.address.resource()
+    }
+
+    /// The account of all its clients.
+    pub(crate) fn person(&self) -> BareJid {
+        self.shown().map_or(&self.address, |client| &client.jid).to_bare()
+    }
+
+    /// The client whose presence is shown.
+    pub(crate) fn shown(&self) -> Option<&Client> {
+        self.clients.last()
+    }
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Occupants {
+    /// Sorted by nickname.
+    #[expect(
+        clippy::vec_box,
+        reason = "the vector has unused room, and moves its values when somebody enters"
+    )]
+    by_nick: Vec<Box<Occupant>>,
+    /// Nicknames that differ from the form in which nicknames are compared, by that form.
+    unlike: HashMap<Box<str>, Vec<Box<str>>>,
+    /// All clients, sorted by address.
+    by_client: Vec<Seat>,
+    /// An occupant has left since the last call of [`take_left`](Occupants::take_left).
+    has_left: bool,
+    /// Nicknames whose presence has changed for others since the last call of
+    /// [`take_changed`](Occupants::take_changed).
+    changed: Vec<Box<str>>,
+    /// The time that records of clients get, in milliseconds since 1970 UTC. Zero if they need none.
+    now: u64,
+}
+
+/// A client's place: the index of its occupant in `by_nick`, and its own in that occupant.
+type Seat = (u32, u32);
+
+/// The record of a client.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    nick: String,
+    role: Role,
+    presence: String,
+    /// The others cannot see him.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_hidden: bool,
+    /// When it was written, in milliseconds since 1970 UTC. Zero outside a cluster.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    at: u64,
+    /// The fields of its [`Stay`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    stay: u64,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    start: u64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(at: &u64) -> bool {
+    *at == 0
+}
+
+impl Occupants {
+    /// Restores a client of a room from its record, which was written at the time returned with it. `None` if the record
+    /// cannot be read.
+    pub(crate) fn recover(
+        &mut self,
+        room: &BareJid,
+        record: &Record,
+        id: OccupantId,
+    ) -> Option<(FullJid, u64)> {
+        let stored: Stored = stored::read(&record.value)?;
+        let (jid, address) = (FullJid::parse(&record.key).ok()?, room.with_resource(&stored.nick).ok()?);
+        let stay = Stay { id: stored.stay, start: LogId(stored.start) };
+        let client = Client { jid: jid.clone(), stay, presence: stored.presence.into() };
+        self.add(&address, (stored.role, !stored.is_hidden), client, id);
+        Some((jid, stored.at))
+    }
+
+    /// The index of the occupant with this nickname. As an error, the index at which a new one belongs.
+    fn place(&self, nick: &str) -> Result<usize, usize> {
+        self.by_nick.binary_search_by(|occupant| occupant.nick().cmp(nick))
+    }
+
+    /// The index of a client in `by_client`. As an error, the index at which a new one belongs.
+    fn place_of(&self, client: &FullJid) -> Result<usize, usize> {
+        let address = |seat: &Seat| self.at(*seat).map(|(_, client)| client.jid.as_str());
+        self.by_client.binary_search_by(|seat| address(seat).cmp(&Some(client.as_str())))
+    }
+
+    fn seat_of(&self, client: &FullJid) -> Option<Seat> {
+        self.by_client.get(self.place_of(client).ok()?).copied()
+    }
+
+    fn at(&self, (occupant, client): Seat) -> Option<(&Occupant, &Client)> {
+        let occupant = self.by_nick.get(occupant as usize)?;
+        Some((occupant, occupant.clients.get(client as usize)?))
+    }
+
+    fn get_mut(&mut self, nick: &str) -> Option<&mut Occupant> {
+        let at = self.place(nick).ok()?;
+        self.by_nick.get_mut(at).map(Box::as_mut)
+    }
+
+    /// Takes an occupant out of all indexes.
+    fn take(&mut self, nick: &str) -> Option<Box<Occupant>> {
+        let at = self.place(nick).ok()?;
+        if let Cow::Owned(compared) = compared_nickname(nick)
+            && let Entry::Occupied(mut nicks) = self.unlike.entry(compared.into())
+        {
+            nicks.get_mut().retain(|other| **other != *nick);
+            if nicks.get().is_empty() {
+                nicks.remove();
+            }
+        }
+        self.by_client.retain(|(occupant, _)| *occupant != at as u32);
+        self.by_client.iter_mut().for_each(|(occupant, _)| *occupant -= u32::from(*occupant > at as u32));
+        Some(self.by_nick.remove(at))
+    }
+
+    /// Puts an occupant into all indexes. Nobody else has the nickname.
+    fn insert(&mut self, occupant: Box<Occupant>) {
+        let (Ok(at) | Err(at)) = self.place(occupant.nick());
+        if let Cow::Owned(compared) = compared_nickname(occupant.nick()) {
+            self.unlike.entry(compared.into()).or_default().push(occupant.nick().into());
+        }
+        let count = occupant.clients.len() as u32;
+        insert_tightly(&mut self.by_nick, at, occupant);
+        self.by_client.iter_mut().for_each(|(occupant, _)| *occupant += u32::from(*occupant >= at as u32));
+        for seat in (0..count).map(|client| (at as u32, client)) {
+            match self.at(seat).map(|(_, client)| self.place_of(&client.jid)) {
+                Some(Ok(known)) => self.by_client.get_mut(known).into_iter().for_each(|known| *known = seat),
+                Some(Err(place)) => insert_tightly(&mut self.by_client, place, seat),
+                None => {}
+            }
+        }
+    }
+
+    fn add(&mut self, address: &FullJid, (role, is_shown): (Role, bool), client: Client, id: OccupantId) {
+        let mut occupant = self.take(address.resource()).unwrap_or_else(|| {
+            Box::new(Occupant { address: address.clone(), role, is_shown, id, clients: SmallVec::new() })
+        });
+        occupant.clients.retain(|other| other.jid != client.jid);
+        occupant.clients.push(client);
+        self.insert(occupant);
+    }
+
+    /// Adds a client to the room, with this address and presence. If another client has the same nickname already,
+    /// the role and `is_shown` stay as they are for that nickname. `id` is the person's occupant id (XEP-0421).
+    pub(crate) fn put(
+        &mut self,
+        address: &FullJid,
+        role: (Role, bool),
+        client: Client,
+        id: OccupantId,
+        effects: &mut Effects,
+    ) {
+        let jid = client.jid.clone();
+        self.note_change(address.resource(), role.1);
+        self.add(address, role, client, id);
+        self.record(&jid, effects);
+    }
+
+    /// Stores a client.
+    fn record(&self, jid: &FullJid, effects: &mut Effects) {
+        let Some((occupant, client)) = self.seat_of(jid).and_then(|seat| self.at(seat)) else { return };
+        let presence = client.presence.to_string();
+        let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_shown);
+        let (stay, start) = (client.stay.id, client.stay.start.0);
+        let stored = Stored { v: 1, nick, role, presence, is_hidden, at: self.now, stay, start };
+        effects.put(OCCUPANTS, jid.as_str(), serde_json::json!(stored).to_string());
+    }
+
+    /// Removes a client. Returns the occupant with this client alone, and whether other clients of the person stay.
+    pub(crate) fn remove(&mut self, jid: &FullJid, effects: &mut Effects) -> Option<(Occupant, bool)> {
+        let address = self.of(jid)?.address.clone();
+        self.note_change(address.resource(), false);
+        effects.delete(OCCUPANTS, jid.as_str());
+        let mut occupant = self.take(address.resource())?;
+        let (left, stay) =
+            std::mem::take(&mut occupant.clients).into_iter().partition(|client| client.jid == *jid);
+        occupant.clients = stay;
+        let others_stay = !occupant.clients.is_empty();
+        let gone = Occupant { clients: left, ..(*occupant).clone() };
+        if others_stay {
+            self.insert(occupant);
+        }
+        self.has_left |= !others_stay;
+        Some((gone, others_stay))
+    }
+
+    /// Removes an occupant with all clients.
+    pub(crate) fn remove_all(&mut self, nick: &str, effects: &mut Effects) -> Option<Occupant> {
+        self.note_change(nick, false);
+        let occupant = self.take(nick)?;
+        self.has_left = true;
+        occupant.clients.iter().for_each(|client| effects.delete(OCCUPANTS, client.jid.as_str()));
+        Some(*occupant)
+    }
+
+    /// Changes an occupant's role, and whether he is shown to the others, for all his clients.
+    pub(crate) fn change(&mut self, nick: &str, role: Role, is_shown: bool, effects: &mut Effects) {
+        self.note_change(nick, is_shown);
+        let Some(occupant) = self.get_mut(nick) else { return };
+        (occupant.role, occupant.is_shown) = (role, is_shown);
+        let clients: Vec<FullJid> = occupant.clients.iter().map(|client| client.jid.clone()).collect();
+        clients.iter().for_each(|jid| self.record(jid, effects));
+    }
+
+    /// The occupant with this nickname.
+    pub(crate) fn get(&self, nick: &str) -> Option<&Occupant> {
+        self.place(nick).ok().and_then(|at| self.by_nick.get(at)).map(Box::as_ref)
+    }
+
+    /// True if somebody else has this nickname, or one that looks like it (RFC 8266).
+    pub(crate) fn is_anothers(&self, nick: &str, person: &BareJid) -> bool {
+        let compared = compared_nickname(nick);
+        let unlike = self.unlike.get(&*compared).into_iter().flatten();
+        let mut alike = unlike.map(AsRef::as_ref).chain([&*compared]).filter_map(|nick| self.get(nick));
+        alike.any(|occupant| occupant.person() != *person)
+    }
+
+    /// The occupant to whom a client belongs.
+    pub(crate) fn of(&self, client: &FullJid) -> Option<&Occupant> {
+        self.at(self.seat_of(client)?).map(|(occupant, _)| occupant)
+    }
+
+    /// The stay of a client that is in the room.
+    pub(crate) fn stay_of(&self, client: &FullJid) -> Option<Stay> {
+        self.at(self.seat_of(client)?).map(|(_, client)| client.stay)
+    }
+
+    /// A client that is in the room begins a new stay. Returns the client.
+    pub(crate) fn renew(&mut self, jid: &FullJid, stay: Stay, effects: &mut Effects) -> Option<Client> {
+        let (occupant, client) = self.seat_of(jid)?;
+        let client = self.by_nick.get_mut(occupant as usize)?.clients.get_mut(client as usize)?;
+        client.stay = stay;
+        let client = client.clone();
+        self.record(jid, effects);
+        Some(client)
+    }
+
+    /// All of them, by nickname.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Occupant> {
+        self.by_nick.iter().map(Box::as_ref)
+    }
+
+    /// The occupants whose nicknames sort after this one. Without a nickname, all occupants.
+    pub(crate) fn after(&self, nick: Option<&str>) -> impl Iterator<Item = &Occupant> {
+        let start = nick.map_or(0, |nick| self.place(nick).map_or_else(|at| at, |at| at + 1));
+        self.by_nick.iter().skip(start).map(Box::as_ref)
+    }
+
+    /// The number of occupants that are shown and are not moderators.
+    pub(crate) fn shown(&self) -> usize {
+        self.iter().filter(|occupant| occupant.is_shown && occupant.role != Role::Moderator).count()
+    }
+
+    /// True if an occupant has left since the last call.
+    pub(crate) fn take_left(&mut self) -> bool {
+        std::mem::take(&mut self.has_left)
+    }
+
+    /// An event begins, in a cluster.
+    pub(crate) fn begin(&mut self, now: u64) {
+        self.now = now;
+    }
+
+    /// Somebody is about to change. The others must not learn of one whom they neither saw nor will see.
+    fn note_change(&mut self, nick: &str, will_be_shown: bool) {
+        if will_be_shown || self.get(nick).is_some_and(|occupant| occupant.is_shown) {
+            self.changed.push(nick.into());
+        }
+    }
+
+    /// The nicknames that have changed since the last call.
+    pub(crate) fn take_changed(&mut self) -> Vec<Box<str>> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Every client in the room.
+    pub(crate) fn clients(&self) -> impl Iterator<Item = &FullJid> {
+        self.iter().flat_map(|occupant| occupant.clients.iter().map(|client| &client.jid))
+    }
+
+    /// The number of nicknames.
+    pub(crate) fn len(&self) -> usize {
+        self.by_nick.len()
+    }
+
+    /// True if the room is empty.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_nick.is_empty()
+    }
+}
+
+/// A full vector grows by an eighth, because doubling would leave much room unused.
+fn insert_tightly<T>(values: &mut Vec<T>, at: usize, value: T) {
+    if values.len() == values.capacity() {
+        values.reserve_exact(4.max(values.len() / 8));
+    }
+    values.insert(at, value);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn clients_are_found_while_others_come_and_go() {
+        let (mut occupants, mut nicks) = (Occupants::default(), BTreeMap::<String, String>::new());
+        let jid = |text: &str| FullJid::parse(text).unwrap();
+        let (presence, effects) = (Stanza::presence(PresenceType::Available), &mut Effects::new());
+        for step in 0..3_000_u64 {
+            let draw = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+            let (client, nick) = (format!("u{}@b/{}", draw % 9, draw / 9 % 3), format!("N{}", draw / 27 % 7));
+            if draw / 189 % 5 == 0 {
+                occupants.remove_all(&nick, effects);
+                nicks.retain(|_, other| *other != nick);
+            } else if draw / 189 % 5 == 1 {
+                assert_eq!(
+                    occupants.remove(&jid(&client), effects).is_some(),
+                    nicks.remove(&client).is_some()
+                );
+            } else {
+                let address = jid(&format!("r@b/{}", nicks.entry(client.clone()).or_insert(nick)));
+                let client = Client::new(jid(&client), Stay::default(), &presence);
+                occupants.put(&address, (Role::Participant, true), client, OccupantId::Own([0; _]), effects);
+            }
+            assert_eq!((occupants.clients().count(), occupants.by_client.len()), (nicks.len(), nicks.len()));
+            for (client, nick) in &nicks {
+                assert_eq!(occupants.of(&jid(client)).map(Occupant::nick), Some(&**nick));
+            }
+        }
+    }
+}

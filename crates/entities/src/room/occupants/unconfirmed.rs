@@ -1,0 +1,167 @@
+//! Presence that other servers have not acknowledged. It waits in the entity of their domain, which stores nothing. So
+//! the room stores the nicknames that have changed, until each domain confirms them (`remote/receipts.rs`). If that
+//! entity or the room is lost before, the clients there are shown the current state of these nicknames.
+//!
+//! A client's own presence is not repeated. The client would take it for the end of a list that it may never have got.
+
+use super::presence_resync::NICKS_MAX;
+use crate::protocol::stay::Receipt;
+use crate::room::collection::UNCONFIRMED;
+use crate::room::{Room, timer};
+use crate::seldom::Empty;
+use std::collections::{BTreeMap, BTreeSet};
+use stentor_engine::{Effects, Event, Key, Now, Record};
+use stentor_xmpp::Stanza;
+
+/// Milliseconds after which a domain is asked, and asked again.
+const ASK_AFTER: u64 = 2_000;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Unconfirmed {
+    /// The nicknames, each with the number of its last change.
+    nicks: BTreeMap<Box<str>, u64>,
+    /// The number of the last change.
+    last: u64,
+    /// The domains that have not confirmed it.
+    domains: BTreeMap<Key, Domain>,
+    /// The last number given to a round.
+    round: u64,
+    is_timed: bool,
+}
+
+impl Empty for Unconfirmed {
+    const EMPTY: &'static Self =
+        &Self { nicks: BTreeMap::new(), last: 0, domains: BTreeMap::new(), round: 0, is_timed: false };
+}
+
+#[derive(Debug)]
+struct Domain {
+    /// The last change that it has confirmed.
+    confirmed: u64,
+    /// `None` until it is sent presence.
+    round: Option<u64>,
+}
+
+impl Room {
+    /// The room was loaded. Nobody knows which of the stored changes have arrived, so all are repeated.
+    pub(crate) fn recover_unconfirmed(&mut self, records: &[Record], effects: &mut Effects) {
+        if records.is_empty() {
+            return;
+        }
+        self.unconfirmed.nicks = records.iter().map(|record| (record.key.as_ref().into(), 1)).collect();
+        self.unconfirmed.last = 1;
+        for domain in self.foreign_domains() {
+            self.repeat_unconfirmed(domain, 0, effects);
+        }
+        self.ask_for_receipts_later(effects);
+    }
+
+    /// The presence of these nicknames was just sent to all occupants.
+    pub(crate) fn note_unconfirmed(&mut self, now: Now, changed: &[Box<str>], effects: &mut Effects) {
+        let domains = if changed.is_empty() { Vec::new() } else { self.foreign_domains() };
+        if domains.is_empty() {
+            return;
+        }
+        let it = &mut *self.unconfirmed;
+        for domain in domains {
+            it.domains.entry(domain).or_insert(Domain { confirmed: it.last, round: None });
+        }
+        it.last += 1;
+        for nick in changed {
+            if it.nicks.len() >= NICKS_MAX && !it.nicks.contains_key(nick) {
+                effects.limit_reached(format!(
+                    "The limit of nicknames whose presence a room keeps for other servers is {NICKS_MAX}."
+                ));
+            } else if it.nicks.insert(nick.clone(), it.last).is_none() {
+                effects.put(UNCONFIRMED, nick.as_ref(), "");
+            }
+        }
+        self.begin_rounds(now, effects);
+        self.ask_for_receipts_later(effects);
+    }
+
+    /// Begins a round for each domain that has none. Call it in the event that sends presence.
+    pub(crate) fn begin_rounds(&mut self, now: Now, effects: &mut Effects) {
+        let it = &mut *self.unconfirmed;
+        for (key, domain) in it.domains.iter_mut().filter(|(_, domain)| domain.round.is_none()) {
+            // The time makes it differ from the rounds of the room before this one.
+            it.round = now.unix.max(it.round + 1);
+            domain.round = Some(it.round);
+            effects.send(key.clone(), Event::Relay(Receipt::Begin(it.round).message(&self.jid, key.jid())));
+        }
+    }
+
+    /// The timer has run out. Forgets the changes that no domain lacks, and asks the domains about the others.
+    pub(crate) fn ask_for_receipts(&mut self, effects: &mut Effects) {
+        let present = self.foreign_domains();
+        let it = &mut *self.unconfirmed;
+        it.is_timed = false;
+        it.domains.retain(|key, _| present.contains(key));
+        let confirmed = it.domains.values().map(|domain| domain.confirmed).min().unwrap_or(it.last);
+        for (nick, _) in it.nicks.extract_if(.., |_, change| *change <= confirmed) {
+            effects.delete(UNCONFIRMED, nick);
+        }
+        // Presence that the room still has to repeat is not in the queue of its domain.
+        for (key, domain) in it.domains.iter().filter(|_| self.owed.is_empty()) {
+            if let Some(round) = domain.round {
+                let ask = Receipt::Ask { round, change: it.last };
+                effects.send(key.clone(), Event::Relay(ask.message(&self.jid, key.jid())));
+            }
+        }
+        self.ask_for_receipts_later(effects);
+    }
+
+    fn ask_for_receipts_later(&mut self, effects: &mut Effects) {
+        let it = &mut *self.unconfirmed;
+        if !it.nicks.is_empty() && !std::mem::replace(&mut it.is_timed, true) {
+            effects.timer(ASK_AFTER, timer::RECEIPTS);
+        }
+    }
+
+    /// Handles the answer of a domain. Returns false for other messages.
+    pub(crate) fn take_receipt(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let Some(receipt) = Receipt::of(stanza) else { return false };
+        let Some(key) = stanza.from().and_then(|from| self.hosts.entity_of(from)) else { return true };
+        let Some(domain) = self.unconfirmed.domains.get_mut(&key) else { return true };
+        match receipt {
+            Receipt::Confirmed { round, change } if domain.round == Some(round) && self.owed.is_empty() => {
+                domain.confirmed = change;
+                if change == self.unconfirmed.last {
+                    self.unconfirmed.domains.remove(&key);
+                }
+            }
+            Receipt::Lost(round) if domain.round == Some(round) => {
+                let confirmed = domain.confirmed;
+                self.unconfirmed.domains.remove(&key);
+                self.repeat_unconfirmed(key, confirmed, effects);
+            }
+            _ => {}
+        }
+        true
+    }
+
+    /// Owes the clients of a domain the changes behind this one.
+    fn repeat_unconfirmed(&mut self, domain: Key, confirmed: u64, effects: &mut Effects) {
+        let nicks = self.unconfirmed.nicks.iter().filter(|(_, change)| **change > confirmed);
+        let nicks: Vec<&str> = nicks.map(|(nick, _)| nick.as_ref()).collect();
+        let mut is_owed = false;
+        for occupant in self.occupants.iter().filter(|it| it.person().domain() == domain.jid().domain()) {
+            for nick in nicks.iter().filter(|nick| **nick != occupant.nick()) {
+                occupant.clients.iter().for_each(|client| self.owed.add(client.jid.clone(), nick, effects));
+                is_owed = true;
+            }
+        }
+        if is_owed {
+            self.unconfirmed.domains.insert(domain, Domain { confirmed, round: None });
+        }
+    }
+
+    /// The entities of the other servers and components that have occupants.
+    fn foreign_domains(&self) -> Vec<Key> {
+        let mut seen = BTreeSet::new();
+        let clients = self.occupants.clients().filter(|it| seen.insert(it.domain()));
+        let entities = clients.filter_map(|client| self.hosts.entity_of(&client.to_jid()));
+        entities.filter(|key| matches!(key, Key::Domain(_))).collect()
+    }
+}

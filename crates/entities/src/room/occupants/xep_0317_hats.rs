@@ -1,0 +1,282 @@
+//! XEP-0317 Hats, version 0.3.1: titles that people have in a room besides their roles, such as "presenter" or
+//! "teacher". Admins create hats, and give them to people, with ad-hoc commands (XEP-0050). The room stores the hats.
+//! It removes hats that clients put into their own presence. Not here: further content of a hat, and its language.
+
+use super::presence::Notice;
+use crate::limit;
+use crate::room::collection::ROOM;
+use crate::room::requests::Answer;
+use crate::room::rights::Affiliation;
+use crate::room::{Config, Room};
+use crate::seldom::Empty;
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use serde::{Deserialize, Serialize};
+use sha1::{Digest, Sha1};
+use std::collections::{BTreeMap, BTreeSet};
+use stentor_engine::{Effects, Now};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Condition, Jid, StanzaError, ns};
+
+pub(crate) const NS: &str = "urn:xmpp:hats:0";
+const FORM: &str = "urn:xmpp:hats:commands";
+/// The key of the record.
+pub(crate) const HATS: &str = "hats";
+/// The number of hats in a room.
+const HATS_MAX: usize = 100;
+/// The number of people who have hats.
+const PEOPLE_MAX: usize = 1_000;
+/// The number of hats of one person. They are part of his presence, which every occupant gets. Some servers close a
+/// connection if a stanza is too large.
+const WORN_MAX: usize = 10;
+/// The size of each text of a hat in characters.
+const TEXT_MAX: usize = 256;
+
+const JID: &str = "hats#jid";
+const URI: &str = "hats#uri";
+const TITLE: &str = "hats#title";
+const HUE: &str = "hats#hue";
+
+/// The commands. Each has the end of its node, its name, and the names of its fields.
+const NAMES: &[(&str, &str, &[&str])] = &[
+    ("create", "Make or change a hat", &[TITLE, URI, HUE]),
+    ("destroy", "Remove a hat", &[URI]),
+    ("list", "List the hats", &[]),
+    ("assign", "Give a hat to somebody", &[JID, URI]),
+    ("unassign", "Take a hat from somebody", &[JID, URI]),
+    ("list-assigned", "List who wears which hat", &[]),
+];
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Hat {
+    title: String,
+    /// The hue of the hat's colour, as an angle.
+    hue: Option<String>,
+}
+
+/// The hats of a room, and the people who have them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Hats {
+    v: u8,
+    /// The hats, by URI.
+    hats: BTreeMap<String, Hat>,
+    /// The URIs of each person's hats, by bare JID.
+    worn: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Empty for Hats {
+    const EMPTY: &'static Self = &Self { v: 0, hats: BTreeMap::new(), worn: BTreeMap::new() };
+}
+
+impl Hats {
+    /// The element for a person's presence that lists his hats.
+    pub(crate) fn of(&self, person: &BareJid) -> Option<Element> {
+        let worn = self.worn.get(person.as_str())?;
+        let hats = worn.iter().filter_map(|uri| Some((uri, self.hats.get(uri)?)));
+        let element = hats.fold(ElementBuilder::new("hats", NS), |hats, (uri, hat)| {
+            let element = hats.open("hat", NS).attr("title", hat.title.as_str()).attr("uri", uri.as_str());
+            hat.hue.iter().fold(element, |hat, hue| hat.attr("hue", hue.as_str())).close()
+        });
+        Some(element.build())
+    }
+
+    /// True if a person has hats.
+    pub(crate) fn has(&self, person: &BareJid) -> bool {
+        self.worn.contains_key(person.as_str())
+    }
+
+    /// The hash by which clients notice a change of the list, if there are hats (2).
+    pub(crate) fn hash(&self) -> Option<String> {
+        let list = self.hats.iter().map(|(uri, hat)| format!("{uri}<{}<{:?}<", hat.title, hat.hue));
+        let list: String = list.collect();
+        let hex = || data_encoding::HEXLOWER.encode(&Sha1::digest(&list));
+        (!list.is_empty()).then(hex)
+    }
+
+    /// Takes a hat from one person, or from everybody. Returns those who had it.
+    fn take(&mut self, uri: &str, only: Option<&str>) -> BTreeSet<String> {
+        let mut taken = BTreeSet::new();
+        for (person, worn) in &mut self.worn {
+            if only.is_none_or(|only| only == person) && worn.remove(uri) {
+                taken.insert(person.clone());
+            }
+        }
+        self.worn.retain(|_, worn| !worn.is_empty());
+        taken
+    }
+
+    fn wearers(&self, uri: &str) -> BTreeSet<String> {
+        let worn = self.worn.iter().filter(|(_, worn)| worn.contains(uri));
+        worn.map(|(person, _)| person.clone()).collect()
+    }
+
+    /// Carries out a command that changes hats. Returns the people whose hats have changed.
+    fn change(&mut self, name: &str, form: &Submitted) -> Result<BTreeSet<String>, StanzaError> {
+        let text = |field| {
+            let text = form.value(field).map(str::trim).filter(|text| !text.is_empty());
+            if text.is_some_and(|text| text.chars().count() > TEXT_MAX) {
+                Err(limit::reached(Condition::NotAcceptable, "characters in a text of a hat", TEXT_MAX))
+            } else {
+                Ok(text)
+            }
+        };
+        let uri = text(URI)?.ok_or(Condition::BadRequest)?;
+        let person = || {
+            let jid = form.value(JID).ok_or(Condition::BadRequest)?;
+            Ok::<_, Condition>(
+                Jid::parse(jid.trim()).map_err(|_| Condition::JidMalformed)?.to_bare().as_str().to_owned(),
+            )
+        };
+        if name != "create" && !self.hats.contains_key(uri) {
+            return Err(Condition::ItemNotFound.into());
+        }
+        match name {
+            "create" => {
+                let (title, hue) = (text(TITLE)?.ok_or(Condition::BadRequest)?, text(HUE)?);
+                if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {
+                    return Err(limit::reached(Condition::ResourceConstraint, "hats in a room", HATS_MAX));
+                }
+                let hat = Hat { title: title.to_owned(), hue: hue.map(ToOwned::to_owned) };
+                self.hats.insert(uri.to_owned(), hat);
+                Ok(self.wearers(uri))
+            }
+            "destroy" => {
+                self.hats.remove(uri);
+                Ok(self.take(uri, None))
+            }
+            "assign" => {
+                let person = person()?;
+                if !self.worn.contains_key(&person) && self.worn.len() >= PEOPLE_MAX {
+                    return Err(limit::reached(
+                        Condition::ResourceConstraint,
+                        "people with hats",
+                        PEOPLE_MAX,
+                    ));
+                }
+                let worn = self.worn.entry(person.clone()).or_default();
+                if !worn.contains(uri) && worn.len() >= WORN_MAX {
+                    return Err(limit::reached(Condition::ResourceConstraint, "hats of a person", WORN_MAX));
+                }
+                worn.insert(uri.to_owned());
+                Ok(BTreeSet::from([person]))
+            }
+            _ => Ok(self.take(uri, Some(&person()?))),
+        }
+    }
+
+    /// A table with a row for each hat, or for each hat of each person.
+    fn table(&self, is_of_people: bool) -> Element {
+        let line = |uri: &str, hat: &Hat| {
+            let hue = hat.hue.clone().unwrap_or_default();
+            vec![(URI, uri.to_owned()), (TITLE, hat.title.clone()), (HUE, hue)]
+        };
+        let lines: Vec<Vec<(&str, String)>> = if is_of_people {
+            let worn = self.worn.iter().flat_map(|(person, worn)| worn.iter().map(move |uri| (person, uri)));
+            let found = worn.filter_map(|(person, uri)| Some((person, uri, self.hats.get(uri)?)));
+            let lines =
+                found.map(|(person, uri, hat)| [vec![(JID, person.clone())], line(uri, hat)].concat());
+            lines.collect()
+        } else {
+            self.hats.iter().map(|(uri, hat)| line(uri, hat)).collect()
+        };
+        let columns = [JID, URI, TITLE, HUE].into_iter().skip(usize::from(!is_of_people));
+        let field = |form: ElementBuilder, name| form.open("field", ns::DATA_FORMS).attr("var", name);
+        let mut form = ElementBuilder::new("x", ns::DATA_FORMS).attr("type", "result");
+        form = columns
+            .fold(form.open("reported", ns::DATA_FORMS), |form, name| field(form, name).close())
+            .close();
+        for line in lines {
+            form = line.iter().fold(form.open("item", ns::DATA_FORMS), |form, (name, value)| {
+                field(form, name).open("value", ns::DATA_FORMS).text(value).close().close()
+            });
+            form = form.close();
+        }
+        form.build()
+    }
+
+    fn form(&self, wanted: &[&str]) -> Element {
+        let uris: Vec<&str> = self.hats.keys().map(String::as_str).collect();
+        let fields = wanted.iter().map(|name| match *name {
+            URI if !wanted.contains(&TITLE) => {
+                Field { name, kind: "list-single", label: "Hat", options: &uris, ..Field::default() }
+            }
+            JID => Field { name, kind: "jid-single", label: "Address", ..Field::default() },
+            TITLE => Field { name, kind: "text-single", label: "Title", ..Field::default() },
+            HUE => Field { name, kind: "text-single", label: "Colour, as an angle", ..Field::default() },
+            _ => Field { name, kind: "text-single", label: "URI", ..Field::default() },
+        });
+        forms::write("form", FORM, fields.map(|field| Field { is_required: field.name != HUE, ..field }))
+    }
+}
+
+impl Room {
+    /// The commands that this person may use (XEP-0050 2.2).
+    pub(crate) fn commands(&self, from: &Jid) -> Element {
+        let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
+        let names = NAMES.iter().filter(|_| self.affiliation_of(from) >= Affiliation::Admin);
+        let item = |query: ElementBuilder, (node, name, _): &(&str, &str, &[&str])| {
+            let item = query.open("item", ns::DISCO_ITEMS).attr("jid", self.jid.as_str());
+            item.attr("node", format!("{FORM}:{node}")).attr("name", *name).close()
+        };
+        names.fold(query, item).build()
+    }
+
+    /// Runs a command of an admin.
+    pub(crate) fn execute(
+        &mut self,
+        now: Now,
+        from: &Jid,
+        payload: &Element,
+        effects: &mut Effects,
+    ) -> Result<Answer, StanzaError> {
+        let node = payload.attribute("node").unwrap_or_default();
+        let name = node.strip_prefix(FORM).and_then(|name| name.strip_prefix(':'));
+        let command = NAMES.iter().find(|(known, ..)| Some(*known) == name);
+        let (name, _, wanted) = command.ok_or(Condition::ItemNotFound)?;
+        if self.affiliation_of(from) < Affiliation::Admin {
+            return Err(Condition::Forbidden.into());
+        }
+        let form = Submitted::within(payload.root());
+        let is_cancelled = payload.attribute("action") == Some("cancel");
+        let (status, content) = match form {
+            _ if is_cancelled => ("canceled", None),
+            _ if wanted.is_empty() => ("completed", Some(self.hats.table(*name == "list-assigned"))),
+            None => ("executing", Some(self.hats.form(wanted))),
+            Some(form) => {
+                let mut hats = self.hats.clone();
+                let changed = hats.change(name, &form)?;
+                let people = changed.iter().filter_map(|person| BareJid::parse(person).ok());
+                let people: Vec<_> = people.map(|person| (self.knows(&person), person)).collect();
+                self.hats = hats;
+                self.hats.v = 1;
+                effects.put(ROOM, HATS, serde_json::json!(*self.hats).to_string());
+                for (did_belong, person) in people {
+                    self.tell_account(now, &person, did_belong, effects);
+                }
+                self.show_hats(&changed, effects);
+                ("completed", None)
+            }
+        };
+        let session =
+            payload.attribute("sessionid").map_or_else(|| format!("{:x}", now.unix), ToOwned::to_owned);
+        let answer =
+            ElementBuilder::new("command", ns::COMMANDS).attr("node", node).attr("sessionid", session);
+        let answer = answer.attr("status", status);
+        Ok(Answer::With(content.iter().fold(answer, |answer, form| answer.child(form.root())).build()))
+    }
+
+    /// An account was removed. Deletes its hats, because another person may take the name later.
+    pub(crate) fn take_hats(&mut self, person: &BareJid, effects: &mut Effects) {
+        if self.hats.worn.remove(person.as_str()).is_some() {
+            effects.put(ROOM, HATS, serde_json::json!(*self.hats).to_string());
+        }
+    }
+
+    /// Shows the changed hats to the occupants.
+    fn show_hats(&self, changed: &BTreeSet<String>, effects: &mut Effects) {
+        for occupant in self.occupants.iter().filter(|occupant| changed.contains(occupant.person().as_str()))
+        {
+            self.show(occupant, &Notice::default(), effects);
+        }
+        self.tell_all(Config::CHANGED, effects);
+    }
+}

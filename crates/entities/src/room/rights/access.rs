@@ -1,0 +1,33 @@
+//! What a room shows to people who need not be in it: its archive, its subject and its picture (XEP-0045 14.4,
+//! XEP-0313 6.1.2).
+
+use super::privileges::Affiliation;
+use crate::room::Room;
+use crate::room::lifecycle::Stage;
+use stentor_xmpp::Jid;
+
+impl Room {
+    /// True if somebody may read what is said here: he is in the room, or could enter it without a password.
+    pub(crate) fn is_readable_by(&self, reader: &Jid) -> bool {
+        // Some apps query the archive right after their request to enter, which had the password.
+        let is_in = |client| self.occupants.of(&client).is_some() || self.lists.lets_in(&client);
+        match self.affiliation_of(reader) {
+            Affiliation::Owner => true,
+            Affiliation::Outcast => false,
+            _ if matches!(self.stage, Stage::Locked) => false,
+            _ if reader.to_full().is_some_and(is_in) => true,
+            _ if self.config.password().is_some() => false,
+            affiliation => affiliation >= Affiliation::Member || !self.config.is_members_only,
+        }
+    }
+
+    /// True if somebody may see the room's picture. Apps show it in the list of public rooms, and in a member's list
+    /// of chats before he has entered.
+    pub(crate) fn is_picture_shown_to(&self, viewer: &Jid) -> bool {
+        match self.affiliation_of(viewer) {
+            Affiliation::Outcast => false,
+            Affiliation::None => self.config.is_public || self.is_readable_by(viewer),
+            Affiliation::Member | Affiliation::Admin | Affiliation::Owner => true,
+        }
+    }
+}

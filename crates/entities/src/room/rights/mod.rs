@@ -1,0 +1,12 @@
+//! Who may do what: affiliations, roles, voice and registration.
+
+mod access;
+mod administration;
+mod affiliations;
+mod privileges;
+mod registration;
+mod voice;
+
+pub(super) use affiliations::{Affiliated, Affiliations};
+pub(super) use privileges::{Affiliation, Role};
+pub(super) use voice::Voices;
