@@ -2,7 +2,7 @@
 
 use super::{ALICE, BOB};
 use crate::Scene;
-use crate::removed_names::grants;
+use crate::accounts::removed_names::grants;
 use stentor_engine::{Collection, Command};
 use stentor_entities::chores::reports::{self, Report};
 use stentor_entities::chores::{Invitations, Order, invitation_id};

@@ -2,7 +2,7 @@
 
 use super::{ALICE, BOB, ROOM, enters, returns, writes};
 use crate::Scene;
-use crate::push::{ENABLE, SERVICE};
+use crate::listeners::push::{ENABLE, SERVICE};
 use stentor_entities::chores::Order;
 use stentor_entities::chores::trace::{Step, Trace, View, WATCH_MINUTES, merge};
 

@@ -12,10 +12,13 @@ mod lists_abroad;
 mod occupants;
 mod owners;
 mod passing;
+mod remote_journal;
+mod remote_rooms;
 mod settings;
 mod stays;
 mod strangers;
 mod voice;
+mod whispers;
 
 use crate::Scene;
 

@@ -1,7 +1,7 @@
 //! XEP-0163 4.3 and XEP-0115: notifications for a client whose interests change, or are not known yet.
 
+use super::personal_nodes::{JULIET, ROMEO, comes_for, events, lovers, publish};
 use crate::Scene;
-use crate::personal_nodes::{JULIET, ROMEO, comes_for, events, lovers, publish};
 
 /// Romeo sends presence with a new hash.
 fn shows(scene: &mut Scene, hash: &str) {

@@ -1,6 +1,6 @@
 //! Tests who may read an account's nodes, and which features these nodes do not have (XEP-0163, XEP-0060).
 
-use crate::personal_nodes::{JULIET, PARIS, PUBSUB, ROMEO, comes_for, events, is_result, lovers, publish};
+use super::personal_nodes::{JULIET, PARIS, PUBSUB, ROMEO, comes_for, events, is_result, lovers, publish};
 
 /// XEP-0163 4.3.4, 5: somebody who does not see the owner's presence can subscribe to open nodes, and gets the last
 /// item at once.

@@ -1,6 +1,6 @@
 //! Groups: their members are on each other's rosters, and in their room.
 
-use crate::personal_nodes::{comes_for, events, publish};
+use crate::pep::personal_nodes::{comes_for, events, publish};
 use crate::scene::{Scene, bare, key};
 use stentor_engine::{Command, Event, Key, Reply};
 use stentor_entities::UserLimits;

@@ -1,7 +1,7 @@
 //! XEP-0401: a host has any number of invitations, and a request reads only a few.
 
+use super::removed_names::grants;
 use crate::Scene;
-use crate::removed_names::grants;
 use stentor_engine::{Collection, Command};
 
 const HOST: &str = "a.example";

@@ -1,7 +1,7 @@
 //! XEP-0292 and XEP-0054: a person has one card, which old and new clients read and write.
 
+use super::personal_nodes::{JULIET, ROMEO, publish};
 use crate::Scene;
-use crate::personal_nodes::{JULIET, ROMEO, publish};
 
 const NODE: &str = "urn:xmpp:vcard4";
 const STRANGER: &str = "paris@b.example/tomb";

@@ -1,7 +1,7 @@
 //! XEP-0163 4.3: notifications for contacts on other servers. Their clients get only what they have asked for.
 
+use super::personal_nodes::{JULIET, publish};
 use crate::Scene;
-use crate::personal_nodes::{JULIET, publish};
 use crate::scene::bare;
 use stentor_engine::{Command, Reply};
 

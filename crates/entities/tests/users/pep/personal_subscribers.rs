@@ -1,7 +1,7 @@
 //! XEP-0163 4.3: explicit subscriptions to an account's nodes, and what old clients are told of changed bookmarks.
 
+use super::personal_nodes::{JULIET, PUBSUB, ROMEO, comes_for, events, is_result, lovers, publish};
 use crate::Scene;
-use crate::personal_nodes::{JULIET, PUBSUB, ROMEO, comes_for, events, is_result, lovers, publish};
 
 const CHAMBER: &str = "juliet@a.example/chamber";
 const PHONE: &str = "romeo@b.example/phone";

@@ -1,7 +1,7 @@
 //! A phone with push sleeps for days, and is woken for the messages of its rooms.
 
+use super::push::{DESK, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
 use crate::Scene;
-use crate::push::{DESK, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
 use stentor_engine::{Command, Reply};
 use stentor_entities::UserLimits;
 

@@ -1,0 +1,8 @@
+//! Clients log in, resume their streams, and survive the loss of their user.
+
+mod attaching;
+mod logging_in;
+mod online;
+mod stream_management;
+mod superseded;
+mod taking_over;
