@@ -2,14 +2,14 @@
 //! lists these accounts.
 
 use std::net::IpAddr;
+use stentor_entities::protocol::accounts::SetRole;
 
 use serde::{Deserialize, Serialize};
 use stentor_auth::Iterations;
 use stentor_engine::{Key, Query, Rows};
 use stentor_entities::registry::Change;
 use stentor_entities::user::{DISABLED, ROLE, collection};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, IqType, ns};
+use stentor_xmpp::{BareJid, Condition};
 
 use crate::registry::{VERSION, decode};
 use crate::tokens::digest;
@@ -55,13 +55,12 @@ impl Context {
     /// Gives an account these rights, or none. The list never lacks an account that has some.
     pub(crate) async fn set_grant(&self, jid: &BareJid, grant: Option<Grant>) -> Answer<()> {
         let name = format!("administrator {}", place(jid).join(" "));
-        let mut role = ElementBuilder::new("role", ns::STENTOR_ADMIN);
-        if let Some(grant) = &grant {
+        if grant.is_some() {
             let listed = serde_json::json!(Listed { v: VERSION, jid: jid.to_string() }).to_string();
             self.register(Change::Write(vec![(name.clone(), Some(listed))])).await?;
-            role = role.text(&serde_json::json!(grant).to_string());
         }
-        self.request(Key::User(jid.clone()), IqType::Set, &role.build()).await?;
+        let record = grant.as_ref().map(|grant| serde_json::json!(grant).to_string()).unwrap_or_default();
+        self.tell(jid, SetRole { record }).await?;
         if grant.is_none() {
             self.register(Change::Write(vec![(name, None)])).await?;
         }

@@ -1,6 +1,7 @@
 //! Requests to entities in the name of the server, with their refusals as errors.
 
 use stentor_engine::{Command, Key, Reply};
+use stentor_entities::protocol::{Payload, Request};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
@@ -14,6 +15,12 @@ impl Context {
     pub async fn ask(&self, account: &BareJid, command: Command) -> Answer<Reply> {
         let key = Key::User(account.clone());
         understood(&key, self.administration.ask(key.clone(), command).await)
+    }
+
+    /// Sends an internal request to an account or a host, and returns its answer.
+    pub(crate) async fn tell<R: Request>(&self, to: &BareJid, request: R) -> Answer<R::Answer> {
+        let payload = self.request(Key::User(to.clone()), IqType::Set, &request.to_element()).await?;
+        R::Answer::decode(payload.as_ref()).ok_or_else(ControlError::failed)
     }
 
     /// Sends an IQ to an account, a host, a room or a service, and returns the payload of its result. A room gets it in

@@ -13,7 +13,7 @@ pub mod groups;
 mod hosts;
 mod kinds;
 mod mail;
-mod protocol;
+pub mod protocol;
 mod pubsub;
 mod remote;
 mod room;

@@ -3,9 +3,8 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Key;
-use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{BareJid, IqType, ns};
+use stentor_entities::protocol::accounts::{Device, ListDevices, RemoveDevice};
+use stentor_xmpp::BareJid;
 
 use super::sessions;
 use crate::cli::{duration, table};
@@ -113,8 +112,7 @@ impl Operation for Remove {
             [] => return Err(ControlError::not_found(format!("{jid} has no device with the id {id}"))),
             _ => return Err(ControlError::refused(format!("the ids of several devices begin with {id}"))),
         };
-        let remove = ElementBuilder::new("remove", ns::STENTOR_CLIENTS).attr("id", whole).build();
-        context.request(Key::User(jid.0), IqType::Set, &remove).await?;
+        context.tell(&jid, RemoveDevice { id: whole.into() }).await?;
         Done::OK
     }
 
@@ -123,13 +121,9 @@ impl Operation for Remove {
     }
 }
 
-/// Seconds since a time that is written in milliseconds since 1970 UTC.
-pub(super) fn since(text: Option<&str>) -> Option<u64> {
-    Some(Context::now().saturating_sub(text?.parse().ok()?) / 1_000)
-}
-
-pub(super) fn items<'a>(list: Option<&'a Element>, namespace: &'a str) -> impl Iterator<Item = Node<'a>> {
-    list.into_iter().flat_map(Element::children).filter(move |item| item.is("client", namespace))
+/// Seconds since a time in milliseconds since 1970 UTC.
+pub(super) fn age(at: u64) -> u64 {
+    Context::now().saturating_sub(at) / 1_000
 }
 
 /// A connected client that has not identified its installation.
@@ -162,21 +156,17 @@ impl Resources {
 
 /// Devices that identify themselves, each with its resources.
 async fn known(context: &Context, jid: &BareJid) -> Answer<Vec<(DeviceEntry, Resources)>> {
-    let query = ElementBuilder::new("clients", ns::STENTOR_CLIENTS).build();
-    let list = context.request(Key::User(jid.clone()), IqType::Get, &query).await?;
-    let read = |item: Node<'_>| {
-        let text = |name| item.attribute(name).map(str::to_owned);
+    let read = |Device { id, software, device, resource, since, seen, token_ends, chosen }| {
         let device = DeviceEntry {
-            id: text("id"),
-            software: text("software"),
-            device: text("device"),
-            has_token: item.attribute("token-ends").is_some(),
+            id: Some(id),
+            software: software.map(Into::into),
+            device: device.map(Into::into),
+            has_token: token_ends.is_some(),
             sessions: Vec::new(),
-            age_seconds: since(item.attribute("since")).unwrap_or(0),
-            seen_seconds: since(item.attribute("seen")).unwrap_or(0),
+            age_seconds: age(since),
+            seen_seconds: age(seen),
         };
-        let chosen = item.children().filter_map(|bound| bound.attribute("resource")).map(str::to_owned);
-        (device, Resources { end: text("resource").unwrap_or_default(), chosen: chosen.collect() })
+        (device, Resources { end: resource, chosen: chosen.into_iter().map(|it| it.resource).collect() })
     };
-    Ok(items(list.as_ref(), ns::STENTOR_CLIENTS).map(read).collect())
+    Ok(context.tell(jid, ListDevices {}).await?.all.into_iter().map(read).collect())
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_config::Registration;
 use stentor_engine::{Command, Key, Reply};
 use stentor_entities::invitation_uri as uri;
+use stentor_entities::protocol::invitations::Make;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
@@ -86,20 +87,17 @@ impl Operation for Invite {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(ControlError::fault)?;
         let token = data_encoding::HEXLOWER.encode(&random);
-        let ends = (Context::now() + u64::from(self.days) * 24 * 3_600_000).to_string();
+        let ends = Context::now() + u64::from(self.days) * 24 * 3_600_000;
         let contact = self.contact.as_ref().map(|contact| contact.as_str());
         if is_open {
-            let mut make = ElementBuilder::new("make", ns::STENTOR_INVITATIONS)
-                .attr("token", &token)
-                .attr("ends", &ends);
-            make = name.iter().fold(make, |make, name| make.attr("name", name));
-            make = contact.iter().fold(make, |make, contact| make.attr("contact", *contact));
-            make = groups.iter().fold(make, |make, groups| make.attr("groups", groups));
-            context.request(Key::User(host.clone()), IqType::Set, &make.build()).await?;
+            let (token, name, contact) = (token.clone(), name.clone(), contact.map(Into::into));
+            context.tell(&host, Make { token, ends, name, contact, groups }).await?;
         }
         if let Some(contact) = &self.contact {
-            let expect =
-                ElementBuilder::new("expect", ns::PARS).attr("token", &token).attr("ends", &ends).build();
+            let expect = ElementBuilder::new("expect", ns::PARS)
+                .attr("token", &token)
+                .attr("ends", ends.to_string())
+                .build();
             context.request(Key::User(contact.0.clone()), IqType::Set, &expect).await?;
         }
         Ok(InvitationDetails {

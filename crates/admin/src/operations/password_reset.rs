@@ -3,9 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Key;
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{IqType, ns};
+use stentor_entities::protocol::accounts::MakeReset;
 
 use crate::inputs::Account;
 use crate::qr::qr_lines;
@@ -68,10 +66,8 @@ impl Operation for Reset {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(ControlError::fault)?;
         let token = data_encoding::HEXLOWER.encode(&random);
-        let ends = (Context::now() + u64::from(hours) * 3_600_000).to_string();
-        let make =
-            ElementBuilder::new("make", ns::STENTOR_RESET).attr("token", &token).attr("ends", &ends).build();
-        context.request(Key::User(jid.0.clone()), IqType::Set, &make).await?;
+        let ends = Context::now() + u64::from(hours) * 3_600_000;
+        context.tell(&jid, MakeReset { token: token.clone(), ends }).await?;
         let (local, domain) = (stentor_upload::escaped(jid.local().unwrap_or_default()), jid.domain());
         Ok(ResetLink { url: format!("{}/reset/{local}@{domain}/{token}", web.url(domain)), hours })
     }

@@ -7,7 +7,7 @@ use stentor_engine::Key;
 use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{IqType, Jid, ns};
 
-use super::devices::{items, since};
+use super::devices::age;
 use super::{s2s, server};
 use crate::cli::{Failure, Terminal, duration};
 use crate::inputs::{Account, Domain};
@@ -53,7 +53,7 @@ impl Operation for Check {
     async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
         let query = ElementBuilder::new("clients", ns::PUSH).build();
         let list = context.request(Key::User(self.jid.0), IqType::Get, &query).await?;
-        Ok(items(list.as_ref(), ns::PUSH).map(push).collect())
+        Ok(list.iter().flat_map(|list| list.children()).map(push).collect())
     }
 
     fn lines(&self, clients: &Self::Output) -> Vec<String> {
@@ -85,14 +85,15 @@ impl Operation for Check {
 }
 
 fn push(item: Node<'_>) -> PushEntry {
+    let since = |name| item.attribute(name)?.parse().ok().map(age);
     let text = |name| item.attribute(name).unwrap_or_default().to_owned();
     PushEntry {
         resource: text("resource"),
         service: text("service"),
         state: text("state"),
-        age_seconds: since(item.attribute("since")).unwrap_or(0),
-        woken_seconds: since(item.attribute("woken")),
-        answered_seconds: since(item.attribute("answered")),
+        age_seconds: since("since").unwrap_or(0),
+        woken_seconds: since("woken"),
+        answered_seconds: since("answered"),
         error: item.attribute("error").map(str::to_owned),
         is_off: item.attribute("off").is_some(),
     }

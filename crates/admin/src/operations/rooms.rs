@@ -1,6 +1,7 @@
 //! `stentor room`. The server sends a room the requests that its owners would send.
 
 use std::collections::BTreeMap;
+use stentor_entities::protocol::{Internal, rooms::Found};
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -216,8 +217,7 @@ impl Operation for Create {
     async fn run(self, context: &Context, _: &Caller) -> Answer {
         expect_service(context, &self.room)?;
         context.expect_open(self.room.domain())?;
-        let found = ElementBuilder::new("found", ns::STENTOR_ROOMS).attr("owner", self.owner.as_str());
-        change(context, self.room, found.build()).await
+        change(context, self.room, Found { owner: self.owner.0 }.to_element()).await
     }
 
     fn lines(&self, _: &Done) -> Vec<String> {

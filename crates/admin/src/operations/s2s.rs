@@ -2,14 +2,15 @@
 
 use std::net::IpAddr;
 use std::time::Duration;
+use stentor_entities::protocol::remote::{self, Link, Links};
+use stentor_entities::protocol::{Internal, Request};
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Key, Reply};
 use stentor_net::federation::{Attempt, Federation, PeerConnection};
-use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
 use crate::cli::{Failure, Terminal, duration, table};
@@ -192,7 +193,7 @@ impl Operation for Show {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<PeerDetails> {
-        ask(context, &self.domain, element("show").build()).await
+        ask(context, &self.domain, remote::Show {}).await
     }
 
     fn lines(&self, details: &PeerDetails) -> Vec<String> {
@@ -217,12 +218,12 @@ impl Operation for Connect {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<PeerDetails> {
-        let connect = element("connect").attr("from", context.first_host()).build();
+        let connect = remote::Connect { from: context.first_host().to_string() };
         let (mut details, mut waited) = (ask(context, &self.domain, connect).await?, Duration::ZERO);
         while waited < PEER_CONNECT_TIME && details.links.iter().any(|link| link.state == "connecting") {
             sleep(PEER_CONNECT_CHECK).await;
             waited += PEER_CONNECT_CHECK;
-            details = ask(context, &self.domain, element("show").build()).await?;
+            details = ask(context, &self.domain, remote::Show {}).await?;
         }
         Ok(details)
     }
@@ -254,7 +255,7 @@ impl Operation for Close {
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<PeerDetails> {
         federation_for(context, &self.domain)?.close(&self.domain);
-        ask(context, &self.domain, element("close").build()).await
+        ask(context, &self.domain, remote::Close {}).await
     }
 
     fn lines(&self, details: &PeerDetails) -> Vec<String> {
@@ -313,10 +314,6 @@ fn link_line(link: &PeerLinkEntry, domain: &str) -> String {
     format!("{from} to {domain}: {state}, {waiting} waiting{why}{retry}")
 }
 
-fn element(name: &str) -> ElementBuilder {
-    ElementBuilder::new(name, ns::STENTOR_DOMAINS)
-}
-
 /// Refuses a domain that this server itself serves. Components have connections.
 fn federation_for<'a>(context: &'a Context, domain: &str) -> Answer<&'a Federation> {
     if context.hosts().serves(domain) {
@@ -328,30 +325,32 @@ fn federation_for<'a>(context: &'a Context, domain: &str) -> Answer<&'a Federati
 }
 
 /// Sends a request to the domain's entity, on whichever member it is.
-async fn ask(context: &Context, domain: &Domain, payload: Element) -> Answer<PeerDetails> {
+async fn ask(
+    context: &Context,
+    domain: &Domain,
+    request: impl Request<Answer = Links>,
+) -> Answer<PeerDetails> {
     let federation = federation_for(context, domain)?;
     let address = BareJid::parse(domain).map_err(ControlError::bad_request)?;
-    let mut request = Stanza::iq(IqType::Set, "operator");
-    request.set_from(Some(address.to_jid()));
-    request.set_to(Some(address.to_jid()));
-    request.push(&payload);
+    let mut request = request.to_order(&address);
+    request.set_id(Some("operator"));
     let reply = context.administration.ask(Key::Domain(address), Command::Request(request)).await;
     let Some(Reply::Answer(answer)) = reply else {
         let message = "the member that is connected to this domain does not answer; try again";
         return Err(ControlError::unavailable(message));
     };
-    let links = answer.payload().iter().flat_map(Element::children).filter_map(link).collect();
+    let links = Links::within(&answer).into_iter().flat_map(|links| links.all).map(link).collect();
     let mut connections = peer_connections(federation);
     connections.retain(|connection| connection.domains.contains(domain));
     Ok(PeerDetails { links, connections })
 }
 
-fn link(link: Node<'_>) -> Option<PeerLinkEntry> {
-    Some(PeerLinkEntry {
-        from: link.attribute("from")?.to_owned(),
-        state: link.attribute("state")?.to_owned(),
-        waiting: link.attribute("waiting")?.parse().ok()?,
-        retry_seconds: link.attribute("seconds").and_then(|seconds| seconds.parse().ok()),
-        why: Some(link.text()).filter(|why| !why.is_empty()),
-    })
+fn link(Link { from, state, waiting, seconds, why }: Link) -> PeerLinkEntry {
+    PeerLinkEntry {
+        from,
+        state,
+        waiting,
+        retry_seconds: seconds,
+        why: Some(why).filter(|why| !why.is_empty()),
+    }
 }

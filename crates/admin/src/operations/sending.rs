@@ -6,6 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Key};
+use stentor_entities::protocol::is_internal;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
 
@@ -204,7 +205,7 @@ fn element(xml: &str) -> Answer<Element> {
     let element = Element::parse(xml, ns::CLIENT);
     let element =
         element.map_err(|error| ControlError::bad_request(format!("xml is not one element: {error}")))?;
-    if element.namespace() == ns::CLIENT || element.namespace().starts_with("urn:stentor:") {
+    if element.namespace() == ns::CLIENT || is_internal(element.namespace()) {
         return Err(ControlError::bad_request("the element in xml needs a namespace of its own"));
     }
     Ok(element)

@@ -5,13 +5,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_auth::{Hash, KnownClient};
 use stentor_engine::{Command, Key, Query, Reply, Rows};
+use stentor_entities::protocol::accounts::{ShowState, State};
 use stentor_entities::user::{DISABLED, collection};
 use stentor_runtime::Administration;
 use stentor_store::Owner;
-use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{BareJid, IqType, ns};
+use stentor_xmpp::BareJid;
 
-use super::devices::since;
+use super::devices::age;
 use super::sessions::{self, SessionEntry, show_sessions};
 use crate::cli::{Failure, Terminal, duration, table};
 use crate::inputs::{Account, Domain};
@@ -239,12 +239,6 @@ pub(super) fn mechanisms(credential: &stentor_auth::Credential) -> Vec<String> {
 
 /// `None` if the account is not disabled.
 async fn disabled(context: &Context, jid: &BareJid) -> Answer<Option<DisabledEntry>> {
-    let state = ElementBuilder::new("state", ns::STENTOR_CLIENTS).build();
-    let state = context.request(Key::User(jid.clone()), IqType::Get, &state).await?;
-    let state = state.as_ref().map(Element::root);
-    let entry = |state: Node<'_>| {
-        let age_seconds = since(state.attribute("disabled"))?;
-        Some(DisabledEntry { age_seconds, reason: state.attribute("reason").map(str::to_owned) })
-    };
-    Ok(state.and_then(entry))
+    let State { disabled, reason } = context.tell(jid, ShowState {}).await?;
+    Ok(disabled.map(|since| DisabledEntry { age_seconds: age(since), reason: reason.map(Into::into) }))
 }

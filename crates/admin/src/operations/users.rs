@@ -1,14 +1,13 @@
 //! `stentor user`: creates, changes and removes accounts.
 
 use std::time::Instant;
+use stentor_entities::protocol::accounts;
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::limits::ASK_TIME;
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{IqType, ns};
 
 use crate::cli::{Failure, Terminal};
 use crate::inputs::{Account, Password};
@@ -140,10 +139,7 @@ impl Operation for Disable {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer {
-        let disable = ElementBuilder::new("disable", ns::STENTOR_CLIENTS);
-        let disable =
-            self.reason.iter().fold(disable, |disable, reason| disable.attr("reason", reason)).build();
-        context.request(Key::User(self.jid.0), IqType::Set, &disable).await?;
+        context.tell(&self.jid, accounts::Disable { reason: self.reason }).await?;
         Done::OK
     }
 
@@ -169,8 +165,7 @@ impl Operation for Enable {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer {
-        let enable = ElementBuilder::new("enable", ns::STENTOR_CLIENTS).build();
-        context.request(Key::User(self.jid.0), IqType::Set, &enable).await?;
+        context.tell(&self.jid, accounts::Enable {}).await?;
         Done::OK
     }
 

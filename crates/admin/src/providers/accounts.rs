@@ -1,12 +1,13 @@
 //! The accounts of a provider's people. Each change is safe to repeat, and is on disk when its answer comes.
 
 use stentor_engine::{Command, FormatLevel, Key, Query, Reply, Rows};
+use stentor_entities::protocol::accounts::{Admission as Outcome, Admit, Create, Lapse, Suspend};
+use stentor_entities::protocol::{Internal, Payload};
 use stentor_entities::user::{
     CREDENTIALS, DISABLED, EXTERNAL, External, collection, is_suspension, removed_name,
 };
 use stentor_logins::Person;
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+use stentor_xmpp::{BareJid, IqType, Stanza};
 
 use super::Providers;
 use crate::requests::understood;
@@ -53,13 +54,6 @@ impl ExternalState {
     }
 }
 
-/// A request to an account, with the person's id and a flag.
-fn element(name: &str, person: &Person, flag: Option<&str>) -> ElementBuilder {
-    let element = ElementBuilder::new(name, ns::STENTOR_LOGINS);
-    let element = person.id.iter().fold(element, |element, id| element.attr("id", id));
-    flag.into_iter().fold(element, |element, flag| element.attr(flag, "true"))
-}
-
 impl Providers {
     /// Reads the store, and loads no entity. `None` if there is no account.
     ///
@@ -99,7 +93,7 @@ impl Providers {
     /// # Errors
     /// The store has not answered, the account is being imported, or the format level is too low.
     pub async fn admit(&self, jid: &BareJid, person: &Person) -> Answer<Admission> {
-        self.admit_with(jid, person, None).await
+        self.admit_with(jid, person, false, false).await
     }
 
     /// The same, and the account takes this person's id in place of its own.
@@ -107,15 +101,21 @@ impl Providers {
     /// # Errors
     /// The same.
     pub async fn relink(&self, jid: &BareJid, person: &Person) -> Answer<Admission> {
-        self.admit_with(jid, person, Some("relink")).await
+        self.admit_with(jid, person, false, true).await
     }
 
     /// The same as [`Self::admit`], and notes that the person has just shown a signed token.
     pub(super) async fn admit_confirmed(&self, jid: &BareJid, person: &Person) -> Answer<Admission> {
-        self.admit_with(jid, person, Some("confirm")).await
+        self.admit_with(jid, person, true, false).await
     }
 
-    async fn admit_with(&self, jid: &BareJid, person: &Person, flag: Option<&str>) -> Answer<Admission> {
+    async fn admit_with(
+        &self,
+        jid: &BareJid,
+        person: &Person,
+        is_confirmed: bool,
+        relinks: bool,
+    ) -> Answer<Admission> {
         if person
             .id
             .as_ref()
@@ -124,10 +124,15 @@ impl Providers {
             return Err(ControlError::refused("the provider's id for the person is too long, or is no text"));
         }
         match self.external_state(jid).await? {
-            Some(state) if flag.is_none() && state.is_up_to_date(person) => return Ok(Admission::Admitted),
+            Some(state) if !is_confirmed && !relinks && state.is_up_to_date(person) => {
+                return Ok(Admission::Admitted);
+            }
             Some(_) => {}
             None if self.is_reserved(jid).await? => return Ok(Admission::Reserved),
-            None => match self.tell(jid, element("create", person, flag)).await? {
+            None => match self
+                .tell(jid, Create { id: person.id.clone(), is_confirmed, is_by_operator: false })
+                .await?
+            {
                 Some(Reply::Done) => {
                     tracing::info!(account = %jid, "created an account for a provider's person");
                     return Ok(Admission::Created);
@@ -141,20 +146,22 @@ impl Providers {
                 }
             },
         }
-        let Some(Reply::Answer(answer)) = self.tell(jid, element("admit", person, flag)).await? else {
+        let Some(Reply::Answer(answer)) =
+            self.tell(jid, Admit { id: person.id.clone(), is_confirmed, relinks }).await?
+        else {
             return Err(no_answer());
         };
-        match answer.payload().as_ref().map(|outcome| outcome.name()) {
-            Some("admitted") => Ok(Admission::Admitted),
-            Some("disabled") => Ok(Admission::Disabled),
-            Some("other-person") => Ok(Admission::OtherPerson),
+        match Outcome::decode(answer.payload().as_ref()) {
+            Some(Outcome::Admitted(_)) => Ok(Admission::Admitted),
+            Some(Outcome::Disabled(_)) => Ok(Admission::Disabled),
+            Some(Outcome::OtherPerson(_)) => Ok(Admission::OtherPerson),
             _ => Err(no_answer()),
         }
     }
 
     /// Creates an account for an operator, who may also give out the name of a removed one.
     pub(crate) async fn create(&self, jid: &BareJid) -> Answer<()> {
-        let reply = self.tell(jid, element("create", &Person::default(), Some("operator"))).await?;
+        let reply = self.tell(jid, Create { id: None, is_confirmed: false, is_by_operator: true }).await?;
         understood(&Key::User(jid.clone()), reply).map(drop)
     }
 
@@ -167,19 +174,19 @@ impl Providers {
         if self.external_state(jid).await?.is_none_or(|state| state.is_disabled) {
             return Ok(());
         }
-        let suspend = ElementBuilder::new("suspend", ns::STENTOR_LOGINS);
-        self.order(jid, suspend.attr("reason", "the login provider no longer admits this person")).await?;
+
+        self.order(jid, Suspend { reason: Some("the login provider no longer admits this person".into()) })
+            .await?;
         tracing::info!(account = %jid, reason, "disabled an account for its provider");
         Ok(())
     }
 
     /// Ends the sessions of an account that has shown no signed token since this time.
     pub(super) async fn lapse(&self, jid: &BareJid, before: u64) -> Answer<()> {
-        self.order(jid, ElementBuilder::new("lapse", ns::STENTOR_LOGINS).attr("before", before.to_string()))
-            .await
+        self.order(jid, Lapse { before }).await
     }
 
-    async fn order(&self, jid: &BareJid, element: ElementBuilder) -> Answer<()> {
+    async fn order(&self, jid: &BareJid, element: impl Internal) -> Answer<()> {
         match self.tell(jid, element).await? {
             Some(Reply::Answer(answer)) if !answer.is_error() => Ok(()),
             Some(Reply::NotFound) => Ok(()),
@@ -195,10 +202,10 @@ impl Providers {
             .map_err(ControlError::not_configured)
     }
 
-    async fn tell(&self, jid: &BareJid, element: ElementBuilder) -> Answer<Option<Reply>> {
+    async fn tell(&self, jid: &BareJid, element: impl Internal) -> Answer<Option<Reply>> {
         self.expect_level()?;
         let mut request = Stanza::iq(IqType::Set, "provider");
-        request.push(&element.build());
+        request.push(&element.to_element());
         Ok(self.administration.ask(Key::User(jid.clone()), Command::Request(request)).await)
     }
 }

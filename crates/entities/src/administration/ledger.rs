@@ -3,6 +3,7 @@
 //! The entity decides nothing. It accepts a change only from a caller that has seen all earlier ones.
 
 use crate::Hosts;
+use crate::protocol::Internal;
 use bytes::Bytes;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -10,8 +11,7 @@ use stentor_engine::{
     Append, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query, Reply, Retirement,
     Rows,
 };
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{IqType, Stanza, ns};
+use stentor_xmpp::Stanza;
 
 /// The content of a [`Ledger`]: the format of its changes, and the records that they write.
 pub(crate) trait Content {
@@ -29,15 +29,27 @@ pub(crate) trait Content {
     fn write(change: Self::Change, effects: &mut Effects);
 }
 
-/// The command that stores a change, if `after` is the last one.
+/// A change as text. It is stored if `after` is the last one.
+pub(crate) struct Entry<C> {
+    pub after: LogId,
+    pub text: String,
+    content: PhantomData<C>,
+}
+
+impl<C> Entry<C> {
+    pub(crate) fn new(after: LogId, text: String) -> Self {
+        Self { after, text, content: PhantomData }
+    }
+}
+
+/// The command that stores a change.
 pub(crate) fn command<C: Content>(after: LogId, text: &str) -> Command {
-    let change = ElementBuilder::new(C::ELEMENT, ns::STENTOR_DOMAINS).attr("after", after.0.to_string());
-    let mut request = Stanza::iq(IqType::Set, "change");
-    request.push(&change.text(text).build());
+    let mut request = Entry::<C>::new(after, text.into()).to_iq();
+    request.set_id(Some("change"));
     Command::Request(request)
 }
 
-/// See the module.
+/// An entity that applies changes of this content, one after the other.
 #[derive(Debug)]
 pub(crate) struct Ledger<C> {
     /// The last change. `None` if the store could not be read.
@@ -47,9 +59,8 @@ pub(crate) struct Ledger<C> {
 
 impl<C: Content> Ledger<C> {
     fn change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
-        let element = request.child(C::ELEMENT, ns::STENTOR_DOMAINS)?;
-        let after = LogId(element.attribute("after")?.parse().ok()?);
-        let (change, entry) = C::read(&element.root().text())?;
+        let Entry { after, text, .. } = Entry::<C>::within(request)?;
+        let (change, entry) = C::read(&text)?;
         if after != self.position? {
             return Some(Reply::Exists);
         }

@@ -4,14 +4,14 @@
 //! straight from the store. The entity only puts the writes in order, and does not look into the values.
 
 use crate::Hosts;
+use crate::protocol::Internal;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
 use stentor_engine::{
     Append, Ask, Collection, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query,
     Reply, Retirement, Rows, Write,
 };
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+use stentor_xmpp::{BareJid, IqType, Stanza};
 
 /// The address of the registry. No stanza reaches a service with such a localpart.
 pub const ADDRESS: &str = "+admin@stentor.invalid";
@@ -49,12 +49,7 @@ pub enum Change {
 impl Change {
     /// The command for the registry.
     pub fn command(&self) -> Command {
-        // JSON leaves these two as they are, but XML does not allow them.
-        let text = serde_json::to_string(self).unwrap_or_default();
-        let text = text.replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff");
-        let mut request = Stanza::iq(IqType::Set, "change");
-        request.push(&ElementBuilder::new("change", ns::STENTOR_ADMIN).text(&text).build());
-        Command::Request(request)
+        Command::Request(self.to_iq())
     }
 }
 
@@ -75,9 +70,8 @@ pub(crate) struct Registry {
 
 impl Registry {
     fn change(&mut self, ask: Ask, request: &Stanza, effects: &mut Effects) -> Option<()> {
-        let text = request.child("change", ns::STENTOR_ADMIN)?.root().text();
         let position = self.position?;
-        let reply = match serde_json::from_str(&text).ok()? {
+        let reply = match Change::within(request)? {
             Change::Write(records) => {
                 for (name, value) in records {
                     match value {

@@ -5,12 +5,12 @@
 //! ones. The store refuses a second receipt too, but that ends the entity, and with it the first write if both are in
 //! one batch.
 
+use crate::protocol::Internal;
 use crate::{protocol, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use stentor_engine::{Collection, Command, Effects, Expect, Now, Reply, Write};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, IqType, Stanza, StanzaError};
 
 /// The receipts of an entity, each under a digest of its idempotency key.
 pub const RECEIPTS: Collection = Collection("receipts");
@@ -69,20 +69,13 @@ pub struct Submission {
 impl Submission {
     /// The command for the entity. The id of the result is that of the receipt.
     pub fn command(&self) -> Command {
-        let text = serde_json::to_string(self).unwrap_or_default();
-        let mut request = Stanza::iq(IqType::Set, "submit");
-        request.push(&ElementBuilder::new("submit", ns::STENTOR_ADMIN).text(&text).build());
-        Command::Request(request)
-    }
-
-    /// True if a request is a submission.
-    pub(crate) fn is_in(request: &Stanza) -> bool {
-        request.has_child("submit", ns::STENTOR_ADMIN)
+        Command::Request(self.to_iq())
     }
 
     /// Answers a submission. `accept` gets its stanza, and returns the id for the answer. A repeat of one of
     /// the entity's `latest` receipts gets [`Reply::Exists`], which leaves once that receipt is on disk.
     pub(crate) fn decide<E>(
+        self,
         entity: &mut E,
         latest: fn(&mut E) -> &mut Option<Box<Latest>>,
         now: Now,
@@ -90,8 +83,7 @@ impl Submission {
         effects: &mut Effects,
         accept: impl FnOnce(&mut E, Stanza, &mut Effects) -> Result<String, StanzaError>,
     ) -> Reply {
-        let text = request.payload().map(|payload| payload.root().text()).unwrap_or_default();
-        let Ok(Self { stanza, receipt, expired }) = serde_json::from_str(&text) else { return Reply::Failed };
+        let Self { stanza, receipt, expired } = self;
         if latest(entity).as_ref().zip(receipt.as_ref()).is_some_and(|(it, (name, _))| it.has(now, name)) {
             return Reply::Exists;
         }

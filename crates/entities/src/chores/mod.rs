@@ -8,20 +8,18 @@ pub mod reports;
 pub mod space;
 pub mod trace;
 
+use crate::protocol::{Internal, json, operators::Outcome};
 use crate::stanza::xep_0203_delay;
 use crate::stored;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use stentor_engine::Command;
-use stentor_xml::{Element, ElementBuilder};
+use stentor_xml::Element;
 use stentor_xmpp::{IqType, Stanza};
 
 pub use crate::room::room_defaults;
 pub use crate::user::{invitation_id, invitation_probe};
-
-/// The namespace of orders and their answers.
-pub(crate) const NS: &str = "urn:stentor:chores:1";
 
 /// An order of an operator to an account, a host or a room.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -116,13 +114,8 @@ impl Order {
     /// The command that carries it.
     pub fn command(&self) -> Command {
         let mut request = Stanza::iq(IqType::Set, "chore");
-        request.push(&element("order", self));
+        request.push(&self.to_element());
         Command::Request(request)
-    }
-
-    /// The order in a request. `None` if it has none, or one that this version does not know.
-    pub(crate) fn of(request: &Stanza) -> Option<Self> {
-        content(request, "order")
     }
 }
 
@@ -138,22 +131,12 @@ pub fn time_of(text: &str) -> Option<u64> {
 
 /// The content of the result with which an entity has answered an order.
 pub fn answer_in<T: DeserializeOwned>(result: &Stanza) -> Option<T> {
-    content(result, "answer")
+    stored::read(Outcome::within(result)?.json.as_bytes())
 }
 
 /// The payload of the result for an order.
 pub(crate) fn answer(value: &impl Serialize) -> Element {
-    element("answer", value)
-}
-
-/// An element with a value as JSON.
-pub(crate) fn element(name: &str, value: &impl Serialize) -> Element {
-    ElementBuilder::new(name, NS).text(&serde_json::to_string(value).unwrap_or_default()).build()
-}
-
-/// The value in a child that [`element`] has made.
-pub(crate) fn content<T: DeserializeOwned>(stanza: &Stanza, name: &str) -> Option<T> {
-    stored::read(stanza.child(name, NS)?.text().as_bytes())
+    Outcome { json: json(value) }.to_element()
 }
 
 /// The beginning of a text, with a note if it is not the whole.

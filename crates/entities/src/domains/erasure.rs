@@ -7,13 +7,13 @@ use super::Host;
 use crate::directory::{LISTED, PUBLIC};
 use crate::groups::{self, BUSY, HEADS, MEMBERS};
 use crate::mail::SEEN;
+use crate::protocol::{Internal, json, operators::Erase};
 use crate::pubsub::model::address;
 use crate::pubsub::service::{CREATED, PEOPLE, parts};
 use crate::user::REMOVED;
 use crate::{Hosts, stored};
 use stentor_engine::{Collection, Command, Effects, Key, Reply};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+use stentor_xmpp::{BareJid, Stanza};
 
 /// The collection in which a service has a record for each of its rooms or nodes.
 pub const DIRECTORY: Collection = LISTED;
@@ -37,34 +37,21 @@ pub fn services(host: &Host) -> Vec<Key> {
 
 /// The request to erase everything.
 pub fn all() -> Command {
-    request(ElementBuilder::new("erase", ns::STENTOR_DOMAINS))
+    Command::Request(Erase { collection: None, records: String::new() }.to_iq())
 }
 
 /// The request to delete these records of a [`LARGE`] collection.
 pub fn portion(collection: Collection, records: &[&str]) -> Command {
-    // JSON, since names of records have characters that XML cannot carry.
-    let names = serde_json::to_string(records).unwrap_or_default();
-    request(ElementBuilder::new("erase", ns::STENTOR_DOMAINS).attr("in", collection.0).text(&names))
-}
-
-fn request(payload: ElementBuilder) -> Command {
-    let mut request = Stanza::iq(IqType::Set, "erase");
-    request.push(&payload.build());
-    Command::Request(request)
-}
-
-/// True if an operator's request is one of these.
-pub(crate) fn is_request(request: &Stanza) -> bool {
-    request.has_child("erase", ns::STENTOR_DOMAINS)
+    Command::Request(Erase { collection: Some(collection.0.into()), records: json(&records) }.to_iq())
 }
 
 /// Answers such a request for an entity at `domain`. `None` if the entity has to erase everything.
 pub(crate) fn answer(hosts: &Hosts, domain: &str, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
-    let erase = request.child("erase", ns::STENTOR_DOMAINS).filter(|_| hosts.is_being_removed(domain));
+    let erase = Erase::within(request).filter(|_| hosts.is_being_removed(domain));
     let Some(erase) = erase else { return Some(Reply::Failed) };
-    let name = erase.attribute("in")?;
+    let name = erase.collection?;
     let collection = LARGE.into_iter().find(|collection| collection.0 == name);
-    let records = stored::read::<Vec<String>>(erase.root().text().as_bytes());
+    let records = stored::read::<Vec<String>>(erase.records.as_bytes());
     let Some((collection, records)) = collection.zip(records) else { return Some(Reply::Failed) };
     records.into_iter().for_each(|record| effects.delete(collection, record));
     Some(Reply::Done)

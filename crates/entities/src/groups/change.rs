@@ -1,6 +1,6 @@
 //! The request that changes a group, and its answer.
 
-use super::messages::Message;
+use crate::protocol::Internal;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Reply};
 
@@ -72,14 +72,6 @@ pub enum Verdict {
     OtherSource,
     /// The group would have more than [`super::MEMBERS_MAX`] members.
     TooLarge,
-}
-
-impl Message for Change {
-    const NAME: &str = "change";
-}
-
-impl Message for Verdict {
-    const NAME: &str = "verdict";
 }
 
 impl Change {

@@ -3,8 +3,11 @@
 //! Progress is only in memory. After a crash, everybody whom the unsettled changes concern is told again.
 
 use super::group::Group;
-use super::messages::{Membership, Message, RoomUpdate, RoomUpdated, Update, Updated};
 use super::records::Stored;
+use crate::protocol::{
+    Internal,
+    groups::{Membership, RoomUpdate, RoomUpdated, Update, Updated},
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use stentor_engine::{Effects, Key, Now};

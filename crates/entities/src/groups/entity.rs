@@ -6,8 +6,12 @@
 use super::change::{Change, Verdict};
 use super::delivery::{REPEAT_AFTER, Sender};
 use super::group::Group;
-use super::messages::{Message, Removed, RoomUpdated, Updated};
 use super::records::{BUSY, Stored};
+use crate::protocol::operators::Erase;
+use crate::protocol::{
+    Internal,
+    groups::{Removed, RoomUpdated, Updated},
+};
 use crate::stored::ROWS_MAX;
 use crate::{Hosts, erasure};
 use std::collections::{BTreeMap, BTreeSet};
@@ -159,7 +163,7 @@ impl Groups {
     fn command(&mut self, ask: Ask, command: Command, effects: &mut Effects) {
         let host = self.key.jid().domain();
         let reply = match command {
-            Command::Request(request) if erasure::is_request(&request) => {
+            Command::Request(request) if Erase::is_in(&request) => {
                 erasure::answer(&self.hosts, host, &request, effects).unwrap_or_else(|| self.erase(effects))
             }
             Command::Request(request) => match Change::within(&request) {

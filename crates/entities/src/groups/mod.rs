@@ -8,7 +8,6 @@ mod change;
 mod delivery;
 mod entity;
 mod group;
-pub(crate) mod messages;
 mod records;
 
 pub use change::{Change, Edit, Person, Verdict};

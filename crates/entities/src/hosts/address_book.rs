@@ -1,7 +1,7 @@
 //! The address book: it finds who answers for an address. Every entity that sends something uses it, and so does the
 //! runtime.
 
-use crate::groups::messages::{Message, Removed};
+use crate::protocol::{Internal, groups::Removed};
 use crate::pubsub::model::address;
 use crate::pubsub::service::parts;
 use crate::{Hosts, Role, groups};

@@ -1,17 +1,34 @@
-//! The elements with which entities speak among themselves. Their namespaces begin with `urn:stentor:`.
+//! The elements with which the parts of the server speak among themselves. Each is a type with one writer and one
+//! reader, and a [`Request`] names its answer. No other file knows their namespaces.
 //!
 //! An entity believes such an element, so none may come from outside. Every stanza of a client, a component or another
 //! server passes through [`strip`]. Entities read these elements only as children of a stanza. So a stanza that
 //! arrives inside another one is stripped when it is unpacked.
 
+#[macro_use]
+mod element;
+
+pub mod accounts;
+pub(crate) mod groups;
+pub mod invitations;
+pub mod nodes;
+pub mod operators;
+pub mod remote;
+pub mod rooms;
 pub(crate) mod stay;
 
-use crate::Hosts;
-use stentor_engine::Key;
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Kind, Stanza, ns};
+pub(crate) use element::json;
+use element::{Children, Flag, Json, Place, SortedJson, Text, Texts};
+pub use element::{Internal, Payload, Request};
+use stentor_xmpp::{Condition, IqType, Kind, Stanza};
 
-const PREFIX: &str = "urn:stentor:";
+const ADMIN: &str = "urn:stentor:admin:1";
+const DOMAINS: &str = "urn:stentor:domains:1";
+
+/// True for the namespaces of these elements.
+pub fn is_internal(namespace: &str) -> bool {
+    namespace.starts_with("urn:stentor:")
+}
 
 /// Removes the internal elements from a stanza that comes from outside.
 ///
@@ -19,28 +36,12 @@ const PREFIX: &str = "urn:stentor:";
 /// The stanza is a request with such a payload. It stays as it is, and is refused like any unknown request (RFC 6120
 /// 8.4).
 pub(crate) fn strip(stanza: &mut Stanza) -> Result<(), Condition> {
-    if !stanza.children().any(|child| child.namespace.starts_with(PREFIX)) {
+    if !stanza.children().any(|child| is_internal(child.namespace)) {
         return Ok(());
     }
     if stanza.kind() == Kind::Iq && matches!(stanza.iq_type(), IqType::Get | IqType::Set) {
         return Err(Condition::ServiceUnavailable);
     }
-    stanza.remove(|child| child.namespace.starts_with(PREFIX));
+    stanza.remove(|child| is_internal(child.namespace));
     Ok(())
-}
-
-/// Adds the real address of the person for whom a room sends a message, if the recipient has an account here. The
-/// account applies its rules about senders to that address.
-pub(crate) fn name_author(message: &mut Stanza, author: &FullJid, hosts: &Hosts) {
-    if matches!(message.to().and_then(|to| hosts.entity_of(to)), Some(Key::User(_))) {
-        message.push(&ElementBuilder::new("author", ns::STENTOR_ROOMS).attr("jid", author.as_str()).build());
-    }
-}
-
-/// The address that [`name_author`] has added, and the message as clients may see it.
-pub(crate) fn split_author(message: &Stanza) -> Option<(Jid, Stanza)> {
-    let author = Jid::parse(message.child("author", ns::STENTOR_ROOMS)?.attribute("jid")?).ok()?;
-    let mut shown = message.clone();
-    shown.remove(|child| child.is("author", ns::STENTOR_ROOMS));
-    Some((author, shown))
 }

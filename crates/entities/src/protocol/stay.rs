@@ -5,9 +5,9 @@
 //! An account names a position by the id that clients see, because a session learns it from the stanzas that it
 //! writes. The entity of another server uses the numbers of the log.
 
+use super::rooms::NS;
 use stentor_engine::LogId;
 use stentor_xml::{ElementBuilder, written_attribute};
-use stentor_xmpp::ns::STENTOR_ROOMS as NS;
 use stentor_xmpp::{BareJid, FullJid, MessageType, Stanza};
 
 /// An element between a room and the account of an occupant. A stanza has at most one.

@@ -5,9 +5,12 @@
 //! Users also report which of their messages the rooms have sent back to them.
 
 use super::RemoteDomain;
-use stentor_engine::{Effects, Event, ForwardName, Key, LogId, Outcome};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Kind, MessageType, Stanza, ns};
+use crate::protocol::{
+    Internal,
+    remote::{Arrived, Broken},
+};
+use stentor_engine::{Effects, Event, ForwardName, Key, Outcome};
+use stentor_xmpp::{Kind, Stanza, ns};
 
 /// Users that are notified. Others find out later by themselves.
 const GUESTS_MAX: usize = 10_000;
@@ -29,10 +32,9 @@ impl RemoteDomain {
     /// A user has seen his message in the room. So the other server has handled it, though it has not acknowledged
     /// it. Only the user's entity sends this from a bare address. Clients send from full addresses.
     pub(super) fn note_arrived(&mut self, stanza: &Stanza, effects: &mut Effects) {
-        let id = stanza.child("arrived", ns::STENTOR_REMOTE).and_then(|it| it.attribute("id")?.parse().ok());
         let sender = stanza.from().filter(|from| from.is_bare()).and_then(|from| self.hosts.entity_of(from));
-        let Some((sender, id)) = sender.zip(id) else { return };
-        let name = ForwardName { sender, id: LogId(id) };
+        let Some((sender, Arrived { id })) = sender.zip(Arrived::within(stanza)) else { return };
+        let name = ForwardName { sender, id };
         if self.links.values_mut().any(|link| link.take_arrived(&name)) {
             self.confirm(name, Outcome::Accepted, effects);
         }
@@ -41,10 +43,7 @@ impl RemoteDomain {
     /// Notifies the users. An open connection was lost, or the domain can be reached again.
     pub(super) fn tell_guests(&mut self, effects: &mut Effects) {
         for guest in std::mem::take(&mut self.guests) {
-            let mut told = Stanza::message(MessageType::Normal);
-            told.set_from(Some(self.domain.to_jid()));
-            told.set_to(Some(guest.to_jid()));
-            told.push(&ElementBuilder::new("broken", ns::STENTOR_REMOTE).build());
+            let told = Broken {}.to_message(&self.domain, &guest);
             effects.send(Key::User(guest), Event::Relay(told));
         }
     }

@@ -2,14 +2,12 @@
 //! slot meanwhile, and arrive first. So an inherited stanza is dropped if a newer one has replaced it. Otherwise old
 //! presence would be the last, or would end the next stay in a room.
 
+use crate::protocol::{Internal, remote::Inherited};
 use crate::stanza::xep_0045_status::{OWN, codes};
 use std::collections::{HashMap, HashSet};
 use stentor_engine::Now;
-use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
 
-/// The element that marks such a stanza.
-const INHERITED: &str = "inherited";
 /// Milliseconds after the loading of an entity in which inherited stanzas can arrive.
 const ARRIVE_WITHIN: u64 = 30_000;
 /// Newer presence that is remembered. Further presence replaces nothing.
@@ -68,15 +66,15 @@ impl Newer {
 
 /// Marks a stanza for the next entity.
 pub(super) fn marked(mut stanza: Stanza) -> Stanza {
-    stanza.push(&ElementBuilder::new(INHERITED, ns::STENTOR_REMOTE).build());
+    stanza.push(&Inherited {}.to_element());
     stanza
 }
 
 /// Removes the mark. Returns whether the stanza had it.
 pub(super) fn take_mark(stanza: &mut Stanza) -> bool {
-    let is_marked = stanza.has_child(INHERITED, ns::STENTOR_REMOTE);
+    let is_marked = Inherited::is_in(stanza);
     if is_marked {
-        stanza.remove(|child| child.is(INHERITED, ns::STENTOR_REMOTE));
+        Inherited::remove_from(stanza);
     }
     is_marked
 }

@@ -38,6 +38,7 @@ mod xep_0288_offers;
 pub use arrival::Arrival;
 pub use incoming::{Dispatch, Incoming};
 
+use crate::protocol::{Internal, remote::Arrived};
 use crate::{Hosts, Watched};
 use inherited::Newer;
 use limits::LOOK_EVERY;
@@ -53,7 +54,7 @@ use stentor_engine::{
     Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, PeerLink, PeerOrder, Planted, Query,
     Reply, Retirement, Rows, SessionKey, ToSession,
 };
-use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The only timer. It checks what is due.
 const LOOK: u64 = 0;
@@ -124,7 +125,7 @@ impl Entity for RemoteDomain {
             {
                 self.answered(now, &stanza, effects);
             }
-            Event::Relay(stanza) if stanza.has_child("arrived", ns::STENTOR_REMOTE) => {
+            Event::Relay(stanza) if Arrived::is_in(&stanza) => {
                 self.note_arrived(&stanza, effects);
             }
             Event::Relay(stanza) if self.inherits(&stanza) || self.advances(now, &stanza, effects) => {}

@@ -4,13 +4,14 @@ use super::RemoteDomain;
 use super::link::Item;
 use crate::chores::purge::Purged;
 use crate::chores::{Order, answer};
+use crate::protocol::Internal;
 use stentor_engine::{Effects, Reply};
 use stentor_xmpp::{Condition, Stanza};
 
 impl RemoteDomain {
     /// Carries out an order to purge. `None` for other requests.
     pub(super) fn purge(&mut self, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
-        let Order::Purge(order) = Order::of(request)? else { return None };
+        let Order::Purge(order) = Order::within(request)? else { return None };
         let is_meant = |item: &Item| {
             let is_of_client =
                 item.stanza.from().is_some_and(|from| from.bare() == order.sender && !from.is_bare());

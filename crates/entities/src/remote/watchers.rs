@@ -3,18 +3,19 @@
 //! contacts (RFC 6121 4.3).
 
 use super::{RemoteDomain, State};
+use crate::protocol::{
+    Internal,
+    remote::{Returned, Watches},
+};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Event, Key, Now};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, Kind, MessageType, PresenceType, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, Kind, MessageType, PresenceType, Stanza};
 
 /// Clients that are remembered for one pair of domains. Others see old presence after an outage, until it changes.
 const CLIENTS_MAX: usize = 10_000;
 /// Users that are notified at once. The next ones follow a tenth of a second later, so that the other server, which has
 /// just started, gets the presence of all within a minute.
 const NOTIFIED_AT_ONCE: usize = 20;
-/// The element by which the entity of a domain passes a client on to the next one.
-const WATCHES: &str = "watches";
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -113,15 +114,10 @@ impl Watchers {
         let Self { clients, returned, lost, .. } = self;
         let lost = lost.or((!returned.is_empty()).then_some(0));
         clients.into_iter().chain(returned).map(move |client| {
-            let watches = ElementBuilder::new(WATCHES, ns::STENTOR_REMOTE);
-            let watches = match lost {
-                Some(until) => watches.attr("lost", until.to_string()),
-                None => watches,
-            };
             // Nobody answers an error. So the client does not get one if this is not delivered.
             let mut told = Stanza::message(MessageType::Error);
             told.set_from(Some(client));
-            told.push(&watches.build());
+            told.push(&Watches { lost }.to_element());
             told
         })
     }
@@ -139,11 +135,11 @@ impl RemoteDomain {
 
     /// Learns what an earlier entity of the domain knew. Returns false for other stanzas.
     pub(super) fn inherits(&mut self, stanza: &Stanza) -> bool {
-        let Some(watches) = stanza.child(WATCHES, ns::STENTOR_REMOTE) else { return false };
+        let Some(Watches { lost }) = Watches::within(stanza) else { return false };
         if let Some((from, client)) = self.served(stanza).zip(stanza.from()) {
             let watchers = &mut self.links.entry(from).or_default().watchers;
             watchers.add(client.clone());
-            if let Some(until) = watches.attribute("lost").and_then(|until| until.parse().ok()) {
+            if let Some(until) = lost {
                 watchers.lose(until);
             }
         }
@@ -165,10 +161,7 @@ impl RemoteDomain {
             has_more |= !link.watchers.returned.is_empty();
         }
         for user in users {
-            let mut told = Stanza::message(MessageType::Normal);
-            told.set_from(Some(self.domain.to_jid()));
-            told.set_to(Some(user.to_jid()));
-            told.push(&ElementBuilder::new("returned", ns::STENTOR_REMOTE).build());
+            let told = Returned {}.to_message(&self.domain, &user);
             effects.send(Key::User(user), Event::Relay(told));
         }
         has_more

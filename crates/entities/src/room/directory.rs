@@ -2,6 +2,7 @@
 
 use super::lifecycle::Stage;
 use super::{Room, timer};
+use crate::protocol::{Internal, rooms};
 use crate::room_service::Listing;
 use stentor_engine::{Effects, Key, Now};
 
@@ -30,7 +31,7 @@ impl Room {
             users: self.listed.users,
         });
         let service = self.jid.to_domain();
-        let stanza = Listing::to_stanza(listing.as_ref(), &self.jid, &service);
+        let stanza = rooms::Listed { listing }.to_message(&self.jid, &service);
         self.mail.post(now, Key::Service(service), stanza, effects);
     }
 

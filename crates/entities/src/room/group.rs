@@ -4,8 +4,11 @@
 use super::Room;
 use super::collection::ROOM;
 use super::rights::{Affiliated, Affiliation};
-use crate::groups::messages::{Message, RoomUpdate, RoomUpdated};
 use crate::groups::{self, ROOM_RECORD, RoomClaim};
+use crate::protocol::{
+    Internal,
+    groups::{RoomUpdate, RoomUpdated},
+};
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::BareJid;
 

@@ -26,7 +26,9 @@ mod xep_0486_avatar;
 
 use crate::Hosts;
 use crate::archive::{Expiry, Ids};
+use crate::chores::Order;
 use crate::mail::{Mail, REPEAT};
+use crate::protocol::Internal;
 use crate::seldom::Seldom;
 use directory::Listed;
 pub(crate) use lifecycle::EXPORTED;
@@ -257,7 +259,7 @@ impl Entity for Room {
             Event::Timer(timer::RECEIPTS) => self.ask_for_receipts(effects),
             Event::Timer(timer::CHANGES) => self.forget_changes(now, effects),
             Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
-            Event::Command(ask, Command::Request(it)) if it.has_child("order", crate::chores::NS) => {
+            Event::Command(ask, Command::Request(it)) if Order::is_in(&it) => {
                 self.take_order(now, ask, it, effects);
             }
             Event::Command(ask, command) => {

@@ -7,7 +7,7 @@ use super::rights::Role;
 use super::{Room, occupants};
 use crate::Archive;
 use crate::archive;
-use crate::groups::messages::{Message, RoomUpdate};
+use crate::protocol::{Internal, groups::RoomUpdate};
 use crate::stanza::xep_0004_forms::{self as forms, Field};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};

@@ -49,7 +49,7 @@ impl Room {
             told.set_to(Some(person.to_jid()));
             told.push(&mentions);
             if let Some(author) = author {
-                protocol::name_author(&mut told, author, &self.hosts);
+                protocol::rooms::name_author(&mut told, author, &self.hosts);
             }
             self.mail.post(now, target, told, effects);
         }

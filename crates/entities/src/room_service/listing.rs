@@ -1,5 +1,4 @@
-//! The report of a room to its service, sent by mail: `<listing xmlns='urn:stentor:rooms:1'/>` with the service's
-//! record as text. It is empty if the room has ended.
+//! How a room is listed. It reports this to its service by mail.
 
 use super::finder::{RANKED, rank};
 use super::words::{self, WORDS};
@@ -7,14 +6,11 @@ use crate::directory::Listed;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::Collection;
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::ns::STENTOR_ROOMS as NS;
-use stentor_xmpp::{BareJid, MessageType, Stanza};
 
 /// How a room is listed. This is also the service's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Listing {
+pub struct Listing {
     pub name: String,
     pub description: String,
     pub language: String,
@@ -49,21 +45,5 @@ impl Listing {
     /// The name of the room. If it has none, its localpart.
     pub(super) fn name_or<'a>(&'a self, room: &'a str) -> &'a str {
         if self.name.is_empty() { localpart(room) } else { &self.name }
-    }
-
-    /// The report to the service. `None` if the room has ended.
-    pub(crate) fn to_stanza(listing: Option<&Self>, room: &BareJid, service: &BareJid) -> Stanza {
-        let text = listing.map(|listing| serde_json::json!(listing).to_string()).unwrap_or_default();
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(room.to_jid()));
-        stanza.set_to(Some(service.to_jid()));
-        stanza.push(&ElementBuilder::new("listing", NS).text(&text).build());
-        stanza
-    }
-
-    /// Reads a report. `None` if the stanza has none. `Some(None)` if the room has ended.
-    pub(crate) fn of(stanza: &Stanza) -> Option<Option<Self>> {
-        let text = stanza.child("listing", NS)?.text();
-        if text.is_empty() { Some(None) } else { serde_json::from_str(&text).ok().map(Some) }
     }
 }

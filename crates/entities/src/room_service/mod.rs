@@ -11,6 +11,8 @@ pub(crate) use listing::Listing;
 
 use crate::directory::{self, BATCH, BUILD_TIMER, Index, LISTED, Reports, Requests};
 use crate::mail::Mail;
+use crate::protocol::rooms;
+use crate::protocol::{Internal, operators::Erase};
 use crate::{Hosts, erasure};
 use requests::Request;
 use std::sync::Arc;
@@ -79,7 +81,7 @@ impl Entity for RoomService {
                 effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
-            Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
+            Event::Command(ask, Command::Request(request)) if Erase::is_in(&request) => {
                 let reply = self.erase(&request, effects);
                 effects.reply(ask, reply);
             }
@@ -170,7 +172,7 @@ impl RoomService {
                 self.mail.confirm(name, outcome, effects);
                 continue;
             }
-            if let Some(listing) = Listing::of(&stanza) {
+            if let Some(rooms::Listed { listing }) = rooms::Listed::within(&stanza) {
                 let room = name.sender.jid().as_str();
                 self.index.change(room, listed.remove(room).as_ref(), listing.as_ref(), effects);
                 listed.extend(listing.map(|listing| (room.into(), listing)));

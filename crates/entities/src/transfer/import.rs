@@ -1,14 +1,13 @@
 //! The request that carries a portion to an entity, and the rules by which every entity takes it.
 
+use crate::protocol::{Internal, operators};
 use crate::pubsub::model::{Node, address};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Command, Effects, Key, Now, Reply};
 use stentor_transfer::{Owner, Piece, Portion, Progress};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Stanza};
+use stentor_xmpp::{BareJid, Stanza};
 
-const NS: &str = "urn:stentor:transfer:1";
 /// The name of the record [`Imported`].
 pub(crate) const IMPORTED: &str = "transfer";
 
@@ -95,30 +94,25 @@ pub fn key_of(owner: &Owner) -> Option<Key> {
 
 /// The command that brings a portion to its owner. It is safe to repeat.
 pub fn request(portion: &Portion) -> Command {
-    let mut request = Stanza::iq(IqType::Set, "import");
-    let json = serde_json::to_string(portion).unwrap_or_default();
-    request.push(&ElementBuilder::new("import", NS).text(&json).build());
-    Command::Request(request)
+    Command::Request(portion.to_iq())
 }
 
 /// The progress in the answer to a [`request`]. `None` if the entity could not take the portion.
 pub fn progress_in(reply: &Reply) -> Option<Progress> {
     let Reply::Answer(answer) = reply else { return None };
-    stored::read(answer.child("progress", NS)?.text().as_bytes())
-}
-
-/// True if an operator's request carries a portion.
-pub(crate) fn is_request(request: &Stanza) -> bool {
-    request.has_child("import", NS)
+    operators::Imported::within(answer)?.progress
 }
 
 /// Handles such a request.
-pub(crate) fn answer(entity: &mut impl Importer, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
-    let portion = request.child("import", NS).and_then(|it| stored::read::<Portion>(it.text().as_bytes()));
-    let Some(portion) = portion else { return Reply::Failed };
-    let progress = take(entity, now, &portion, &mut Vec::new(), effects);
-    let progress = ElementBuilder::new("progress", NS).text(&serde_json::json!(progress).to_string());
-    Reply::Answer(request.result_reply(Some(&progress.build())))
+pub(crate) fn answer(
+    entity: &mut impl Importer,
+    now: Now,
+    request: &Stanza,
+    portion: &Portion,
+    effects: &mut Effects,
+) -> Reply {
+    let progress = Some(take(entity, now, portion, &mut Vec::new(), effects));
+    Reply::Answer(request.result_reply(Some(&operators::Imported { progress }.to_element())))
 }
 
 /// Stores a portion if it is the next one.

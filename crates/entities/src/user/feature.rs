@@ -190,7 +190,9 @@ impl User {
 
     /// The handler of a request with this payload.
     pub(super) fn handler(&self, asked: Asked, namespace: &str) -> Option<Handler> {
-        if (asked, namespace) == (Asked::Operator, crate::chores::NS) {
+        if (asked, namespace)
+            == (Asked::Operator, <crate::chores::Order as crate::protocol::Internal>::NAMESPACE)
+        {
             return Some(super::chores::answer);
         }
         let requests = self.features(FEATURES).flat_map(|feature| feature.requests);

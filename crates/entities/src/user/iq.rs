@@ -5,6 +5,7 @@ use super::User;
 use super::feature::Asked;
 use super::received::refused;
 use super::sessions::Resource;
+use crate::protocol::{Internal, Payload};
 use crate::seldom::Empty;
 use std::collections::VecDeque;
 use std::fmt;
@@ -64,6 +65,13 @@ pub(crate) struct Request<'a> {
     pub payload: Element,
 }
 
+impl Request<'_> {
+    /// Its payload, which is an internal element.
+    pub(crate) fn decode<T: Payload>(&self) -> Result<T, Condition> {
+        T::decode(Some(&self.payload)).ok_or(Condition::BadRequest)
+    }
+}
+
 /// How a request is answered.
 pub(crate) type Answer = Result<Reply, StanzaError>;
 
@@ -77,13 +85,28 @@ pub(crate) enum Reply {
     Ask(Vec<Query>, Next),
     /// The request reads data before it changes them. So it waits until no other such request of this account is
     /// under way. Then this handler answers.
-    InTurn(Handler),
+    InTurn(Turn),
     /// The handler answers by itself, now or later.
     Itself,
 }
 
 /// Continues a request with the store's answers. None of them is [`Rows::Failed`].
 pub(crate) type Next = Box<dyn FnOnce(&mut User, &Request<'_>, Vec<Rows>, &mut Effects) -> Answer + Send>;
+
+/// Answers a request when its turn has come.
+pub(crate) type Turn = Box<dyn FnOnce(&mut User, &Request<'_>, &mut Effects) -> Answer + Send>;
+
+/// Lets a request wait for its turn, see [`Reply::InTurn`].
+pub(crate) fn in_turn(
+    turn: impl FnOnce(&mut User, &Request<'_>, &mut Effects) -> Answer + Send + 'static,
+) -> Answer {
+    Ok(Reply::InTurn(Box::new(turn)))
+}
+
+/// A result with this internal element.
+pub(crate) fn with(answer: &impl Internal) -> Answer {
+    Ok(Reply::With(answer.to_element()))
+}
 
 /// Answers a request.
 pub(crate) type Handler = fn(&mut User, &Request<'_>, &mut Effects) -> Answer;
@@ -96,7 +119,7 @@ pub(crate) struct Waiting {
     /// True if a request that is answered in turn is under way.
     is_turn_taken: bool,
     /// Requests that wait for their turn.
-    turns: VecDeque<(Origin, Stanza, Handler)>,
+    turns: VecDeque<(Origin, Stanza, Turn)>,
     /// Requests of operators without an answer.
     asks: Vec<Ask>,
 }

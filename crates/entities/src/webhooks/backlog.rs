@@ -4,12 +4,12 @@
 //! came before. So a range of ids is a number of bytes, and neither the limit nor a batch needs a list of sizes. Each
 //! entry also has a serial number. A gap in these numbers counts the events that were dropped.
 
-use super::{Event, NS};
+use super::Event;
+use crate::protocol::{Internal, operators::ToQueue};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stentor_engine::{Collection, Command, Flaw, Key, LogId, LogRow, Query, Rows};
-use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, Stanza};
 
 /// The collection and the name of the only record, [`State`].
@@ -55,7 +55,7 @@ pub struct Queued {
 }
 
 /// A request to a queue.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Request {
     /// The answer is `Reply::Done` once the queue has something to send, or `Reply::NotFound` after some seconds.
@@ -70,12 +70,12 @@ impl Request {
     /// The command that carries it.
     pub fn command(&self) -> Command {
         let mut request = Stanza::iq(IqType::Set, "queue");
-        request.push(&ElementBuilder::new("request", NS).text(&json!(self).to_string()).build());
+        request.push(&ToQueue { request: Some(self.clone()) }.to_element());
         Command::Request(request)
     }
 
     pub(super) fn of(request: &Stanza) -> Option<Self> {
-        stored::read(request.child("request", NS)?.text().as_bytes())
+        ToQueue::within(request)?.request
     }
 }
 

@@ -1,15 +1,14 @@
 //! The kinds of events, their JSON, and the stanza that carries one to a queue.
 
-use super::{NS, webhook_of};
+use super::webhook_of;
 use crate::chores::cut;
 use crate::protocol;
+use crate::protocol::{Internal, operators::Announced};
 use crate::stanza::xep_0203_delay::timestamp;
-use crate::stored;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use stentor_engine::Key;
-use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Jid, MessageType, Stanza};
 
 /// Bytes of the text in one event, as JSON. Many web frameworks refuse a body of more than 100 kB, and an event that
@@ -106,22 +105,22 @@ impl Event {
     }
 
     /// The message that carries it to a queue.
-    pub(crate) fn to_stanza(&self, queue: &Key) -> Stanza {
+    pub(crate) fn into_stanza(self, queue: &Key) -> Stanza {
         let mut message = Stanza::message(MessageType::Normal);
         message.set_to(Some(queue.jid().to_jid()));
-        message.push(&ElementBuilder::new("event", NS).text(&json!(self).to_string()).build());
+        message.push(&Announced { event: Some(self) }.to_element());
         message
     }
 
     /// The event in such a message.
     pub(super) fn of(message: &Stanza) -> Option<Self> {
-        stored::read(message.child("event", NS)?.text().as_bytes())
+        Announced::within(message)?.event
     }
 }
 
 /// The queue for which a stanza carries an event. No client can send that element.
 pub(crate) fn addressed_queue(stanza: &Stanza) -> Option<Key> {
-    let queue = stanza.to().filter(|_| stanza.has_child("event", NS))?.to_bare();
+    let queue = stanza.to().filter(|_| Announced::is_in(stanza))?.to_bare();
     webhook_of(&queue).is_some().then_some(Key::Service(queue))
 }
 

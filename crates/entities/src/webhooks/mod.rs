@@ -15,6 +15,3 @@ pub use settings::{QUEUES, Webhook, queue_key};
 pub(crate) use event::{Change, Text, addressed_queue, message_data};
 pub(crate) use queue::Queue;
 pub(crate) use settings::webhook_of;
-
-/// The namespace of events in mail, and of requests to a queue.
-const NS: &str = "urn:stentor:webhooks:1";

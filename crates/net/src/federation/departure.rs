@@ -6,8 +6,11 @@ use super::limits::{DEPARTURE_TIME, SHOWN_MAX};
 use std::collections::HashSet;
 use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::Administration;
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{IqType, Jid, Kind, PresenceType, Stanza, ns};
+use stentor_runtime::protocol::{
+    Internal,
+    remote::{Links, Show},
+};
+use stentor_xmpp::{IqType, Jid, Kind, PresenceType, Stanza};
 use tokio::time::sleep;
 
 /// Available addresses of a component, each with a contact that knows it.
@@ -59,12 +62,11 @@ impl ShownContacts {
 
 async fn is_connected(administration: &Administration, component: Key) -> bool {
     let mut request = Stanza::iq(IqType::Get, "departure");
-    request.push(&ElementBuilder::new("show", ns::STENTOR_DOMAINS).build());
+    request.push(&Show {}.to_element());
     let reply = administration.ask(component, Command::Request(request)).await;
     // Without an answer, no contact is notified.
     let Some(Reply::Answer(answer)) = reply else { return true };
-    let links = answer.payload();
-    links.iter().flat_map(Element::children).any(|link| link.attribute("state") == Some("open"))
+    Links::within(&answer).is_some_and(|links| links.all.iter().any(|link| link.state == "open"))
 }
 
 #[cfg(test)]

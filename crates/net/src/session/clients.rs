@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use stentor_auth::{Fault, Found};
 use stentor_engine::{Command, Key, Reply};
+use stentor_runtime::protocol::Internal;
+use stentor_runtime::protocol::accounts::{Begin, Begun, Bound, LoggedIn, Login};
 use stentor_stream::{ClientLogin, FoundClient};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, FullJid, IqType, Stanza, StreamCondition, ns};
+use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 /// How long an account may take to store a client's login. Beyond that, the client logs in without a token.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
@@ -80,14 +81,12 @@ impl Session {
                 }
                 (None, _) => None,
             };
-            let mut request = Stanza::iq(IqType::Set, "login");
-            request.push(&written(&login, credential.map(|credential| credential.digest())));
+            let request = written(login, credential.map(|credential| credential.digest())).to_iq();
             let answer = services.administration.ask(Key::User(account), Command::Request(request));
             let Ok(Some(Reply::Answer(answer))) = tokio::time::timeout(NOTED_WITHIN, answer).await else {
                 return None;
             };
-            let login = answer.child("login", ns::STENTOR_CLIENTS)?;
-            login.attribute("ends").map(str::to_owned)
+            LoggedIn::within(&answer)?.ends
         };
         let answer = wrap_future::<_, Self>(noted).map(|ends, session, actor| {
             if let Some(stream) = &mut session.stream {
@@ -105,9 +104,7 @@ impl Session {
         if !resource.is_empty() && jid.resource().ends_with(&resource) {
             return;
         }
-        let bound = ElementBuilder::new("bound", ns::STENTOR_CLIENTS).attr("id", id);
-        let mut request = Stanza::iq(IqType::Set, "bound");
-        request.push(&bound.attr("resource", jid.resource()).build());
+        let request = Bound { id, resource: jid.resource().into() }.to_iq();
         let (services, user) = (Arc::clone(&self.services), Key::User(jid.to_bare()));
         actor.spawn(wrap_future(async move {
             if services.administration.ask(user, Command::Request(request)).await.is_none() {
@@ -121,23 +118,18 @@ impl Session {
     /// Starts the session of a client that asked for one in its authentication.
     pub(super) fn begin(&mut self, carbons: bool, actor: &mut Context<Self>) {
         let Some(jid) = self.attachment.as_ref().map(|attached| attached.jid().clone()) else { return };
-        let begin = ElementBuilder::new("begin", ns::STENTOR_CLIENTS).attr("resource", jid.resource());
-        let mut request = Stanza::iq(IqType::Set, "begin");
-        request.push(&if carbons { begin.attr("carbons", "1") } else { begin }.build());
+        let request = Begin { resource: jid.resource().into(), wants_carbons: carbons }.to_iq();
         let services = Arc::clone(&self.services);
         let begun = async move {
             let answer = services.administration.ask(Key::User(jid.to_bare()), Command::Request(request));
             match answer.await {
-                Some(Reply::Answer(answer)) => answer.child("begun", ns::STENTOR_CLIENTS),
+                Some(Reply::Answer(answer)) => Begun::within(&answer),
                 _ => None,
             }
         };
         let answer = wrap_future::<_, Self>(begun).map(|begun, session, actor| {
             match (begun, &mut session.stream) {
-                (Some(begun), Some(stream)) => {
-                    let metadata = begun.child("metadata", ns::ARCHIVE).map(|metadata| metadata.to_element());
-                    stream.begun(metadata.as_ref(), &mut session.output);
-                }
+                (Some(begun), Some(stream)) => stream.begun(begun.metadata.as_ref(), &mut session.output),
                 // Ends the stream, because the client relies on copies that it would not get.
                 _ => session.fail(StreamCondition::InternalServerError),
             }
@@ -148,24 +140,10 @@ impl Session {
 }
 
 /// The request for the user entity. The token ends with `credential`.
-fn written(login: &ClientLogin, credential: Option<String>) -> Element {
-    let token = login.token.as_ref().zip(credential);
-    let (used, is_forgotten) = match &login.used {
-        Some((number, is_forgotten)) => (Some(number.as_str()), *is_forgotten),
-        None => (None, false),
-    };
-    let attributes = [
-        ("id", Some(login.id.as_str())),
-        ("software", login.software.as_deref()),
-        ("device", login.device.as_deref()),
-        ("resource", Some(login.resource.as_str())),
-        ("used", used),
-        ("forget", is_forgotten.then_some("true")),
-        ("token", token.as_ref().map(|((number, _), _)| number.as_str())),
-        ("mechanism", token.as_ref().map(|((_, mechanism), _)| mechanism.name())),
-        ("credential", token.as_ref().map(|(_, credential)| credential.as_str())),
-    ];
-    let given = attributes.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    let element = ElementBuilder::new("login", ns::STENTOR_CLIENTS);
-    given.fold(element, |element, (name, value)| element.attr(name, value)).build()
+fn written(login: ClientLogin, credential: Option<String>) -> Login {
+    let ClientLogin { id, software, device, resource, used, token, .. } = login;
+    let (token, credential) = token.zip(credential).unzip();
+    let (token, mechanism) = token.map(|(number, mechanism)| (number, mechanism.name().into())).unzip();
+    let (forgets, used) = (used.as_ref().is_some_and(|used| used.1), used.map(|used| used.0));
+    Login { id, software, device, resource: Some(resource), used, forgets, token, mechanism, credential }
 }

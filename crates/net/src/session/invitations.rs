@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::Administration;
-use stentor_xml::{Element, ElementBuilder};
+use stentor_runtime::protocol::invitations::{self, Release, Show, Shown, Use};
+use stentor_runtime::protocol::{Payload, Request};
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
 /// The invitation for an account that is being created. Without one, only names that are reserved by an invitation
@@ -51,14 +52,13 @@ impl Session {
 }
 
 impl Services {
-    /// A valid invitation of this host, with the attributes `name` and `contact` if it has them.
+    /// A valid invitation of this host.
     ///
     /// # Errors
     /// `item-not-found` if it is unknown, was used, or has expired.
-    pub async fn invitation(&self, host: &str, token: &str) -> Result<Element, Condition> {
+    pub async fn invitation(&self, host: &str, token: &str) -> Result<Shown, Condition> {
         let host = BareJid::parse(host).map_err(|_| Condition::ItemNotFound)?;
-        let shown = ask(&self.administration, &host, &ask_for("show", Some(token), None)).await?;
-        shown.ok_or(Condition::InternalServerError)
+        ask(&self.administration, &host, Show { token: token.into() }).await
     }
 
     /// Creates the account of an invited guest who has no stream. The rules are those for a client, and the attempt
@@ -92,19 +92,25 @@ impl Claim {
         token: Option<Box<str>>,
     ) -> Result<Self, Condition> {
         let host = account.to_domain();
-        let claim = ask_for("claim", token.as_deref(), account.local());
-        let invitation = ask(administration, &host, &claim).await?;
-        let contact = invitation.as_ref().and_then(|invitation| invitation.attribute("contact"));
-        let contact = contact.and_then(|contact| BareJid::parse(contact).ok());
-        let groups = invitation.as_ref().and_then(|it| it.attribute("groups")).unwrap_or_default().to_owned();
+        let claim = invitations::Claim {
+            token: token.as_deref().map(Into::into),
+            name: account.local().map(Into::into),
+        };
+        let (contact, groups) =
+            ask(administration, &host, claim).await?.map(|it| (it.contact, it.groups)).unwrap_or_default();
+        let (contact, groups) =
+            (contact.and_then(|it| BareJid::parse(&it).ok()), groups.unwrap_or_default().into());
         Ok(Self { host, token, contact, groups })
     }
 
     /// Must be called after the account was created or refused.
     pub(super) async fn end(self, administration: &Administration, account: &BareJid, is_made: bool) {
-        let Some(token) = &self.token else { return };
-        let what = if is_made { "use" } else { "release" };
-        if let Err(condition) = ask(administration, &self.host, &ask_for(what, Some(token), None)).await {
+        let Some(token) = self.token.map(String::from) else { return };
+        let ended = match is_made {
+            true => ask(administration, &self.host, Use { token }).await,
+            false => ask(administration, &self.host, Release { token }).await,
+        };
+        if let Err(condition) = ended {
             tracing::warn!(%account, condition = condition.name(), "could not mark an invitation as used");
         }
         for group in self.groups.split_whitespace().filter(|_| is_made) {
@@ -124,28 +130,21 @@ impl Claim {
     }
 }
 
-fn ask_for(what: &str, token: Option<&str>, name: Option<&str>) -> Element {
-    let attributes = [("token", token), ("name", name)];
-    let given = attributes.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    let element = ElementBuilder::new(what, ns::STENTOR_INVITATIONS);
-    given.fold(element, |element, (name, value)| element.attr(name, value)).build()
-}
-
 /// Sends a request to a host or an account, in the name of the server.
-pub(super) async fn ask(
+pub(super) async fn ask<R: Request>(
     administration: &Administration,
     whom: &BareJid,
-    payload: &Element,
-) -> Result<Option<Element>, Condition> {
+    payload: R,
+) -> Result<R::Answer, Condition> {
     let mut request = Stanza::iq(IqType::Set, "invitation");
-    request.push(payload);
+    request.push(&payload.to_element());
     let answer = match administration.ask(Key::User(whom.clone()), Command::Request(request)).await {
         Some(Reply::Answer(answer)) => answer,
         Some(Reply::NotFound) if whom.local().is_some() => return Err(Condition::ItemNotFound),
         _ => return Err(Condition::InternalServerError),
     };
     if answer.iq_type() != IqType::Error {
-        return Ok(answer.payload());
+        return R::Answer::decode(answer.payload().as_ref()).ok_or(Condition::InternalServerError);
     }
     let error = answer.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
     Err(error.map_or(Condition::InternalServerError, |error| error.condition))

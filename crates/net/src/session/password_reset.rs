@@ -5,8 +5,8 @@ use super::Services;
 use super::invitations::ask;
 use std::net::IpAddr;
 use std::time::Instant;
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, ns};
+use stentor_runtime::protocol::accounts::{CheckReset, UseReset};
+use stentor_xmpp::{BareJid, Condition};
 
 impl Services {
     /// Checks a link to reset a password.
@@ -18,8 +18,7 @@ impl Services {
         if !is_served || account.local().is_none() || !token.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(Condition::ItemNotFound);
         }
-        let check = ElementBuilder::new("check", ns::STENTOR_RESET).attr("token", token).build();
-        ask(&self.administration, account, &check).await.map(drop)
+        ask(&self.administration, account, CheckReset { token: token.into() }).await
     }
 
     /// Sets a password, and uses the link up. The account's sessions end.
@@ -38,8 +37,7 @@ impl Services {
         self.check_reset(account, token).await?;
         let keys = self.administration.derive(password).await.ok_or(Condition::NotAcceptable)?;
         let keys = str::from_utf8(&keys).map_err(|_| Condition::InternalServerError)?;
-        let reset = ElementBuilder::new("use", ns::STENTOR_RESET).attr("token", token).text(keys).build();
-        ask(&self.administration, account, &reset).await?;
+        ask(&self.administration, account, UseReset { token: token.into(), keys: keys.into() }).await?;
         tracing::info!(%account, %address, "changed a password by its link");
         Ok(())
     }

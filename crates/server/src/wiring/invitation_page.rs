@@ -23,7 +23,7 @@ impl Invitations for Pages {
     fn find<'a>(&'a self, host: &'a str, token: &'a str) -> Asking<'a, Invited> {
         Box::pin(async move {
             let shown = self.services.invitation(host, token).await.map_err(|error| explain(error.into()))?;
-            let (name, by) = (shown.attribute("name"), shown.attribute("contact"));
+            let (name, by) = (shown.name.as_deref(), shown.contact.as_deref());
             Ok(Invited {
                 uri: invitation_uri(host, token, name, by, true),
                 by: by.map(str::to_owned),

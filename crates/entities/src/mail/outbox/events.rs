@@ -55,7 +55,7 @@ impl Mail {
             if let Some(text) = text.filter(|_| webhook.has_text) {
                 text.add_to(&mut event.data);
             }
-            let stanza = event.to_stanza(&queue);
+            let stanza = event.into_stanza(&queue);
             self.post(now, queue, stanza, effects);
         }
     }

@@ -3,10 +3,11 @@
 
 use super::Config;
 use super::options::{Home, Kind, OPTIONS, row};
+use crate::protocol::{Internal, nodes::Groups};
 use crate::stanza::xep_0004_forms::{self as forms, Field};
 use std::collections::BTreeSet;
-use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{Jid, Stanza, ns};
+use stentor_xml::Element;
+use stentor_xmpp::{Jid, Stanza};
 
 /// The `FORM_TYPE` of a node's configuration.
 pub(super) const NODE_CONFIG: &str = "http://jabber.org/protocol/pubsub#node_config";
@@ -87,14 +88,7 @@ impl Config {
     }
 }
 
-/// The element by which an account adds the groups of its roster to a request for a form.
-pub(crate) fn own_groups(groups: &[String]) -> Element {
-    let add =
-        |list: ElementBuilder, group: &String| list.open("group", ns::STENTOR_NODES).text(group).close();
-    groups.iter().fold(ElementBuilder::new("groups", ns::STENTOR_NODES), add).build()
-}
-
-/// Reads what [`own_groups`] wrote.
+/// The groups of the sender's roster, which the account adds to a request for a form.
 pub(crate) fn named_groups(request: &Stanza) -> Vec<String> {
-    request.child("groups", ns::STENTOR_NODES).iter().flat_map(Element::children).map(Node::text).collect()
+    Groups::within(request).map(|groups| groups.names).unwrap_or_default()
 }

@@ -16,7 +16,7 @@ mod refusal;
 pub(crate) mod transfer;
 
 pub(crate) use config::{Access, Config, Publishers};
-pub(crate) use form::{named_groups, own_groups};
+pub(crate) use form::named_groups;
 pub(crate) use options::Home;
 pub(crate) use refusal::Refusal;
 

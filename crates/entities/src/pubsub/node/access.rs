@@ -3,11 +3,14 @@
 //! and reports later changes by itself.
 
 use super::ServiceNode;
+use crate::protocol::{
+    Internal,
+    nodes::{self, AskRelations, Asked, Relations},
+};
 use crate::pubsub::model::{Access, Affiliation, Config, Relation};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key, Now};
-use stentor_xml::{ElementBuilder, Node as Xml};
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// People in one question to an owner's account.
 const PEOPLE_MAX: usize = 500;
@@ -68,10 +71,8 @@ impl ServiceNode {
     pub(super) fn ask_about(&mut self, now: Now, people: &BTreeSet<BareJid>, effects: &mut Effects) {
         let Some(owner) = self.roster_owner() else { return };
         for people in people.iter().collect::<Vec<_>>().chunks(PEOPLE_MAX) {
-            let question =
-                people.iter().fold(ElementBuilder::new("relations", ns::RELATION), |question, who| {
-                    question.open("person", ns::RELATION).attr("jid", who.as_str()).close()
-                });
+            let people = people.iter().map(|&who| Asked { jid: who.clone() }).collect();
+            let question = AskRelations { is_over: false, people };
             self.write_to_account(now, &owner, question, effects);
         }
     }
@@ -79,17 +80,13 @@ impl ServiceNode {
     /// The roster of this account no longer matters, so the account need not report changes.
     pub(super) fn needs_no_reports(&mut self, now: Now, owner: Option<BareJid>, effects: &mut Effects) {
         if let Some(owner) = owner {
-            let end = ElementBuilder::new("relations", ns::RELATION).attr("end", "1");
+            let end = AskRelations { is_over: true, people: Vec::new() };
             self.write_to_account(now, &owner, end, effects);
         }
     }
 
-    fn write_to_account(&mut self, now: Now, owner: &BareJid, what: ElementBuilder, effects: &mut Effects) {
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.key.jid().to_jid()));
-        stanza.set_to(Some(owner.to_jid()));
-        stanza.push(&what.build());
-        self.mail.post(now, Key::User(owner.clone()), stanza, effects);
+    fn write_to_account(&mut self, now: Now, owner: &BareJid, what: AskRelations, effects: &mut Effects) {
+        self.mail.post(now, Key::User(owner.clone()), what.to_message(self.key.jid(), owner), effects);
     }
 
     /// Another owner's roster may decide now. `before` is the account whose roster did.
@@ -104,20 +101,13 @@ impl ServiceNode {
     /// approves those that waited under another access model.
     pub(super) fn learn_relations(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let is_of_owner = stanza.from().is_some_and(|from| self.roster_owner() == Some(from.to_bare()));
-        let report = stanza.child("relations", ns::RELATION);
-        let report = report.filter(|_| is_of_owner && self.depends_on_roster());
-        for relation in report.iter().flat_map(|report| report.children()) {
-            let Some(who) = relation.attribute("jid").and_then(|jid| BareJid::parse(jid).ok()) else {
-                continue;
-            };
+        let report = Relations::within(stanza).filter(|_| is_of_owner && self.depends_on_roster());
+        for nodes::Relation { jid, is_contact, groups } in report.into_iter().flat_map(|report| report.all) {
+            let Some(who) = jid else { continue };
             if self.node.affiliation(who.as_str()).is_some() {
                 continue;
             }
-            let groups: Vec<Box<str>> = relation.children().map(Xml::text).map(Into::into).collect();
-            let relation = match relation.attribute("contact") {
-                Some("1") => Relation::Contact(&groups),
-                _ => Relation::Stranger,
-            };
+            let relation = if is_contact { Relation::Contact(&groups) } else { Relation::Stranger };
             let may_read = self.node.admits(who.as_str(), &relation).is_ok();
             let own = self.subscribers.of(&who).filter(|(_, it)| !(may_read && it.is_approved));
             for jid in own.map(|(jid, _)| jid.clone()).collect::<Vec<_>>() {

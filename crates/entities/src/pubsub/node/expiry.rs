@@ -5,7 +5,7 @@
 //! because a timer loads the node. In any case, it asks its service to wake it, which also holds after a restart.
 
 use super::{NODE, ServiceNode, timer};
-use crate::pubsub::service::reports::Due;
+use crate::protocol::{Internal, nodes::Due};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};

@@ -3,9 +3,9 @@
 //! ([`followed`](crate::user::User::show_to_nodes)).
 
 use super::ServiceNode;
+use crate::protocol::{Internal, nodes::Follows};
 use stentor_engine::{Effects, Key, Now};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza};
 
 impl ServiceNode {
     /// Tells the accounts of these people whether the node wants to know when they come online. Skips people of other
@@ -21,12 +21,12 @@ impl ServiceNode {
             let is_followed = self.founded.is_some()
                 && self.node.config.sends_last_on_presence()
                 && self.is_subscribed(&who);
-            let is = if is_followed { "1" } else { "0" };
-            let mut stanza = Stanza::message(MessageType::Normal);
-            stanza.set_from(Some(self.key.jid().to_jid()));
-            stanza.set_to(Some(who.to_jid()));
-            stanza.push(&ElementBuilder::new("follows", ns::STENTOR_NODES).attr("is", is).build());
-            self.mail.post(now, account, stanza, effects);
+            self.mail.post(
+                now,
+                account,
+                Follows { is: is_followed }.to_message(self.key.jid(), &who),
+                effects,
+            );
         }
     }
 

@@ -30,9 +30,10 @@ mod subscribers;
 mod transfer;
 
 use super::model::{Affiliation, Node, address};
-use super::service::{parts, reports};
+use super::service::parts;
 use crate::mail::{Mail, REPEAT};
-use crate::submission::Submission;
+use crate::protocol::nodes::{self, Removed, Wake};
+use crate::protocol::{Internal, Payload, operators::Special};
 use crate::{Hosts, erasure};
 use expiry::Expiry;
 use items::Items;
@@ -51,7 +52,6 @@ use subscribers::Subscribers;
 
 pub(crate) use load::defaults;
 pub(crate) use people::People;
-pub(crate) use repeats::Stamp;
 pub(crate) use subscribers::default_options;
 pub(crate) use transfer::EXPORTED;
 
@@ -156,16 +156,15 @@ impl Entity for ServiceNode {
                 effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
-            Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
-                let reply = self.erase(now, &request, effects);
-                effects.reply(ask, reply);
-            }
-            Event::Command(ask, Command::Request(request)) if Submission::is_in(&request) => {
-                let reply = self.submitted(now, &request, effects);
-                effects.reply(ask, reply);
-            }
-            Event::Command(ask, Command::Request(request)) if crate::transfer::is_request(&request) => {
-                let reply = crate::transfer::answer(self, now, &request, effects);
+            Event::Command(ask, Command::Request(it)) => {
+                let reply = match Special::decode(it.payload().as_ref()) {
+                    Some(Special::Erase(_)) => self.erase(now, &it, effects),
+                    Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
+                    Some(Special::Portion(portion)) => {
+                        crate::transfer::answer(self, now, &it, &portion, effects)
+                    }
+                    _ => Reply::NotFound,
+                };
                 effects.reply(ask, reply);
             }
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
@@ -206,7 +205,7 @@ impl ServiceNode {
     /// gets the same answer.
     fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
         let Forward { name, previous, stanza } = forward;
-        let is_report = stanza.has_child("relations", ns::RELATION);
+        let is_report = nodes::Relations::is_in(&stanza);
         if self.founded.is_none() {
             // The answer for a node that does not exist is always the same, so it need not be remembered.
             let refused = Outcome::Refused(Condition::ItemNotFound.into());
@@ -256,18 +255,20 @@ impl ServiceNode {
 
     /// Handles a message of the service, or of one of its parts. Each gets a report as its answer.
     fn obey_service(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        if let Some(at) = reports::woken_at(stanza) {
+        if let Some(Wake { at }) = Wake::within(stanza) {
             return self.report_due(now, Some(at), effects);
         }
-        let removed = stanza.child("removed", ns::STENTOR_NODES);
-        let Some(who) = removed.and_then(|removed| BareJid::parse(removed.attribute("jid")?).ok()) else {
-            return;
-        };
+        let Some(Removed { jid: Some(who) }) = Removed::within(stanza) else { return };
         self.account_removed(now, &who, effects);
         // An earlier node of this name may have reported elsewhere.
         let asker = parts::named_in(stanza);
         if asker != self.part_of(&who) {
-            self.tell_service(now, asker, &reports::people(&[self.person(who)]), effects);
+            self.tell_service(
+                now,
+                asker,
+                &nodes::People { all: vec![self.person(who)] }.to_element(),
+                effects,
+            );
         }
     }
 

@@ -5,9 +5,12 @@ use super::load::OUTBOX_MAX;
 use super::subscribers::Subscription;
 use super::{ServiceNode, timer};
 use crate::UserLimits;
+use crate::protocol::{
+    Internal,
+    nodes::{self, Listed, Part, People, Person},
+};
 use crate::pubsub::model::{Access, Refusal, event};
 use crate::pubsub::service::parts;
-use crate::pubsub::service::reports::{self, Person};
 use std::collections::BTreeMap;
 use stentor_engine::{Confirm, Effects, Event, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
@@ -203,8 +206,9 @@ impl ServiceNode {
     /// Reports to the service how the node is listed, or that it was deleted.
     pub(super) fn list(&mut self, now: Now, effects: &mut Effects) {
         let is_public = self.node.config.access() != Access::Whitelist;
-        let founder = self.founded.as_ref().map(|founded| &*founded.by);
-        let listing = reports::listing(founder, self.node.config.title(), is_public);
+        let by = self.founded.as_ref().map(|founded| (*founded.by).into());
+        let (title, is_public) = by.as_ref().map(|_| (self.node.config.title().into(), is_public)).unzip();
+        let listing = Listed { by, title, is_public }.to_element();
         self.tell_service(now, None, &listing, effects);
     }
 
@@ -226,7 +230,7 @@ impl ServiceNode {
         }
         for (part, people) in by_part {
             for people in people.chunks(PEOPLE_MAX) {
-                self.tell_service(now, part, &reports::people(people), effects);
+                self.tell_service(now, part, &People { all: people.to_vec() }.to_element(), effects);
             }
         }
     }
@@ -239,7 +243,9 @@ impl ServiceNode {
     /// A person's affiliation and subscriptions.
     pub(super) fn person(&self, jid: BareJid) -> Person {
         let subscriptions = self.subscribers.of(&jid);
-        let subscriptions = subscriptions.map(|(jid, it)| (jid.as_str().into(), it.state().into())).collect();
+        let subscriptions = subscriptions
+            .map(|(jid, it)| nodes::Subscription { jid: jid.as_str().into(), state: it.state().into() })
+            .collect();
         let affiliation = self.node.affiliation(jid.as_str()).filter(|_| self.founded.is_some());
         Person { affiliation: affiliation.map(|affiliation| affiliation.name().into()), subscriptions, jid }
     }
@@ -257,7 +263,7 @@ impl ServiceNode {
         stanza.set_to(Some(self.address()));
         stanza.push(content);
         if let Some(part) = part {
-            stanza.push(&parts::element(part));
+            stanza.push(&Part { number: part }.to_element());
         }
         self.mail.post(now, parts::key(&self.service, part), stanza, effects);
     }

@@ -2,9 +2,9 @@
 //! the services that it knows of. So a node tells such an account when it has an affiliation or a subscription there.
 
 use super::ServiceNode;
+use crate::protocol::{Internal, nodes::Granted};
 use stentor_engine::{Effects, Key, Now};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, MessageType, Stanza, is_guest, ns};
+use stentor_xmpp::{BareJid, is_guest};
 
 impl ServiceNode {
     /// Tells those of these people who have a relation with the node, and an account at another host.
@@ -17,11 +17,7 @@ impl ServiceNode {
         };
         let grant = |who: &BareJid| {
             let account = self.hosts.entity_of(&who.to_jid()).filter(|key| matches!(key, Key::User(_)))?;
-            let mut stanza = Stanza::message(MessageType::Normal);
-            stanza.set_from(Some(self.key.jid().to_jid()));
-            stanza.set_to(Some(who.to_jid()));
-            stanza.push(&ElementBuilder::new("granted", ns::STENTOR_NODES).build());
-            Some((account, stanza))
+            Some((account, Granted {}.to_message(self.key.jid(), who)))
         };
         let grants: Vec<_> = people.iter().filter(is_told).filter_map(grant).collect();
         if !grants.is_empty() {

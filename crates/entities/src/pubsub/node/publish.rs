@@ -2,9 +2,9 @@
 
 use super::ServiceNode;
 use super::items::Head;
-use super::repeats::Stamp;
 use super::requests::{Answer, Answered, Request};
 use crate::mail::Mark;
+use crate::protocol::{Internal, nodes::Stamp};
 use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
 use crate::pubsub::model::{Affiliation, BYTES_MAX, Home, Refusal, event};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
@@ -30,7 +30,7 @@ impl ServiceNode {
         self.node.takes_from(who.as_str(), || self.is_subscribed(who))?;
         let given = self.read_item(verb)?;
         let mark = mark_of(request, given.as_ref());
-        let stamp = Stamp::of(request.stanza);
+        let stamp = Stamp::within(request.stanza);
         if let Some(item) = stamp.and_then(|stamp| self.repeated(mark, stamp)) {
             return Ok(self.published(item));
         }

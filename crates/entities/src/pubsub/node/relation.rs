@@ -3,11 +3,14 @@
 
 use super::ServiceNode;
 use super::requests::Request;
+use crate::protocol::{
+    Internal,
+    nodes::{self, AskRelation},
+};
 use crate::pubsub::model::{Access, Refusal, Relation};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Now};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, IqType, Stanza, StanzaError};
 
 /// Requests that wait for an owner's account. When there are more, the oldest ends, and its sender gets an error.
 const WAITING_MAX: usize = 1_000;
@@ -76,8 +79,7 @@ impl ServiceNode {
         let mut question = Stanza::iq(IqType::Get, &format!("{ID}{}", self.relations.last));
         question.set_from(Some(self.key.jid().to_jid()));
         question.set_to(Some(owner.ok_or(Condition::InternalServerError)?));
-        question
-            .push(&ElementBuilder::new("relation", ns::RELATION).attr("jid", request.who.as_str()).build());
+        question.push(&AskRelation { jid: request.who.clone() }.to_element());
         self.relations.waiting.push_back((self.relations.last, request.stanza.clone()));
         if self.relations.waiting.len() > WAITING_MAX {
             let oldest = self.relations.waiting.pop_front();
@@ -96,10 +98,8 @@ impl ServiceNode {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse::<u64>().ok());
         let place = self.relations.waiting.iter().position(|(waiting, _)| Some(*waiting) == number);
         let Some((_, request)) = place.and_then(|place| self.relations.waiting.remove(place)) else { return };
-        let relation = stanza.child("relation", ns::RELATION);
-        let groups = relation.iter().flat_map(|relation| relation.children());
-        let groups = groups.map(|group| group.text().into()).collect();
-        let is_contact = relation.is_some_and(|relation| relation.attribute("contact") == Some("1"));
+        let relation = nodes::Relation::within(stanza).map(|it| (it.is_contact, it.groups));
+        let (is_contact, groups) = relation.unwrap_or_default();
         self.answer(now, &request, Some(&Known { is_contact, groups }), effects);
     }
 }

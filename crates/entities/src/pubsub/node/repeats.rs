@@ -10,36 +10,11 @@
 
 use super::ServiceNode;
 use crate::mail::Mark;
+use crate::protocol::nodes::Stamp;
 use std::collections::VecDeque;
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Stanza, ns};
 
 /// Publications without an item that are remembered. They are only in memory.
 const SIGNALS_MAX: usize = 256;
-
-/// The stamp of a publication.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Stamp {
-    /// The round in which the account has sent the request.
-    pub round: u64,
-    /// Equal requests from this round on can be without an answer.
-    pub since: u64,
-}
-
-impl Stamp {
-    /// As a child of the request.
-    pub(crate) fn to_element(self) -> Element {
-        let stamp = ElementBuilder::new("round", ns::STENTOR_NODES).attr("is", self.round.to_string());
-        stamp.attr("since", self.since.to_string()).build()
-    }
-
-    /// The stamp of a request, if it has one.
-    pub(super) fn of(request: &Stanza) -> Option<Self> {
-        let stamp = request.child("round", ns::STENTOR_NODES)?;
-        let number = |name| stamp.attribute(name)?.parse().ok();
-        Some(Self { round: number("is")?, since: number("since")? })
-    }
-}
 
 /// The marks and rounds of the last publications without an item, the oldest first.
 #[derive(Debug, Default)]

@@ -9,8 +9,14 @@ use stentor_xmpp::{Condition, Stanza, ns};
 
 impl ServiceNode {
     /// Handles a submitted publication with the rights of its sender. The answer has the item's id.
-    pub(super) fn submitted(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
-        Submission::decide(
+    pub(super) fn submitted(
+        &mut self,
+        now: Now,
+        request: &Stanza,
+        submission: Submission,
+        effects: &mut Effects,
+    ) -> Reply {
+        submission.decide(
             self,
             |it| &mut it.receipts,
             now,

@@ -5,9 +5,13 @@
 
 use super::creation::{CREATED, Counts, Creation};
 use super::people::{self, PEOPLE};
-use super::reports::{Due, Listing, Person};
-use super::{NodeService, leaving, question};
+use super::reports::Listing;
+use super::{NodeService, question};
 use crate::directory::{self, LISTED};
+use crate::protocol::{
+    Internal,
+    nodes::{Due, People, Removed},
+};
 use crate::pubsub::model::address;
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Forward, Now, Outcome, Record, Rows};
@@ -89,7 +93,7 @@ impl NodeService {
             }
         }
         for forward in self.reports.finish(&mut self.mail) {
-            if leaving::is_removal(&forward.stanza) {
+            if Removed::is_in(&forward.stanza) {
                 self.take_removal(forward, effects);
             } else if let Some(outcome) = self.mail.known(&forward.name, forward.previous) {
                 self.mail.confirm(forward.name, outcome, effects);
@@ -110,7 +114,7 @@ impl NodeService {
     }
 
     fn apply_report(&mut self, now: Now, node: Box<str>, stanza: &Stanza, effects: &mut Effects) {
-        for person in Person::all_of(stanza) {
+        for person in People::within(stanza).into_iter().flat_map(|people| people.all) {
             let key = people::key(&person.jid, &node);
             if person.is_somebody() {
                 self.has_people = true;
@@ -120,7 +124,7 @@ impl NodeService {
                 effects.delete(PEOPLE, key);
             }
         }
-        if let Some(due) = Due::of(stanza) {
+        if let Some(due) = Due::within(stanza) {
             self.change_due(now, &node, due, effects);
         }
         let Some(after) = Listing::of(stanza) else { return };

@@ -4,9 +4,10 @@
 //! records that are due. A woken node reports its next time, and that report removes the record. If a node does not
 //! answer, the next run wakes it again.
 
-use super::reports::{self, Due};
 use super::{NodeService, question, timer};
 use crate::directory::{self, between, following};
+use crate::protocol::nodes::Due;
+use crate::protocol::{Internal, nodes::Wake};
 use std::collections::BTreeSet;
 use stentor_engine::{Collection, Effects, Now, Rows};
 
@@ -137,7 +138,7 @@ impl NodeService {
         };
         if let Some(last) = due.last() {
             for (at, node) in due.iter().filter_map(|record| split(&record.key)) {
-                self.send_to_node(node, &reports::wake(at), effects);
+                self.send_to_node(node, &Wake { at }.to_element(), effects);
             }
             let open = due.iter().map(|record| record.key.clone()).collect();
             self.expiry.stage = Stage::Waking { last: last.key.clone(), open };

@@ -9,10 +9,10 @@ use super::people::{self, split};
 use super::requests::Request;
 use super::{NodeService, question, timer};
 use crate::directory::{WAITING_MAX, following};
+use crate::protocol::{Internal, nodes::Removed};
 use crate::pubsub::model::event;
 use stentor_engine::{Collection, Effects, Event, Forward, Now, Outcome, Query, Record, Rows};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// One record for each pair of a removed account and a node that may still know it.
 const LEAVING: Collection = Collection("leaving");
@@ -79,19 +79,6 @@ impl Leaving {
             effects.delete(LEAVING, key);
         }
     }
-}
-
-/// The message in which an account says that it was removed, without `to`.
-pub(crate) fn removal(who: &BareJid) -> Stanza {
-    let mut stanza = Stanza::message(MessageType::Normal);
-    stanza.set_from(Some(who.to_jid()));
-    stanza.push(&ElementBuilder::new("removed", ns::STENTOR_NODES).build());
-    stanza
-}
-
-/// True if [`removal`] made this message.
-pub(crate) fn is_removal(stanza: &Stanza) -> bool {
-    stanza.has_child("removed", ns::STENTOR_NODES)
 }
 
 impl NodeService {
@@ -204,11 +191,7 @@ impl NodeService {
 
     fn ask_to_forget(&self, key: &str, effects: &mut Effects) {
         if let Some((who, node)) = split(key) {
-            self.send_to_node(
-                node,
-                &ElementBuilder::new("removed", ns::STENTOR_NODES).attr("jid", who).build(),
-                effects,
-            );
+            self.send_to_node(node, &Removed { jid: BareJid::parse(who).ok() }.to_element(), effects);
         }
     }
 }

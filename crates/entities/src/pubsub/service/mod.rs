@@ -16,6 +16,8 @@ mod requests;
 
 use crate::directory::{self, BATCH, BUILD_TIMER, Index, Reports, Requests};
 use crate::mail::Mail;
+use crate::protocol::nodes::Removed;
+use crate::protocol::{Internal, operators::Erase};
 use crate::{Hosts, erasure};
 use batch::Batch;
 pub(crate) use creation::CREATED;
@@ -137,7 +139,7 @@ impl Entity for NodeService {
                 effects.reply(ask, reply);
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
-            Event::Command(ask, Command::Request(request)) if erasure::is_request(&request) => {
+            Event::Command(ask, Command::Request(request)) if Erase::is_in(&request) => {
                 let reply = self.erase(&request, effects);
                 effects.reply(ask, reply);
             }
@@ -180,7 +182,7 @@ impl NodeService {
     /// Handles mail. Nodes report how they are listed, and people's affiliations and subscriptions. Accounts report
     /// their removal. Messages from people are refused.
     fn forwarded(&mut self, forward: Forward, effects: &mut Effects) {
-        if matches!(forward.name.sender, Key::Node(_)) || leaving::is_removal(&forward.stanza) {
+        if matches!(forward.name.sender, Key::Node(_)) || Removed::is_in(&forward.stanza) {
             return self.reports.push(forward);
         }
         let outcome = if forward.stanza.is_error() {

@@ -4,9 +4,8 @@
 //! People send their requests to the service, which passes them on. Nodes that an earlier version created go on
 //! reporting to the service itself. It adds what it knows of them to a request. So no record had to move.
 
+use crate::protocol::{Internal, nodes::Part};
 use stentor_engine::{Key, Slot};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::ns::STENTOR_NODES as NS;
 use stentor_xmpp::{BareJid, Stanza};
 
 /// Parts of one service. Stored records depend on this number.
@@ -35,12 +34,7 @@ pub(super) fn number_in(address: &BareJid) -> Option<u16> {
     address.local()?.strip_prefix(MARK)?.parse().ok()
 }
 
-/// The element that names a part in a message from it or to it. Parts have no address that a stanza could name.
-pub(crate) fn element(part: u16) -> Element {
-    ElementBuilder::new("part", NS).attr("number", part.to_string()).build()
-}
-
-/// The part that [`element`] names in a message.
+/// The part that a message names.
 pub(crate) fn named_in(stanza: &Stanza) -> Option<u16> {
-    stanza.child("part", NS)?.attribute("number")?.parse().ok()
+    Part::within(stanza).map(|part| part.number)
 }

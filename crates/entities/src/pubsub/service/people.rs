@@ -5,6 +5,7 @@ use super::reports::Record;
 use super::requests::{Answer, Request};
 use super::{NodeService, parts, pending};
 use crate::directory::between;
+use crate::protocol::{Internal, nodes::Earlier};
 use crate::pubsub::model::verb_of;
 use crate::stanza::xep_0059_paging::{self as paging, Page};
 use crate::stored;
@@ -88,17 +89,16 @@ impl NodeService {
         effects: &mut Effects,
     ) {
         let Lookup { mut stanza, who, page } = lookup;
-        let earlier = stanza.child("earlier", ns::STENTOR_NODES);
+        let earlier = Earlier::within(&stanza);
         let mut own: Relations =
-            earlier.and_then(|earlier| stored::read(earlier.text().as_bytes())).unwrap_or_default();
+            earlier.and_then(|earlier| stored::read(earlier.relations.as_bytes())).unwrap_or_default();
         own.extend(
             records
                 .iter()
                 .filter_map(|record| Some((split(&record.key)?.1.into(), stored::read(&record.value)))),
         );
         if self.part.is_none() {
-            let text = serde_json::json!(own).to_string();
-            stanza.push(&ElementBuilder::new("earlier", ns::STENTOR_NODES).text(&text).build());
+            stanza.push(&Earlier { relations: serde_json::json!(own).to_string() }.to_element());
             return self.pass_to_part(&who, Event::Relay(stanza), effects);
         }
         let payload = stanza.payload();

@@ -7,6 +7,7 @@ use super::pending::{discovered, is_command};
 use super::people::Lookup;
 use super::reports::Listing;
 use crate::directory::{self, Pager, Source, WAITING_MAX};
+use crate::protocol::{Internal, nodes::Part};
 use crate::pubsub::model::{Home, Refusal, address, named_groups, verb_of};
 use crate::pubsub::node::{default_options, defaults};
 use crate::stanza::xep_0059_paging::Page;
@@ -223,7 +224,7 @@ impl NodeService {
         stanza.set_from(Some(self.service.to_jid()));
         stanza.push(content);
         if let Some(part) = self.part {
-            stanza.push(&super::parts::element(part));
+            stanza.push(&Part { number: part }.to_element());
         }
         self.pass_to_node(name, stanza, effects);
     }

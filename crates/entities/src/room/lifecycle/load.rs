@@ -4,6 +4,7 @@ use super::config::Config;
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
+use crate::protocol::{Payload, operators::Special, rooms::Found};
 use crate::room::collection::{
     AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, READERS, ROOM, UNCONFIRMED, VOICES,
 };
@@ -15,7 +16,6 @@ use crate::room::xep_0486_avatar::{AVATAR, Avatar};
 use crate::room::{Room, timer};
 use crate::seldom::Seldom;
 use crate::stored::{self, ROWS_MAX};
-use crate::submission::Submission;
 use crate::transfer::{self, IMPORTED, Importer};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -341,25 +341,19 @@ impl Room {
                 self.mail.delivered(&delivery, effects)
             }),
             Command::Settle => Reply::Done,
-            Command::Request(it) if crate::erasure::is_request(&it) => {
-                self.erase_with_host(now, &it, effects)
-            }
-            Command::Request(it) if Submission::is_in(&it) => self.submitted(now, &it, effects),
-            Command::Request(it) if transfer::is_request(&it) => transfer::answer(self, now, &it, effects),
-            Command::Request(stanza) => {
-                let found = stanza.child("found", ns::STENTOR_ROOMS);
-                let owner = found.and_then(|found| BareJid::parse(found.attribute("owner")?).ok());
-                match (owner, self.stage.exists()) {
-                    (Some(_), true) => Reply::Exists,
-                    (Some(owner), false) => {
-                        self.found(now, Some(&owner), effects);
-                        self.unlock(now, effects);
-                        Reply::Done
-                    }
-                    (None, false) => Reply::NotFound,
-                    (None, true) => self.reply_to(now, &stanza, effects).map_or(Reply::Done, Reply::Answer),
+            Command::Request(it) => match Special::decode(it.payload().as_ref()) {
+                Some(Special::Erase(_)) => self.erase_with_host(now, &it, effects),
+                Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
+                Some(Special::Portion(portion)) => transfer::answer(self, now, &it, &portion, effects),
+                Some(Special::Found(_)) if self.stage.exists() => Reply::Exists,
+                Some(Special::Found(Found { owner })) => {
+                    self.found(now, Some(&owner), effects);
+                    self.unlock(now, effects);
+                    Reply::Done
                 }
-            }
+                _ if !self.stage.exists() => Reply::NotFound,
+                _ => self.reply_to(now, &it, effects).map_or(Reply::Done, Reply::Answer),
+            },
             _ => Reply::NotFound,
         }
     }

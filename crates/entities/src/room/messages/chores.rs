@@ -5,6 +5,7 @@ use crate::chores::purge::{Purge, Purged, next_after};
 use crate::chores::trace::{Fate, Side, Sighting, Trace, View};
 use crate::chores::{Order, answer};
 use crate::mail::entry::{Entry, Way};
+use crate::protocol::Internal;
 use crate::room::Room;
 use crate::room::rights::Affiliation;
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Query, Reply, Rows};
@@ -60,7 +61,7 @@ impl Room {
         if !self.stage.exists() {
             return effects.reply(ask, Reply::NotFound);
         }
-        let planned = Order::of(&request).and_then(|order| self.plan(order));
+        let planned = Order::within(&request).and_then(|order| self.plan(order));
         let Some((person, work, queries)) = planned.filter(|_| self.orders.waiting.len() < WAITING_MAX)
         else {
             return effects.reply(ask, Reply::Failed);

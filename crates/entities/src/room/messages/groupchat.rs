@@ -1,6 +1,7 @@
 //! Messages: to all occupants (XEP-0045 7.4), the subject (8.1), and private ones (7.5).
 
 use crate::protocol;
+use crate::protocol::{Internal, rooms::Removed};
 use crate::room::Room;
 use crate::room::lifecycle::{Senders, Stage, Subject};
 use crate::room::occupants::{Occupant, stamp};
@@ -20,7 +21,7 @@ pub(crate) fn is_subject(stanza: &Stanza) -> bool {
 impl Room {
     /// Decides a message. An accepted one is stored, if it has to be.
     pub(crate) fn message(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> Outcome {
-        if stanza.has_child("removed", ns::STENTOR_ROOMS) {
+        if Removed::is_in(&stanza) {
             self.forget_person(now, &stanza, effects);
             return Outcome::Accepted;
         }
@@ -133,7 +134,7 @@ impl Room {
             stanza.set_to(Some(client));
             // An anonymous room keeps the author secret. Otherwise, people could guess him by blocking addresses.
             if let Some((from, _)) = original.as_ref().filter(|_| self.config.is_non_anonymous) {
-                protocol::name_author(&mut stanza, from, &self.hosts);
+                protocol::rooms::name_author(&mut stanza, from, &self.hosts);
             }
             match &original {
                 Some((from, to)) if is_lasting => {

@@ -75,7 +75,7 @@ impl Room {
             if self.config.is_non_anonymous { occupant.person().to_jid() } else { occupant.address.to_jid() };
         let mut invitation = self.invitation(&inviter, Some(invite));
         invitation.set_to(Some(invited));
-        protocol::name_author(&mut invitation, from, &self.hosts);
+        protocol::rooms::name_author(&mut invitation, from, &self.hosts);
         if !self.pass_on(now, (from, &self.jid.to_jid(), stanza.id()), invitation, effects) {
             return Err(Condition::ItemNotFound.into());
         }

@@ -6,13 +6,13 @@ use super::history::Said;
 use crate::Archive;
 use crate::mail::entry::{Entry, Way};
 use crate::protocol::stay::{Signal, plain};
+use crate::protocol::{Internal, rooms::Follows};
 use crate::room::Room;
 use crate::transfer::append_entry;
 use crate::user;
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, Event, Key, LogId, LogRow, Now, Query, Rows};
 use stentor_transfer::Message;
-use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
 
 /// The token of the store's answers with older entries.
@@ -23,8 +23,6 @@ pub(crate) const LOG_READ: u32 = 300;
 const LOG_READ_MAX: u32 = 20 * LOG_READ;
 /// The last messages of any kind and size that stay in the log of a room without an archive.
 const KEPT: usize = 1_000;
-/// The element of a stored message that names the message before it.
-const FOLLOWS: &str = "follows";
 
 /// What the room knows about the end of its log.
 #[derive(Debug, Default)]
@@ -42,16 +40,12 @@ impl Log {
     }
 }
 
-fn follows(after: LogId) -> Element {
-    ElementBuilder::new(FOLLOWS, ns::STENTOR_ROOMS).attr("id", after.0.to_string()).build()
-}
-
 impl Room {
     /// Stores the entry of an imported message as settled. Nobody gets it.
     pub(crate) fn append_imported(&mut self, mut entry: Entry, message: &Message, effects: &mut Effects) {
         let id = self.mail.next_id(entry.at);
         let after = std::mem::replace(&mut self.last_said, id);
-        entry.stanza.push(&follows(after));
+        entry.stanza.push(&Follows { id: after }.to_element());
         append_entry(id, &mut entry, message, effects);
         self.mail.close(id, |_| false);
         let name = entry.alias.map_or_else(|| self.ids.text(id), Into::into);
@@ -72,7 +66,7 @@ impl Room {
         let mut entry = Entry::new(now, Way::Said(by.clone()), stanza);
         entry.is_archived =
             self.archive() != Archive::Off && !entry.stanza.has_child("no-permanent-store", ns::HINTS);
-        entry.stanza.push(&follows(after));
+        entry.stanza.push(&Follows { id: after }.to_element());
         effects.append(entry.append(id));
         self.untold.push(id);
         self.reads.note(&said);
@@ -148,8 +142,7 @@ impl Room {
         let Ok(Entry { at, way: Way::Said(_), stanza, alias, .. }) = Entry::parse(&row.value) else {
             return None;
         };
-        let follows = stanza.child(FOLLOWS, ns::STENTOR_ROOMS);
-        let after = LogId(follows.and_then(|it| it.attribute("id")?.parse().ok()).unwrap_or_default());
+        let after = Follows::within(&stanza).map_or(LogId(0), |follows| follows.id);
         let name = alias.map_or_else(|| self.ids.text(row.id), Into::into);
         Some(Said { id: row.id, after, at, stanza: self.named(&name, &stanza) })
     }

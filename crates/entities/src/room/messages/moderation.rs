@@ -7,6 +7,7 @@ use super::groupchat::is_subject;
 use crate::archive::aliases;
 use crate::limit;
 use crate::mail::entry::{Entry, Way};
+use crate::protocol::is_internal;
 use crate::room::Room;
 use crate::room::requests::Answer;
 use crate::room::rights::Role;
@@ -247,7 +248,7 @@ impl Room {
             stanza.push(&author);
         }
         stanza.push(retracted);
-        let own = said.stanza.children().filter(|child| child.namespace == ns::STENTOR_ROOMS);
+        let own = said.stanza.children().filter(|child| is_internal(child.namespace));
         own.for_each(|child| stanza.push(&said.stanza.element(child)));
         self.recent.remove(id);
         if is_subject(&said.stanza) && self.subject.take_if(|subject| subject.at == said.at).is_some() {

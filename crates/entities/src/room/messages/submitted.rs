@@ -12,11 +12,17 @@ use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};
 impl Room {
     /// Stores a submitted message, and sends it to all occupants. The room itself counts as its author. The answer has
     /// its id in the archive.
-    pub(crate) fn submitted(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
+    pub(crate) fn submitted(
+        &mut self,
+        now: Now,
+        request: &Stanza,
+        submission: Submission,
+        effects: &mut Effects,
+    ) -> Reply {
         if !self.stage.exists() || matches!(self.stage, Stage::Locked) {
             return Reply::NotFound;
         }
-        Submission::decide(
+        submission.decide(
             self,
             |it| &mut it.receipts,
             now,

@@ -7,6 +7,7 @@ use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
 use crate::RoomCreators;
 use crate::limit;
+use crate::protocol::is_internal;
 use crate::protocol::stay::{Signal, plain};
 use crate::room::Room;
 use crate::room::lifecycle::Stage;
@@ -393,7 +394,7 @@ pub(crate) fn without_claims(stanza: &Stanza) -> Stanza {
     stanza.remove(|child| {
         let is_claim =
             matches!(child.namespace, ns::MUC | ns::MUC_USER | ns::OCCUPANT_ID | ns::STANZA_IDS | ns::DELAY);
-        is_claim || child.namespace == ns::STENTOR_ROOMS || child.is("hats", hats::NS)
+        is_claim || is_internal(child.namespace) || child.is("hats", hats::NS)
     });
     stanza
 }

@@ -2,6 +2,7 @@
 
 use super::privileges::Affiliation;
 use crate::limit;
+use crate::protocol::{Internal, rooms::Belongs};
 use crate::room::Room;
 use crate::room::collection::AFFILIATIONS;
 use crate::stored;
@@ -9,8 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Key, Now, Record};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, compared_nickname, ns};
+use stentor_xmpp::{BareJid, Condition, Jid, Stanza, StanzaError, compared_nickname};
 
 /// People who are affiliated with one room.
 const AFFILIATIONS_MAX: usize = 10_000;
@@ -168,12 +168,7 @@ impl Room {
         let belongs = self.knows(person);
         let account = self.hosts.entity_of(&person.to_jid());
         if let Some(account @ Key::User(_)) = account.filter(|_| did_belong != belongs) {
-            let mut told = Stanza::message(MessageType::Normal);
-            told.set_from(Some(self.jid.to_jid()));
-            told.set_to(Some(person.to_jid()));
-            let is = u8::from(belongs).to_string();
-            told.push(&ElementBuilder::new("belongs", ns::STENTOR_ROOMS).attr("is", is).build());
-            self.mail.post(now, account, told, effects);
+            self.mail.post(now, account, Belongs { is: belongs }.to_message(&self.jid, person), effects);
         }
     }
 

@@ -6,7 +6,7 @@ use super::xep_0484_clients::{is_of, remove_client, removed, with_all};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, in_turn};
 use crate::user::services::{Command, asks, completed, note, refusal};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Record};
@@ -22,7 +22,7 @@ pub(crate) const LIST: Command = Command {
 pub(crate) const REMOVE: Command = Command {
     node: "urn:stentor:devices#remove",
     name: "Remove a device from this account",
-    run: |_, _, _| Ok(Reply::InTurn(|_, _, _| with_all(remove))),
+    run: |_, _, _| in_turn(|_, _, _| with_all(remove)),
 };
 
 /// The form field with the device that is to be removed.

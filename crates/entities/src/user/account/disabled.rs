@@ -3,16 +3,16 @@
 //! part of backups.
 
 use super::external::External;
+use crate::protocol::accounts::State;
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply};
 use crate::webhooks::Kind;
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Now, Record};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, StreamCondition, StreamError, ns};
+use stentor_xmpp::{StreamCondition, StreamError};
 
 /// The key of the record, in the collection `state`. An account without it is enabled.
 pub const DISABLED: &str = "disabled";
@@ -51,21 +51,7 @@ impl Disabled {
     }
 }
 
-/// Disables the account. The records of its installations stay, but their tokens become invalid.
-pub(super) fn disable(
-    user: &mut User,
-    request: &Request<'_>,
-    records: Vec<Record>,
-    effects: &mut Effects,
-) -> Answer {
-    if user.account.is_none() {
-        return Err(Condition::ItemNotFound.into());
-    }
-    disable_by(user, request.now, None, request.payload.attribute("reason"), &records, effects);
-    Ok(Reply::Done)
-}
-
-/// The same for an operator or a provider. `records` are those of the account's installations.
+/// Disables the account, for an operator or a provider. The `records` of its installations stay, but their tokens end.
 pub(super) fn disable_by(
     user: &mut User,
     now: Now,
@@ -111,9 +97,7 @@ pub(super) fn lift(user: &mut User, now: Now, effects: &mut Effects) {
 }
 
 /// The answer that says whether the account is disabled.
-pub(crate) fn state(user: &User) -> Answer {
-    let state = ElementBuilder::new("state", ns::STENTOR_CLIENTS);
-    let Some(disabled) = &user.disabled else { return Ok(Reply::With(state.build())) };
-    let state = state.attr("disabled", disabled.since.to_string());
-    Ok(Reply::With(disabled.reason.iter().fold(state, |state, why| state.attr("reason", &**why)).build()))
+pub(crate) fn state(user: &User) -> State {
+    let (disabled, reason) = user.disabled.as_ref().map(|it| (it.since, it.reason.clone())).unzip();
+    State { disabled, reason: reason.flatten() }
 }

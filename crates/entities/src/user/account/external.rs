@@ -4,17 +4,17 @@
 //! The keys of an earlier password stay, and nothing uses them while the domain has a provider. A provider never lifts
 //! what an operator has disabled.
 
-use super::disabled::{self, Disabler};
+use super::disabled::{self, Disabler, disable_by};
 use super::xep_0484_clients::with_all;
+use crate::protocol::accounts::{self, Admit, Admitted, Create, Lapse, OfProvider, OtherPerson, Suspend};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, in_turn, with};
 use serde::{Deserialize, Serialize};
 use stentor_auth::Credential;
 use stentor_engine::{self as engine, Effects, FormatLevel, Now, Query, Rows};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, Stanza, StanzaError, StreamCondition, StreamError, is_guest, ns};
+use stentor_xmpp::{Condition, StanzaError, StreamCondition, StreamError, is_guest};
 
 /// The key of the record, in the collection `state`.
 pub const EXTERNAL: &str = "external";
@@ -37,11 +37,9 @@ impl External {
         stored::read(value)
     }
 
-    /// This record, with the `id` and `confirm` of a request.
-    fn updated(mut self, request: &Element, now: Now) -> Self {
-        self.id = request.attribute("id").map(str::to_owned).or(self.id);
-        self.confirmed = request.attribute("confirm").map_or(self.confirmed, |_| now.unix);
-        Self { v: 1, ..self }
+    /// This record, with what a provider has just said.
+    fn updated(self, id: Option<String>, is_confirmed: bool, now: Now) -> Self {
+        Self { v: 1, id: id.or(self.id), confirmed: if is_confirmed { now.unix } else { self.confirmed } }
     }
 
     pub(super) fn put(self, effects: &mut Effects) {
@@ -49,17 +47,11 @@ impl External {
     }
 }
 
-/// True for `<create id confirm operator/>`, the only request that needs no account.
-pub(super) fn is_creation(request: &Stanza) -> bool {
-    request.has_child("create", ns::STENTOR_LOGINS)
-}
-
 /// Creates an account without a password.
-pub(super) fn create(user: &mut User, now: Now, request: &Stanza, effects: &mut Effects) -> engine::Reply {
-    let Some(request) = request.payload() else { return engine::Reply::Failed };
+pub(super) fn create(user: &mut User, now: Now, create: Create, effects: &mut Effects) -> engine::Reply {
     // A new account would discard what an import has brought so far. Only an operator may decide that.
     let is_imported = user.imported.as_ref().is_some_and(|imported| !imported.is_finished);
-    if user.hosts.level < FormatLevel::V2 || is_imported && request.attribute("operator").is_none() {
+    if user.hosts.level < FormatLevel::V2 || is_imported && !create.is_by_operator {
         return engine::Reply::Failed;
     }
     if is_guest(&user.jid) {
@@ -67,92 +59,72 @@ pub(super) fn create(user: &mut User, now: Now, request: &Stanza, effects: &mut 
     }
     let reply = user.create(now, Credential::default().to_json().into(), effects);
     if reply == engine::Reply::Done {
-        External::default().updated(&request, now).put(effects);
+        External::default().updated(create.id, create.is_confirmed, now).put(effects);
     }
     reply
 }
 
-/// Answers `<admit id confirm relink/>`, `<suspend reason/>` and `<lapse before/>`. They read records first, so they are
-/// handled in turn.
+/// Answers a provider. Each request reads records first, so they are handled in turn.
 pub(super) fn answer(user: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
     if user.account.is_none() || user.hosts.level < FormatLevel::V2 {
         return Err(Condition::ItemNotFound.into());
     }
-    Ok(Reply::InTurn(match request.payload.name() {
-        "admit" => |_, _, _| with_record(admit),
-        "suspend" => |_, _, _| with_all(suspend),
-        "lapse" => |_, _, _| with_record(lapse),
-        _ => return Err(Condition::BadRequest.into()),
-    }))
+    let said = request.decode()?;
+    in_turn(|_, _, _| match said {
+        OfProvider::Admit(said) => {
+            with_record(|user, now, known, effects| admit(user, now, said, known, effects))
+        }
+        OfProvider::Suspend(Suspend { reason }) => with_all(move |user, request, records, effects| {
+            if user.disabled.is_none() {
+                disable_by(user, request.now, Some(Disabler::Provider), reason.as_deref(), &records, effects);
+            }
+            Ok(Reply::Done)
+        }),
+        OfProvider::Lapse(Lapse { before }) => with_record(move |user, now, known, effects| {
+            if known.unwrap_or_default().confirmed < before {
+                // RFC 6120 4.9.3.16
+                let error =
+                    StreamError::new(StreamCondition::Reset).with_text("log in again with a new token");
+                user.end_all(now, None, &error, effects);
+            }
+            Ok(Reply::Done)
+        }),
+    })
 }
 
-fn with_record(next: fn(&mut User, &Request<'_>, Option<External>, &mut Effects) -> Answer) -> Answer {
+fn with_record(
+    next: impl FnOnce(&mut User, Now, Option<External>, &mut Effects) -> Answer + Send + 'static,
+) -> Answer {
     let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
         let [Rows::Record(record)] = rows.as_slice() else {
             return Err(Condition::InternalServerError.into());
         };
-        next(user, request, record.as_ref().and_then(|record| External::parse(&record.value)), effects)
+        next(user, request.now, record.as_ref().and_then(|record| External::parse(&record.value)), effects)
     };
     Ok(Reply::Ask(vec![Query::Record { collection: STATE, key: EXTERNAL.into() }], Box::new(next)))
 }
 
-fn outcome(name: &str) -> Answer {
-    Ok(Reply::With(ElementBuilder::new(name, ns::STENTOR_LOGINS).build()))
-}
-
-/// The provider knows the person. The answer is `<admitted/>`, `<disabled/>` or `<other-person/>`.
-fn admit(user: &mut User, request: &Request<'_>, known: Option<External>, effects: &mut Effects) -> Answer {
-    let ids = known.as_ref().and_then(|known| known.id.as_deref()).zip(request.payload.attribute("id"));
-    if ids.is_some_and(|(stored, given)| stored != given) && request.payload.attribute("relink").is_none() {
+/// The provider knows the person.
+fn admit(user: &mut User, now: Now, said: Admit, known: Option<External>, effects: &mut Effects) -> Answer {
+    let ids = known.as_ref().and_then(|known| known.id.as_deref()).zip(said.id.as_deref());
+    if ids.is_some_and(|(stored, given)| stored != given) && !said.relinks {
         return with_all(|user, request, records, effects| {
             if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(Disabler::Provider)) {
                 let reason = Some("the login provider has given its name to another person");
-                disabled::disable_by(
-                    user,
-                    request.now,
-                    Some(Disabler::OtherPerson),
-                    reason,
-                    &records,
-                    effects,
-                );
+                disable_by(user, request.now, Some(Disabler::OtherPerson), reason, &records, effects);
             }
-            outcome("other-person")
+            with(&OtherPerson {})
         });
     }
-    let updated = known.clone().unwrap_or_default().updated(&request.payload, request.now);
+    let updated = known.clone().unwrap_or_default().updated(said.id, said.is_confirmed, now);
     if known.as_ref() != Some(&updated) {
         updated.put(effects);
     }
     if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_none()) {
-        return outcome("disabled");
+        return with(&accounts::Disabled {});
     }
-    disabled::lift(user, request.now, effects);
-    outcome("admitted")
-}
-
-/// The provider has disabled the person.
-fn suspend(
-    user: &mut User,
-    request: &Request<'_>,
-    records: Vec<engine::Record>,
-    effects: &mut Effects,
-) -> Answer {
-    if user.disabled.is_none() {
-        let reason = request.payload.attribute("reason");
-        disabled::disable_by(user, request.now, Some(Disabler::Provider), reason, &records, effects);
-    }
-    Ok(Reply::Done)
-}
-
-/// Ends the sessions, unless the person has shown a token since `before`. The account stays enabled.
-fn lapse(user: &mut User, request: &Request<'_>, known: Option<External>, effects: &mut Effects) -> Answer {
-    let before = request.payload.attribute("before").and_then(|it| it.parse().ok());
-    if known.unwrap_or_default().confirmed < before.ok_or(Condition::BadRequest)? {
-        // RFC 6120 4.9.3.16
-        let error = StreamError::new(StreamCondition::Reset).with_text("log in again with a new token");
-        user.end_all(request.now, None, &error, effects);
-    }
-    Ok(Reply::Done)
+    disabled::lift(user, now, effects);
+    with(&Admitted {})
 }
 
 impl User {

@@ -1,8 +1,7 @@
 //! The account itself, and commands of operators.
 
 use super::external;
-use crate::erasure;
-use crate::submission::Submission;
+use crate::protocol::{Payload, operators::Special};
 use crate::transfer::{self, Importer};
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
@@ -26,15 +25,15 @@ impl User {
     /// Handles a command of an operator. The answer leaves after the writes of the command.
     pub(crate) fn command(&mut self, now: Now, ask: Ask, command: Command, effects: &mut Effects) {
         let reply = match command {
-            Command::Request(request) if erasure::is_request(&request) => self.erase(now, request, effects),
-            Command::Request(it) if transfer::is_request(&it) => transfer::answer(self, now, &it, effects),
-            Command::Request(it) if external::is_creation(&it) => external::create(self, now, &it, effects),
-            // The entity of a host has no account, but handles requests about its invitations.
-            Command::Request(_) if self.is_vacant() => Reply::NotFound,
-            Command::Request(request) if Submission::is_in(&request) => {
-                self.submitted(now, &request, effects)
-            }
-            Command::Request(stanza) => return self.serve_operator(now, ask, stanza, effects),
+            Command::Request(it) => match Special::decode(it.payload().as_ref()) {
+                Some(Special::Erase(_)) => self.erase(now, it, effects),
+                Some(Special::Portion(portion)) => transfer::answer(self, now, &it, &portion, effects),
+                Some(Special::Create(create)) => external::create(self, now, create, effects),
+                // The entity of a host has no account, but handles requests about its invitations.
+                _ if self.is_vacant() => Reply::NotFound,
+                Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
+                _ => return self.serve_operator(now, ask, it, effects),
+            },
             // XEP-0175 2: a guest's name is valid for one login only.
             Command::CreateAccount(_) if stentor_xmpp::is_guest(&self.jid) => Reply::Exists,
             Command::CreateAccount(credentials) => self.create(now, credentials, effects),

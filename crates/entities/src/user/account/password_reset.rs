@@ -5,10 +5,14 @@
 //! change of the password ends the link.
 
 use super::CREDENTIALS;
+use crate::protocol::{
+    accounts::{AboutReset, CheckReset, MakeReset, UseReset},
+    json,
+};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, in_turn};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
@@ -27,44 +31,43 @@ struct Link {
     ends: u64,
 }
 
-/// Answers `<make token ends/>`, `<check token/>`, and `<use token/>` with the new credentials as its text. They read the
-/// records first, so they are handled in turn.
+/// Answers a request about the link. Each reads the records first, so they are handled in turn.
 pub(super) fn answer(user: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
     // A link from the time before the provider has ended.
     user.expect_no_provider().map_err(|_| Condition::ItemNotFound)?;
-    Ok(Reply::InTurn(|_, _, _| {
+    in_turn(|_, _, _| {
         let credentials = Query::Record { collection: ACCOUNT, key: CREDENTIALS.into() };
         let link = Query::Record { collection: STATE, key: RESET.into() };
         Ok(Reply::Ask(vec![credentials, link], Box::new(decide)))
-    }))
+    })
 }
 
 fn decide(user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects) -> Answer {
     let [Rows::Record(Some(credentials)), Rows::Record(link)] = rows.as_slice() else {
         return Err(Condition::ItemNotFound.into());
     };
-    let token = request.payload.attribute("token").ok_or(Condition::BadRequest)?;
+    let asked = request.decode()?;
+    let (AboutReset::MakeReset(MakeReset { token, .. })
+    | AboutReset::CheckReset(CheckReset { token })
+    | AboutReset::UseReset(UseReset { token, .. })) = &asked;
     let hash = Sha256::new().chain_update(token).chain_update([0]).chain_update(&credentials.value);
     let hash = URL_SAFE_NO_PAD.encode(hash.finalize());
     let link: Option<Link> = link.as_ref().and_then(|link| stored::read(&link.value));
     let is_valid = link.is_some_and(|link| link.hash == hash && request.now.unix < link.ends);
-    match request.payload.name() {
-        "make" if user.disabled.is_some() => {
+    match asked {
+        AboutReset::MakeReset(_) if user.disabled.is_some() => {
             let text = format!("{} is disabled; enable it first", user.jid);
             return Err(StanzaError::from(Condition::NotAllowed).with_text(text));
         }
-        "make" => {
-            let ends = request.payload.attribute("ends").and_then(|ends| ends.parse().ok());
-            let link = Link { v: 1, hash, ends: ends.ok_or(Condition::BadRequest)? };
-            effects.put(STATE, RESET, serde_json::to_vec(&link).unwrap_or_default());
+        AboutReset::MakeReset(MakeReset { ends, .. }) => {
+            effects.put(STATE, RESET, json(&Link { v: 1, hash, ends }))
         }
         _ if !is_valid || user.disabled.is_some() => return Err(Condition::ItemNotFound.into()),
-        "check" => {}
-        "use" => {
+        AboutReset::CheckReset(_) => {}
+        AboutReset::UseReset(UseReset { keys, .. }) => {
             effects.delete(STATE, RESET);
-            user.set_credentials(request.now, request.payload.text().into_bytes().into(), None, effects);
+            user.set_credentials(request.now, keys.into(), None, effects);
         }
-        _ => return Err(Condition::BadRequest.into()),
     }
     Ok(Reply::Done)
 }

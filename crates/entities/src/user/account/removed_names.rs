@@ -2,13 +2,16 @@
 //! owner. So nobody can register it again. Only an operator gives it out, by `stentor user add` or by an invitation
 //! with that name. The host's own entity stores the names, beside its invitations.
 
+use crate::protocol::{
+    Internal,
+    invitations::{Removed, Revoke},
+};
 use crate::user::User;
 use crate::user::feature::Asked;
 use crate::user::iq::Origin;
 use crate::user::received::{Received, Step};
 use stentor_engine::{Collection, Effects, Key, Now, Query};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{IqType, MessageType, Stanza, is_guest, ns};
+use stentor_xmpp::is_guest;
 
 /// One record for each localpart.
 pub(crate) const REMOVED: Collection = Collection("removed");
@@ -25,27 +28,20 @@ impl User {
             return;
         }
         let host = self.jid.to_domain();
-        let mut report = Stanza::message(MessageType::Normal);
-        report.set_from(Some(self.jid.to_jid()));
-        report.set_to(Some(host.to_jid()));
-        report.push(&ElementBuilder::new("removed", ns::STENTOR_INVITATIONS).build());
+        let report = Removed {}.to_message(&self.jid, &host);
         self.mail.post(now, Key::User(host), report, effects);
     }
 
     /// Takes such a report at the host. It reserves the name, and revokes the invitations in the account's name.
     pub(crate) fn take_removed_account(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { now, stanza, .. } = received;
-        let is_report = self.jid.local().is_none() && stanza.has_child("removed", ns::STENTOR_INVITATIONS);
+        let is_report = self.jid.local().is_none() && Removed::is_in(stanza);
         let account = stanza.from().filter(|from| is_report && from.domain() == self.jid.domain());
         let Some((name, account)) = account.and_then(|account| Some((account.local()?, account))) else {
             return Step::Continue;
         };
         effects.put(REMOVED, name, serde_json::json!({ "v": 1, "at": now.unix }).to_string());
-        let revoke = ElementBuilder::new("revoke", ns::STENTOR_INVITATIONS).attr("contact", account.as_str());
-        let mut request = Stanza::iq(IqType::Set, "revoke");
-        request.set_from(Some(self.jid.to_jid()));
-        request.set_to(Some(self.jid.to_jid()));
-        request.push(&revoke.build());
+        let request = Revoke { contact: account.to_string() }.to_order(&self.jid);
         self.ask(now, Origin::Server, Asked::Operator, &request, effects);
         Step::TAKEN
     }

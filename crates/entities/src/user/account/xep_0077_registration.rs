@@ -4,6 +4,10 @@
 //! deprecated.
 
 use crate::limit;
+use crate::protocol::{
+    Internal,
+    accounts::{Admit, MakeReset},
+};
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
@@ -19,8 +23,8 @@ pub(crate) const FEATURE: Feature = Feature {
         // The specification says `to` is the server; clients also leave it out.
         (Asked::OwnAccount, ns::REGISTER, User::registration),
         (Asked::Server, ns::REGISTER, User::registration),
-        (Asked::Operator, ns::STENTOR_RESET, super::password_reset::answer),
-        (Asked::Operator, ns::STENTOR_LOGINS, super::external::answer),
+        (Asked::Operator, MakeReset::NAMESPACE, super::password_reset::answer),
+        (Asked::Operator, Admit::NAMESPACE, super::external::answer),
     ],
     is_idle: |user| user.changes.is_empty(),
     ..Feature::named("XEP-0077", "In-Band Registration", "2.4")

@@ -6,19 +6,19 @@
 
 use super::invitation_records::{self as records, Invitation, List, PORTION};
 use super::removed_names;
+use crate::protocol::Internal;
+use crate::protocol::invitations::{
+    AboutInvitation as About, Claim, Invite, Make, Release, Revoke, Show, Shown, Use,
+};
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request};
-use stentor_engine::{Effects, Query, Rows};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, StanzaError, ns};
+use crate::user::iq::{Answer, Reply, Request, in_turn, with};
+use stentor_engine::{Effects, Rows};
+use stentor_xmpp::{Condition, StanzaError};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
-    requests: &[
-        (Asked::Operator, ns::STENTOR_INVITATIONS, answer),
-        (Asked::Server, ns::STENTOR_INVITATIONS, answer_user),
-    ],
+    requests: &[(Asked::Operator, Make::NAMESPACE, answer), (Asked::Server, Make::NAMESPACE, answer_user)],
     on_removed: User::report_removal,
     ..Feature::named("XEP-0401", "Ad-hoc Account Invitation Generation", "0.6.0")
 };
@@ -31,12 +31,10 @@ const EXPIRED_AT_ONCE: usize = 8;
 /// free again.
 const CLAIMED_FOR: u64 = 60_000;
 
-/// Continues a request with the store's answers to its questions.
-type Then = fn(&Request<'_>, &[Rows], &mut Effects) -> Answer;
-
 /// Answers all requests. They are handled in turn, since they read the records first.
-fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
-    Ok(Reply::InTurn(|_, request, _| ask_store(request)))
+fn answer(_: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
+    let asked = request.decode()?;
+    in_turn(|_, request, _| ask_store(request, asked))
 }
 
 /// An account of the host invites somebody. This request comes from the account's own entity, because clients'
@@ -45,131 +43,115 @@ fn answer_user(user: &mut User, request: &Request<'_>, effects: &mut Effects) ->
     let is_host = user.jid.local().is_none() && request.origin.client().is_none();
     let is_its_account = request.from.domain() == user.jid.domain() && request.from.local().is_some();
     let is_allowed = user.host.as_ref().is_some_and(|host| host.users_invite);
-    if !(is_host && is_its_account && is_allowed && request.payload.name() == "invite") {
+    if !(is_host && is_its_account && is_allowed && Invite::is_in(request.stanza)) {
         return Err(Condition::ServiceUnavailable.into());
     }
     answer(user, request, effects)
 }
 
 /// Reads the records that a request needs. Invitations of earlier versions are migrated first.
-fn ask_store(request: &Request<'_>) -> Answer {
-    let name = name_in(request);
-    let own = || Invitation::query(request.payload.attribute("token").unwrap_or_default());
+fn ask_store(request: &Request<'_>, asked: About) -> Answer {
     // One of two may be the invitation of the request itself.
-    let reserving = || List::Name(name).query(2);
-    let of_contact = |count| List::Contact(contact_in(request).unwrap_or_default()).query(count);
-    let (mut queries, then): (Vec<Query>, Then) = match request.payload.name() {
-        "make" | "invite" => (
-            vec![reserving(), of_contact(INVITATIONS_OF_ACCOUNT_MAX), List::Expiry.query(EXPIRED_AT_ONCE)],
-            make,
-        ),
-        "claim" => (vec![own(), reserving(), removed_names::query(name)], claim),
-        "revoke" => (vec![of_contact(PORTION)], revoke),
-        "show" | "release" | "use" => (vec![own()], show_or_finish),
-        _ => return Err(Condition::BadRequest.into()),
+    let reserving = |name: Option<&str>| List::Name(name.unwrap_or_default()).query(2);
+    let for_new = |name, contact: Option<&str>| {
+        let made = List::Contact(contact.unwrap_or_default()).query(INVITATIONS_OF_ACCOUNT_MAX);
+        vec![reserving(name), made, List::Expiry.query(EXPIRED_AT_ONCE)]
+    };
+    let mut queries = match &asked {
+        About::Make(Make { name, contact, .. }) => for_new(name.as_deref(), contact.as_deref()),
+        About::Invite(_) => for_new(None, Some(request.from.bare())),
+        About::Claim(Claim { token, name }) => {
+            let [token, name] = [token, name].map(|text| text.as_deref().unwrap_or_default());
+            vec![Invitation::query(token), reserving(Some(name)), removed_names::query(name)]
+        }
+        About::Revoke(Revoke { contact }) => vec![List::Contact(contact).query(PORTION)],
+        About::Show(Show { token }) | About::Release(Release { token }) | About::Use(Use { token }) => {
+            vec![Invitation::query(token)]
+        }
     };
     queries.push(records::query_old());
     let next = move |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
-        if records::migrate(rows.last(), effects) {
-            ask_store(request)
-        } else {
-            then(request, &rows, effects)
+        match records::migrate(rows.last(), effects) {
+            true => ask_store(request, asked),
+            false => decide(request, asked, &rows, effects),
         }
     };
     Ok(Reply::Ask(queries, Box::new(next)))
 }
 
-/// The localpart that a request is about. It is empty if there is none.
-fn name_in<'a>(request: &'a Request<'_>) -> &'a str {
-    request.payload.attribute("name").unwrap_or_default()
-}
-
-/// The account that invites, or the one that an operator has named.
-fn contact_in<'a>(request: &'a Request<'_>) -> Option<&'a str> {
-    if request.payload.name() == "invite" {
-        Some(request.from.bare())
-    } else {
-        request.payload.attribute("contact")
+fn decide(request: &Request<'_>, asked: About, rows: &[Rows], effects: &mut Effects) -> Answer {
+    let (now, own) = (request.now.unix, || Invitation::read(rows.first()).ok_or(Condition::ItemNotFound));
+    match &asked {
+        About::Make(Make { token, ends, name, contact, groups }) => {
+            let mut invitation = Invitation::new(token, name.as_deref(), contact.as_deref(), *ends);
+            invitation.groups = groups.as_deref().map(Into::into);
+            make(now, &invitation, rows, effects)?;
+        }
+        About::Invite(Invite { token, ends, answer }) => {
+            let contact = request.from.bare();
+            let made = List::Contact(contact).read(rows.get(1)).iter().filter(|it| it.ends > now).count();
+            if made >= INVITATIONS_OF_ACCOUNT_MAX {
+                let text = format!("{made} people whom you have invited have yet to come");
+                return Err(StanzaError::from(Condition::ResourceConstraint).with_text(text));
+            }
+            make(now, &Invitation::new(token, None, Some(contact), *ends), rows, effects)?;
+            return Ok(answer.clone().map_or(Reply::Done, Reply::With));
+        }
+        About::Claim(asked) => return claim(now, asked, rows, effects),
+        About::Revoke(Revoke { contact }) => {
+            let portion = List::Contact(contact).read(rows.first());
+            portion.iter().for_each(|invitation| invitation.remove(effects));
+            if !portion.is_empty() {
+                return ask_store(request, asked);
+            }
+        }
+        // XEP-0445 4: the expiry is only checked here, so that nobody is refused halfway through the registration.
+        About::Show(_) => {
+            return shown(own().ok().filter(|it| it.ends > now).ok_or(Condition::ItemNotFound)?);
+        }
+        About::Release(_) => own()?.set_claimed(None, effects),
+        About::Use(_) => own()?.remove(effects),
     }
+    Ok(Reply::Done)
 }
 
-/// XEP-0401 5.2: true if an invitation other than `own` reserves the name in the request. It does so while it is valid.
-fn is_reserved(request: &Request<'_>, rows: Option<&Rows>, own: Option<&Invitation>) -> bool {
+/// XEP-0401 5.2: true if an invitation other than `own` reserves this name. It does so while it is valid.
+fn is_reserved(now: u64, name: Option<&str>, rows: Option<&Rows>, own: Option<&Invitation>) -> bool {
     let is_other = |it: &Invitation| own.is_none_or(|own| own.hash != it.hash);
-    List::Name(name_in(request)).read(rows).iter().any(|it| it.ends > request.now.unix && is_other(it))
+    List::Name(name.unwrap_or_default()).read(rows).iter().any(|it| it.ends > now && is_other(it))
 }
 
-fn make(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
-    let (payload, now, contact) = (&request.payload, request.now.unix, contact_in(request));
-    let token = payload.attribute("token").ok_or(Condition::BadRequest)?;
-    let ends = payload.attribute("ends").and_then(|ends| ends.parse().ok()).ok_or(Condition::BadRequest)?;
-    let made = List::Contact(contact.unwrap_or_default()).read(rows.get(1));
-    let made = made.iter().filter(|invitation| invitation.ends > now).count();
-    if payload.name() == "invite" && made >= INVITATIONS_OF_ACCOUNT_MAX {
-        let text = format!("{made} people whom you have invited have yet to come");
-        return Err(StanzaError::from(Condition::ResourceConstraint).with_text(text));
-    }
-    let mut invitation = Invitation::new(token, payload.attribute("name"), contact, ends);
-    invitation.groups = payload.attribute("groups").filter(|_| payload.name() == "make").map(Into::into);
-    if is_reserved(request, rows.first(), Some(&invitation)) {
+fn make(now: u64, invitation: &Invitation, rows: &[Rows], effects: &mut Effects) -> Result<(), StanzaError> {
+    if is_reserved(now, invitation.name.as_deref(), rows.first(), Some(invitation)) {
         return Err(
             StanzaError::from(Condition::Conflict).with_text("this name is promised to somebody else")
         );
     }
     List::Expiry.read(rows.get(2)).iter().filter(|it| it.ends <= now).for_each(|it| it.remove(effects));
     invitation.insert(effects);
-    // The answer for the inviting client.
-    let answer = payload.child("command", ns::COMMANDS).map(|command| command.to_element());
-    Ok(answer.map_or(Reply::Done, Reply::With))
+    Ok(())
 }
 
-/// A session is about to create an account, with an invitation or without.
-fn claim(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
-    let was_removed = matches!(rows.get(2), Some(Rows::Record(Some(_))));
-    if request.payload.attribute("token").is_none() {
-        let is_taken = was_removed || is_reserved(request, rows.get(1), None);
+fn claim(now: u64, asked: &Claim, rows: &[Rows], effects: &mut Effects) -> Answer {
+    let (name, was_removed) = (asked.name.as_deref(), matches!(rows.get(2), Some(Rows::Record(Some(_)))));
+    if asked.token.is_none() {
+        let is_taken = was_removed || is_reserved(now, name, rows.get(1), None);
         return if is_taken { Err(Condition::Conflict.into()) } else { Ok(Reply::Done) };
     }
     let mut invitation = Invitation::read(rows.first()).ok_or(Condition::ItemNotFound)?;
-    if invitation.name.as_deref().is_some_and(|name| name != name_in(request)) {
+    if invitation.name.as_deref().is_some_and(|reserved| Some(reserved) != name) {
         return Err(Condition::NotAcceptable.into());
     }
-    if is_reserved(request, rows.get(1), Some(&invitation)) || (was_removed && invitation.name.is_none()) {
+    if is_reserved(now, name, rows.get(1), Some(&invitation)) || (was_removed && invitation.name.is_none()) {
         return Err(Condition::Conflict.into());
     }
-    if invitation.claimed.is_some_and(|claimed| request.now.unix < claimed.saturating_add(CLAIMED_FOR)) {
+    if invitation.claimed.is_some_and(|claimed| now < claimed.saturating_add(CLAIMED_FOR)) {
         return Err(Condition::ResourceConstraint.into());
     }
-    invitation.set_claimed(Some(request.now.unix), effects);
-    Ok(shown(&invitation))
+    invitation.set_claimed(Some(now), effects);
+    shown(invitation)
 }
 
-/// Removes the invitations in the name of a removed account, a portion at a time.
-fn revoke(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
-    let invitations = List::Contact(contact_in(request).ok_or(Condition::BadRequest)?).read(rows.first());
-    invitations.iter().for_each(|invitation| invitation.remove(effects));
-    if invitations.is_empty() { Ok(Reply::Done) } else { ask_store(request) }
-}
-
-/// Shows an invitation, or ends the claim of a session.
-fn show_or_finish(request: &Request<'_>, rows: &[Rows], effects: &mut Effects) -> Answer {
-    let mut invitation = Invitation::read(rows.first()).ok_or(Condition::ItemNotFound)?;
-    match request.payload.name() {
-        // XEP-0445 4: the expiry is only checked here, so that nobody is refused halfway through the registration.
-        "show" if invitation.ends <= request.now.unix => return Err(Condition::ItemNotFound.into()),
-        "show" => return Ok(shown(&invitation)),
-        "release" => invitation.set_claimed(None, effects),
-        _ => invitation.remove(effects),
-    }
-    Ok(Reply::Done)
-}
-
-fn shown(invitation: &Invitation) -> Reply {
-    let mut shown = ElementBuilder::new("invitation", ns::STENTOR_INVITATIONS);
-    for (name, value) in
-        [("name", &invitation.name), ("contact", &invitation.contact), ("groups", &invitation.groups)]
-    {
-        shown = value.iter().fold(shown, |shown, value| shown.attr(name, &**value));
-    }
-    Reply::With(shown.build())
+fn shown(Invitation { name, contact, groups, .. }: Invitation) -> Answer {
+    with(&Shown { name, contact, groups })
 }

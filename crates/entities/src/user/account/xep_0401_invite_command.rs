@@ -3,6 +3,7 @@
 //!
 //! Not here: `create-account`, which is for operators. They have `stentor invite`.
 
+use crate::protocol::{Internal, invitations::Invite};
 use crate::stanza::xep_0004_forms::{self as forms, Field};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
@@ -12,8 +13,8 @@ use core::hash::Hasher;
 use siphasher::sip128::{Hasher128, SipHasher24};
 use stentor_engine::{Effects, Event, Key};
 use stentor_upload::escaped;
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Stanza, ns};
+use stentor_xml::Element;
+use stentor_xmpp::Stanza;
 
 /// See the module.
 pub(crate) const INVITE: Command =
@@ -61,10 +62,8 @@ fn invite(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
     let answer = completed(user, request, &form);
     // The host's entity stores invitations that include an account. It also answers the client, with this answer or
     // with an error.
-    let order = ElementBuilder::new("invite", ns::STENTOR_INVITATIONS).attr("token", &token);
-    let order = order.attr("ends", ends.to_string()).child(answer.root()).build();
     let mut stanza = Stanza::iq(request.kind, request.stanza.id().unwrap_or_default());
-    stanza.push(&order);
+    stanza.push(&Invite { token, ends, answer: Some(answer) }.to_element());
     stanza.set_from(Some(request.from.clone()));
     stanza.set_to(Some(host.to_jid()));
     effects.send(Key::User(host), Event::Relay(stanza));

@@ -4,20 +4,21 @@
 //! or all of them ([`super::disabled`]).
 
 use super::disabled;
+use crate::protocol::Internal;
+use crate::protocol::accounts::{AboutAccess, Bound, Chosen, Device, Devices, Disable, LoggedIn, Login};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::collection::CLIENTS;
 use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, in_turn, with};
 use crate::user::{User, sessions};
 use stentor_auth::limits::TOKEN_MILLISECONDS;
 use stentor_auth::{KnownClient, TokenRecord};
 use stentor_engine::{Effects, Now, Query, Record, Rows};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, StreamCondition, StreamError, ns};
+use stentor_xmpp::{Condition, StreamCondition, StreamError};
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
-    requests: &[(Asked::Operator, ns::STENTOR_CLIENTS, answer)],
+    requests: &[(Asked::Operator, Login::NAMESPACE, answer)],
     ..Feature::named("XEP-0484", "Fast Authentication Streamlining Tokens", "0.2.0")
 };
 
@@ -26,20 +27,40 @@ const CLIENTS_MAX: usize = 50;
 
 /// Each request reads the records before it changes them, so they are handled in turn.
 fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
-    match request.payload.name() {
-        "login" => Ok(Reply::InTurn(|_, _, _| with_all(login))),
-        "bound" => Ok(Reply::InTurn(|_, _, _| with_all(bound))),
-        "remove" => Ok(Reply::InTurn(|_, _, _| with_all(remove))),
-        "disable" => Ok(Reply::InTurn(|_, _, _| with_all(disabled::disable))),
-        "enable" => disabled::enable(user, request.now, effects),
-        "begin" => sessions::begin_session(user, request, effects),
-        "state" => disabled::state(user),
-        _ => with_all(|_, _, records, _| list(&records)),
+    match request.decode()? {
+        AboutAccess::Enable(_) => disabled::enable(user, request.now, effects),
+        AboutAccess::Begin(begin) => sessions::begin_session(user, &begin, effects),
+        AboutAccess::ShowState(_) => with(&disabled::state(user)),
+        AboutAccess::ListDevices(_) => with_all(|_, _, records, _| list(&records)),
+        asked => in_turn(|_, _, _| {
+            with_all(|user, request, all, effects| change(user, request.now, asked, &all, effects))
+        }),
     }
 }
 
+fn change(
+    user: &mut User,
+    now: Now,
+    asked: AboutAccess,
+    records: &[Record],
+    effects: &mut Effects,
+) -> Answer {
+    match asked {
+        AboutAccess::Login(given) => return login(user, now.unix, given, records, effects),
+        AboutAccess::Bound(Bound { id, resource }) => bound(user, &id, &resource, records, effects),
+        AboutAccess::RemoveDevice(device) => remove_client(user, now, &device.id, records, effects)?,
+        AboutAccess::Disable(Disable { reason }) if user.account.is_some() => {
+            disabled::disable_by(user, now, None, reason.as_deref(), records, effects);
+        }
+        _ => return Err(Condition::ItemNotFound.into()),
+    }
+    Ok(Reply::Done)
+}
+
 /// Reads the records of all installations, and passes them to `next`.
-pub(super) fn with_all(next: fn(&mut User, &Request<'_>, Vec<Record>, &mut Effects) -> Answer) -> Answer {
+pub(super) fn with_all(
+    next: impl FnOnce(&mut User, &Request<'_>, Vec<Record>, &mut Effects) -> Answer + Send + 'static,
+) -> Answer {
     let all = Query::Records { collection: CLIENTS, after: None, limit: CLIENTS_MAX as u32 };
     let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
         let Some(Rows::Records(records)) = rows.into_iter().next() else {
@@ -51,39 +72,36 @@ pub(super) fn with_all(next: fn(&mut User, &Request<'_>, Vec<Record>, &mut Effec
 }
 
 /// A client has logged in. If it gets a new token, the answer has its expiry time.
-fn login(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: &mut Effects) -> Answer {
+fn login(user: &mut User, now: u64, given: Login, records: &[Record], effects: &mut Effects) -> Answer {
     if user.disabled.is_some() {
         return Err(Condition::NotAllowed.into());
     }
-    let given = |name| request.payload.attribute(name);
-    let id = given("id").ok_or(Condition::BadRequest)?;
-    let now = request.now.unix;
-    let known = records.iter().find(|record| &*record.key == id);
+    let known = records.iter().find(|record| *record.key == *given.id);
     let known = known.and_then(|record| KnownClient::from_json(&record.value));
     if known.is_none() && records.len() >= CLIENTS_MAX {
-        forget_one(user, now, &records, effects);
+        forget_one(user, now, records, effects);
     }
     let mut client = known.unwrap_or_else(|| KnownClient::new(now));
     client.seen = now;
-    client.software = given("software").map(Into::into);
-    client.device = given("device").map(Into::into);
-    client.resource = given("resource").unwrap_or_default().into();
-    match (given("used"), given("forget")) {
-        (Some(number), Some(_)) => client.forget(number),
-        (Some(number), None) => client.used(number),
-        (None, _) => {}
+    client.software = given.software.map(Into::into);
+    client.device = given.device.map(Into::into);
+    client.resource = given.resource.unwrap_or_default().into();
+    match given.used {
+        Some(number) if given.forgets => client.forget(&number),
+        Some(number) => client.used(&number),
+        None => {}
     }
-    let mut answer = ElementBuilder::new("login", ns::STENTOR_CLIENTS);
+    let mut answer = LoggedIn { ends: None };
     if let (Some(number), Some(mechanism), Some(credential)) =
-        (given("token"), given("mechanism"), given("credential"))
+        (given.token, given.mechanism, given.credential)
     {
         let ends = now + TOKEN_MILLISECONDS;
         let (number, mechanism, credential) = (number.into(), mechanism.into(), credential.into());
         client.new = Some(TokenRecord { number, mechanism, ends, credential });
-        answer = answer.attr("ends", timestamp(ends));
+        answer.ends = Some(timestamp(ends));
     }
-    effects.put(CLIENTS, id, client.to_json());
-    Ok(Reply::With(answer.build()))
+    effects.put(CLIENTS, given.id, client.to_json());
+    with(&answer)
 }
 
 /// Makes room for a further installation. Forgets the one that has been away longest, first of those that lose nothing.
@@ -108,11 +126,9 @@ fn forget_one(user: &User, now: u64, records: &[Record], effects: &mut Effects) 
 }
 
 /// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.
-fn bound(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: &mut Effects) -> Answer {
-    let given = |name| request.payload.attribute(name).ok_or(Condition::BadRequest);
-    let (id, name) = (given("id")?, given("resource")?);
+fn bound(user: &User, id: &str, name: &str, records: &[Record], effects: &mut Effects) {
     let is_in_use = |name: &str| user.has_push(name) || user.resources.iter().any(|it| it.name() == name);
-    for record in &records {
+    for record in records {
         let Some(mut client) = KnownClient::from_json(&record.value) else { continue };
         let is_its = &*record.key == id;
         if is_its != client.bound.iter().any(|bound| &**bound == name) {
@@ -121,13 +137,6 @@ fn bound(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: 
             effects.put(CLIENTS, record.key.clone(), client.to_json());
         }
     }
-    Ok(Reply::Done)
-}
-
-fn remove(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects: &mut Effects) -> Answer {
-    let id = request.payload.attribute("id").ok_or(Condition::BadRequest)?;
-    remove_client(user, request.now, id, &records, effects)?;
-    Ok(Reply::Done)
 }
 
 /// True if a resource belongs to this installation.
@@ -160,23 +169,21 @@ pub(crate) fn removed() -> StreamError {
 }
 
 fn list(records: &[Record]) -> Answer {
-    let mut list = ElementBuilder::new("clients", ns::STENTOR_CLIENTS);
-    for record in records {
-        let Some(client) = KnownClient::from_json(&record.value) else { continue };
-        let tokens = [&client.current, &client.new].into_iter().flatten();
-        let ends = tokens.map(|token| token.ends).max();
-        let mut item = list.open("client", ns::STENTOR_CLIENTS).attr("id", &*record.key);
-        let texts = [("software", &client.software), ("device", &client.device)];
-        for (name, text) in texts {
-            item = text.iter().fold(item, |item, text| item.attr(name, &**text));
-        }
-        item = item.attr("resource", &*client.resource).attr("since", client.since.to_string());
-        item = item.attr("seen", client.seen.to_string());
-        item = ends.iter().fold(item, |item, ends| item.attr("token-ends", ends.to_string()));
-        for name in &client.bound {
-            item = item.open("bound", ns::STENTOR_CLIENTS).attr("resource", &**name).close();
-        }
-        list = item.close();
-    }
-    Ok(Reply::With(list.build()))
+    let device = |record: &Record| {
+        let client = KnownClient::from_json(&record.value)?;
+        let token_ends = [&client.current, &client.new].into_iter().flatten().map(|token| token.ends).max();
+        let KnownClient { software, device, resource, since, seen, bound, .. } = client;
+        let chosen = bound.into_iter().map(|name| Chosen { resource: name.into() }).collect();
+        Some(Device {
+            id: record.key.to_string(),
+            software,
+            device,
+            resource: resource.into(),
+            since,
+            seen,
+            token_ends,
+            chosen,
+        })
+    };
+    with(&Devices { all: records.iter().filter_map(device).collect() })
 }

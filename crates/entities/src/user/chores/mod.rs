@@ -8,8 +8,9 @@ mod watch;
 
 use super::User;
 use super::account;
-use super::iq::{Answer, Reply, Request};
+use super::iq::{Answer, Reply, Request, in_turn};
 use crate::chores::{self, Order};
+use crate::protocol::Internal;
 use crate::seldom::Empty;
 use serde::Serialize;
 use stentor_engine::Effects;
@@ -37,12 +38,12 @@ impl Chores {
 
 /// Answers an order. Orders take turns, since most read records before they change them.
 pub(crate) fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
-    Ok(Reply::InTurn(carry_out))
+    in_turn(carry_out)
 }
 
 fn carry_out(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     let is_host = user.jid.local().is_none();
-    match (Order::of(request.stanza).ok_or(Condition::FeatureNotImplemented)?, is_host) {
+    match (Order::within(request.stanza).ok_or(Condition::FeatureNotImplemented)?, is_host) {
         (Order::Announce(announcement), false) => announcements::take(user, announcement),
         (Order::Purge(order), false) => purge::remove(order),
         (Order::Withhold { since, is_dry }, false) => {

@@ -2,12 +2,11 @@
 
 use super::with;
 use crate::chores::reports::{self, Report};
-use crate::chores::{content, element};
+use crate::protocol::Internal;
 use crate::user::User;
 use crate::user::iq::{Answer, Next, Reply};
 use crate::user::received::{Received, Step};
 use stentor_engine::{Effects, Event, FormatLevel, Key, Now};
-use stentor_xmpp::{MessageType, Stanza};
 
 /// Reports of one account in an hour that reach the list. Further ones are only in the server's log.
 const FILED_MAX: u32 = 100;
@@ -27,10 +26,7 @@ impl User {
             return effects.limit_reached("The account reports too fast, so a report is only in the log.");
         }
         self.chores.filed = (hour, filed + 1);
-        let mut message = Stanza::message(MessageType::Normal);
-        message.set_from(Some(host.to_jid()));
-        message.set_to(Some(host.to_jid()));
-        message.push(&element("report", report));
+        let message = report.to_message(&host, &host);
         match self.keeps_sent() {
             true => self.mail.post(now, target, message, effects),
             false => effects.send(target, Event::Relay(message)),
@@ -40,7 +36,7 @@ impl User {
     /// Stores such a report at the host, and removes some that have expired.
     pub(crate) fn take_report(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { now, stanza, .. } = received;
-        let report = self.jid.local().is_none().then(|| content::<Report>(stanza, "report")).flatten();
+        let report = self.jid.local().is_none().then(|| Report::within(stanza)).flatten();
         let Some(report) = report else { return Step::Continue };
         report.insert(effects);
         let remove: Next = Box::new(|_, _, rows, effects| {

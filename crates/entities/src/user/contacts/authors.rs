@@ -1,7 +1,7 @@
 //! Rules about senders, for messages that a room sends for somebody: invitations and their answers, private messages,
 //! and mentions. The sender of the stanza is the room, so the rules are applied to its author too.
 
-use crate::protocol;
+use crate::protocol::{Internal, rooms::Author};
 use crate::user::User;
 use crate::user::received::{Received, Step, refused};
 use stentor_engine::Effects;
@@ -28,18 +28,22 @@ impl User {
     /// to the author. Another room gets no error, since it might remove the user for it (XEP-0045 16.1.2).
     pub(crate) fn judge_author(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { stanza, is_kept, .. } = received;
-        let split = protocol::split_author(stanza);
-        let is_unwanted = split
+        let author = Author::within(stanza).map(|author| author.jid);
+        let is_unwanted = author
             .as_ref()
-            .is_some_and(|(author, _)| self.is_blocked(author) || self.is_unwanted_stranger(author))
+            .is_some_and(|author| self.is_blocked(author) || self.is_unwanted_stranger(author))
             || named_author(stanza).is_some_and(|author| self.is_blocked(&author));
         let is_of_own_room = || stanza.from().is_some_and(|from| self.hosts.has_rooms(from.domain()));
-        match split {
+        match author {
             _ if is_unwanted && is_kept && is_of_own_room() => {
                 Step::Done(refused(Condition::ServiceUnavailable))
             }
             _ if is_unwanted => Step::TAKEN,
-            Some((_, shown)) => Step::Done(self.outcome_of(Received { stanza: &shown, ..received }, effects)),
+            Some(_) => {
+                let mut shown = stanza.clone();
+                Author::remove_from(&mut shown);
+                Step::Done(self.outcome_of(Received { stanza: &shown, ..received }, effects))
+            }
             None => Step::Continue,
         }
     }

@@ -4,19 +4,22 @@
 use super::presence_resync::THERE;
 use super::rfc_6121_presence::bare_presence;
 use super::roster::Share;
-use crate::groups::messages::{Membership, Message, Removed, Update, Updated};
 use crate::groups::{self, account_query, created_in};
+use crate::protocol::{
+    Internal,
+    groups::{Membership, Removed, Update, Updated},
+};
 use crate::seldom::Empty;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::Asked;
-use crate::user::iq::{Afterwards, Answer, Origin, Reply, Request};
+use crate::user::iq::{Afterwards, Answer, Origin, Reply, Request, in_turn};
 use crate::user::pep::{add_bookmark, remove_bookmark};
 use crate::user::received::{Received, Step};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Now, Rows};
-use stentor_xmpp::{BareJid, Condition, Jid, MessageType, PresenceType, Stanza};
+use stentor_xmpp::{BareJid, Condition, Jid, PresenceType};
 
 /// The name of the record of [`Joined`], in the collection `state`.
 pub(super) const JOINED: &str = "groups";
@@ -40,7 +43,7 @@ impl Empty for Joined {
 
 /// Handles an update. It takes its turn, since it changes bookmarks.
 pub(super) fn answer(_: &mut User, _: &Request<'_>, _: &mut Effects) -> Answer {
-    Ok(Reply::InTurn(|_, _, _| Ok(Reply::Ask(account_query(), Box::new(check)))))
+    in_turn(|_, _, _| Ok(Reply::Ask(account_query(), Box::new(check))))
 }
 
 fn check(user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects) -> Answer {
@@ -209,11 +212,8 @@ impl User {
     pub(super) fn leave_groups(&mut self, now: Now, effects: &mut Effects) {
         let (joined, key) = (std::mem::take(&mut self.joined), groups::key(&self.jid));
         let report = |(id, membership): (&String, &Membership)| {
-            let mut report = Stanza::message(MessageType::Normal);
-            report.set_from(Some(self.jid.to_jid()));
-            report.set_to(Some(key.jid().to_jid()));
-            report.push(&Removed { id: id.clone(), created: membership.created }.to_element());
-            (key.clone(), report)
+            let report = Removed { id: id.clone(), created: membership.created };
+            (key.clone(), report.to_message(&self.jid, key.jid()))
         };
         let reports = joined.groups.iter().map(report).collect();
         self.mail.post_all(now, reports, effects);

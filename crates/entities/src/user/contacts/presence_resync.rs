@@ -6,17 +6,15 @@
 //! again. So both sides agree once there is room.
 
 use super::rfc_6121_presence::bare_presence;
+use crate::protocol::{Internal, accounts::Directed, remote::Returned};
 use crate::user::User;
 use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Key, Now};
-use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Condition, FullJid, Jid, Kind, PresenceType, Stanza, ns};
 
-/// The namespace of the mark on presence that a client has directed to an account.
-const DIRECTED: &str = "urn:stentor:directed:1";
 /// The id of probes that ask again. The answer also has the resources that ended lately.
 pub(crate) const AGAIN: &str = "once-more";
 /// The id of probes that only ask which resources are available.
@@ -121,7 +119,7 @@ impl User {
         let Received { stanza, .. } = received;
         let is_of_domain =
             stanza.kind() == Kind::Message && stanza.from().is_some_and(|it| it.local().is_none());
-        if !is_of_domain || !stanza.has_child("returned", ns::STENTOR_REMOTE) {
+        if !is_of_domain || !Returned::is_in(stanza) {
             return Step::Continue;
         }
         let domain = stanza.from().map(Jid::domain).unwrap_or_default();
@@ -238,7 +236,7 @@ impl User {
         let is_remote = |from: &Jid| matches!(self.hosts.entity_of(from), Some(Key::Domain(_)));
         self.hosts.is_clustered
             && self.gone.knows(now, presence)
-            && !presence.has_child("directed", DIRECTED)
+            && !Directed::is_in(presence)
             && !presence.from().is_some_and(is_remote)
     }
 
@@ -249,7 +247,7 @@ impl User {
             && presence.presence_type() == PresenceType::Unavailable
             && presence.to().is_some_and(is_account)
         {
-            presence.push(&ElementBuilder::new("directed", DIRECTED).build());
+            presence.push(&Directed {}.to_element());
         }
     }
 
@@ -271,11 +269,11 @@ impl User {
 
 /// Presence as clients get it, without the mark of [`User::mark_directed`].
 pub(crate) fn unmarked(presence: &Stanza) -> Cow<'_, Stanza> {
-    if presence.presence_type() != PresenceType::Unavailable || !presence.has_child("directed", DIRECTED) {
+    if presence.presence_type() != PresenceType::Unavailable || !Directed::is_in(presence) {
         return Cow::Borrowed(presence);
     }
     let mut presence = presence.clone();
-    presence.remove(|child| child.namespace == DIRECTED);
+    Directed::remove_from(&mut presence);
     Cow::Owned(presence)
 }
 

@@ -3,6 +3,7 @@
 use super::groups::{self, JOINED};
 use super::rfc_6121_subscription::State;
 use super::roster::Item;
+use crate::protocol::{Internal, groups::Update};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::{ROSTER, STATE};
@@ -17,7 +18,7 @@ pub(crate) const FEATURE: Feature = Feature {
     requests: &[
         (Asked::OwnAccount, ns::ROSTER, User::roster_iq),
         (Asked::Account, ns::ROSTER, |user, request, _| user.foreign_roster_iq(request)),
-        (Asked::Operator, ns::STENTOR_GROUPS, groups::answer),
+        (Asked::Operator, Update::NAMESPACE, groups::answer),
         // Appendix E.1.3: clients of RFC 3921 establish a session. There is nothing left to do for that.
         (Asked::OwnAccount, ns::SESSION, |_, _, _| Ok(Reply::Done)),
         (Asked::Server, ns::SESSION, |_, _, _| Ok(Reply::Done)),

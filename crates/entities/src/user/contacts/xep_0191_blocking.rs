@@ -8,6 +8,7 @@
 use super::authors::named_author;
 use super::rfc_6121_presence::bare_presence;
 use crate::limit;
+use crate::protocol::{Internal, accounts::Hidden};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -41,9 +42,6 @@ const BLOCKED: &str = "blocked";
 const BLOCKED_MAX: usize = 1_000;
 /// The switch of a client that has asked for the list, and so gets its changes.
 const WATCHES: &str = "blocklist";
-
-/// The element with which presence to an account of this server names clients that must not get it.
-const HIDDEN: &str = "urn:stentor:hidden:1";
 
 /// The blocked addresses: full and bare ones, and domains.
 #[derive(Debug, Default)]
@@ -132,14 +130,13 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
 
 /// Presence from a contact, and the names of this account's clients that the contact has blocked alone.
 pub(crate) fn hidden_from(presence: &Stanza) -> (Cow<'_, Stanza>, Vec<String>) {
-    if !presence.has_child("hidden", HIDDEN) {
+    if !Hidden::is_in(presence) {
         return (Cow::Borrowed(presence), Vec::new());
     }
-    let hidden = presence.children().filter(|child| child.namespace == HIDDEN);
-    let names =
-        hidden.filter_map(|child| presence.element(child).attribute("from").map(Into::into)).collect();
+    let hidden = presence.children().filter_map(|child| Hidden::of_element(presence.element(child).root()));
+    let names = hidden.map(|hidden| hidden.resource).collect();
     let mut shown = presence.clone();
-    shown.remove(|child| child.namespace == HIDDEN);
+    Hidden::remove_from(&mut shown);
     (Cow::Owned(shown), names)
 }
 
@@ -294,7 +291,7 @@ impl User {
         let clients = contact.map(|contact| self.blocked.clients_of(contact)).unwrap_or_default();
         if matches!(target, Key::User(_)) {
             for name in clients.iter().filter_map(|client| client.resource()) {
-                stanza.push(&ElementBuilder::new("hidden", HIDDEN).attr("from", name).build());
+                stanza.push(&Hidden { resource: name.into() }.to_element());
             }
             return Vec::new();
         }

@@ -8,8 +8,14 @@ use stentor_xmpp::{Condition, Stanza, StanzaError};
 
 impl User {
     /// Sends a submitted message as one of the account's clients would. It is refused if it would not be stored.
-    pub(crate) fn submitted(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
-        Submission::decide(
+    pub(crate) fn submitted(
+        &mut self,
+        now: Now,
+        request: &Stanza,
+        submission: Submission,
+        effects: &mut Effects,
+    ) -> Reply {
+        submission.decide(
             self,
             |it| &mut it.receipts,
             now,

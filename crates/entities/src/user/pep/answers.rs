@@ -13,8 +13,10 @@
 //!   would lose all its equal readings. This timer runs only behind an answer, and only while the account is served.
 
 use crate::mail::Mark;
-use crate::pubsub::model::own_groups;
-use crate::pubsub::node::Stamp;
+use crate::protocol::{
+    Internal,
+    nodes::{Groups, Stamp},
+};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -196,7 +198,7 @@ impl User {
         let has = |word| payload.bytes.contains(word);
         let added = match stanza.iq_type() {
             IqType::Get if payload.namespace == ns::PUBSUB_OWNER && (has("configure") || has("default")) => {
-                own_groups(&self.groups())
+                Groups { names: self.groups() }.to_element()
             }
             IqType::Set if payload.namespace == ns::PUBSUB && has("publish") => {
                 let id = stanza.id().unwrap_or_default();

@@ -4,6 +4,7 @@
 //! online.
 
 use super::relation::Readers;
+use crate::protocol::{Internal, nodes::Follows};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -11,7 +12,7 @@ use crate::user::received::{Received, Step};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Event, Key};
-use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The name of their record, in the collection `state`.
 pub(super) const FOLLOWED: &str = "followed";
@@ -47,18 +48,18 @@ impl User {
         if self.answer_relations(now, node, stanza, effects) {
             return Step::TAKEN;
         }
-        let Some(follows) = stanza.child("follows", ns::STENTOR_NODES) else { return Step::Continue };
+        let Some(follows) = Follows::within(stanza) else { return Step::Continue };
         let nodes = &mut self.pep.followed.nodes;
-        let is_changed = match follows.attribute("is") {
-            Some("1") if nodes.len() >= NODES_MAX && !nodes.contains(node.as_str()) => {
+        let is_changed = match follows.is {
+            true if nodes.len() >= NODES_MAX && !nodes.contains(node.as_str()) => {
                 self.tell_of_limit(
                     &format!("Only {NODES_MAX} nodes can send you their last item when you come online."),
                     effects,
                 );
                 false
             }
-            Some("1") => nodes.insert(node.as_str().into()),
-            _ => nodes.remove(node.as_str()),
+            true => nodes.insert(node.as_str().into()),
+            false => nodes.remove(node.as_str()),
         };
         if is_changed {
             self.put_followed(effects);

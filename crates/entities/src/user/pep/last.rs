@@ -5,6 +5,7 @@
 
 use super::{query, query_all, read, read_all};
 use crate::Responsible;
+use crate::protocol::{Internal, nodes::LastItems};
 use crate::pubsub::model::item::{self, Item};
 use crate::pubsub::model::{NAME_MAX, Node, event};
 use crate::stanza::xep_0203_delay;
@@ -12,8 +13,7 @@ use crate::user::User;
 use crate::user::feature::Asked;
 use crate::user::iq::{Answer, Origin, Reply, Request};
 use stentor_engine::{Effects, Now, Rows};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza};
 
 /// If an account has more nodes than this, only those that a client wants are read.
 const READ_ALL_MAX: u32 = 32;
@@ -64,10 +64,8 @@ impl User {
 
 /// The request of a client for the last items of the nodes in which it is interested.
 fn request_for(client: Jid, nodes: &[&str]) -> Stanza {
-    let ask = ElementBuilder::new("last-items", ns::LAST_ITEMS);
-    let ask = nodes.iter().fold(ask, |ask, node| ask.open("node", ns::LAST_ITEMS).text(node).close());
     let mut request = Stanza::iq(IqType::Get, "last-items");
-    request.push(&ask.build());
+    request.push(&LastItems { nodes: nodes.iter().map(|&node| node.into()).collect() }.to_element());
     request.set_from(Some(client));
     request
 }
@@ -78,8 +76,8 @@ pub(crate) fn last_items(user: &mut User, request: &Request<'_>, effects: &mut E
         return Ok(Reply::Itself);
     }
     user.tend_nodes(request.now, effects);
-    let wanted: Vec<Box<str>> = request.payload.children().map(|node| node.text().into()).collect();
-    let wanted: Vec<Box<str>> = wanted.into_iter().filter(|name| name.len() <= NAME_MAX).collect();
+    let LastItems { nodes: mut wanted } = request.decode()?;
+    wanted.retain(|name| name.len() <= NAME_MAX);
     let reads_all = user.pep.usage.nodes <= READ_ALL_MAX;
     let queries = if reads_all {
         vec![query_all(user.pep.usage)]

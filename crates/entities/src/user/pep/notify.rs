@@ -11,13 +11,14 @@
 //! [`ContactClients`]: super::xep_0115_contacts::ContactClients
 
 use super::xep_0115_interests::wants;
+use crate::protocol::{Internal, nodes::Subscribed};
 use crate::pubsub::model::{Node, event};
 use crate::user::User;
 use crate::user::received::{Received, Step};
 use crate::user::sessions::Source;
 use std::collections::HashMap;
 use stentor_engine::{Effects, Key, Now};
-use stentor_xml::{Element, ElementBuilder};
+use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
 /// The recipients of a notification among the clients of one account.
@@ -85,13 +86,8 @@ impl User {
         if subscribed.is_empty() || !is_here() {
             return self.send_copy(stanza, contact.to_jid(), effects);
         }
-        let list = ElementBuilder::new("subscribed", ns::STENTOR_NODES);
-        let list = list.attr("last", if is_last { "1" } else { "0" });
-        let list = subscribed
-            .iter()
-            .fold(list, |list, jid| list.open("jid", ns::STENTOR_NODES).text(jid.as_str()).close());
         let mut stanza = stanza.clone();
-        stanza.push(&list.build());
+        stanza.push(&Subscribed { is_last, addresses: subscribed.to_vec() }.to_element());
         self.send_copy(&stanza, contact.to_jid(), effects);
     }
 
@@ -179,14 +175,13 @@ impl User {
         }
         let event = stanza.child("event", ns::PUBSUB_EVENT);
         let Some(node) = event.as_ref().and_then(event::node_of) else { return Step::Continue };
-        let Some(list) = stanza.child("subscribed", ns::STENTOR_NODES) else {
+        let Some(Subscribed { is_last, addresses }) = Subscribed::within(stanza) else {
             self.hand_to_clients(node, stanza, Takers { subscribed: &[], is_last: false }, effects);
             return Step::TAKEN;
         };
-        let subscribed: Vec<Jid> = list.children().filter_map(|jid| Jid::parse(&jid.text()).ok()).collect();
-        let takers = Takers { subscribed: &subscribed, is_last: list.attribute("last") == Some("1") };
+        let takers = Takers { subscribed: &addresses, is_last };
         let mut stanza = stanza.clone();
-        stanza.remove(|child| child.is("subscribed", ns::STENTOR_NODES));
+        Subscribed::remove_from(&mut stanza);
         self.hand_to_clients(node, &stanza, takers, effects);
         Step::TAKEN
     }

@@ -2,13 +2,16 @@
 //! them, and their access model is `presence` or `roster` (XEP-0060 4.5). The account remembers these nodes. When a
 //! contact no longer sees the account's presence, or is in other groups, it tells them.
 
+use crate::protocol::{
+    Internal,
+    nodes::{AskRelation, AskRelations, Relation, Relations},
+};
 use crate::user::User;
-use crate::user::iq::{Answer, Reply, Request, only_get};
+use crate::user::iq::{Answer, Request, only_get, with};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key, Now};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, Condition, Jid, Stanza};
 
 /// Nodes that an account remembers. This is more than it can own by default.
 const NODES_MAX: usize = 10_000;
@@ -28,21 +31,17 @@ pub(crate) fn relation(user: &mut User, request: &Request<'_>, effects: &mut Eff
     if !user.hosts.has_nodes(request.from.domain()) {
         return Err(Condition::ServiceUnavailable.into());
     }
-    let who = request.payload.attribute("jid").and_then(|jid| BareJid::parse(jid).ok());
-    let who = who.ok_or(Condition::BadRequest)?;
+    let AskRelation { jid } = request.decode()?;
     user.remember_reader(request.from, effects);
-    Ok(Reply::With(user.described(&who, ElementBuilder::new("relation", ns::RELATION)).build()))
+    with(&Relation { jid: None, ..user.described(&jid) })
 }
 
 impl User {
-    /// Adds to an element how the roster lists somebody.
-    fn described(&self, who: &BareJid, relation: ElementBuilder) -> ElementBuilder {
+    /// How the roster lists somebody.
+    fn described(&self, who: &BareJid) -> Relation {
         let item = self.roster.get(who).filter(|item| item.subscription.state.is_from());
-        let Some(item) = item else { return relation };
-        let groups = item.more.groups.iter();
-        groups.fold(relation.attr("contact", "1"), |relation, group| {
-            relation.open("group", ns::RELATION).text(group).close()
-        })
+        let groups = item.map(|item| item.more.groups.to_vec()).unwrap_or_default();
+        Relation { jid: Some(who.clone()), is_contact: item.is_some(), groups }
     }
 
     fn remember_reader(&mut self, node: &Jid, effects: &mut Effects) {
@@ -66,8 +65,8 @@ impl User {
         stanza: &Stanza,
         effects: &mut Effects,
     ) -> bool {
-        let Some(asked) = stanza.child("relations", ns::RELATION) else { return false };
-        if asked.attribute("end") == Some("1") {
+        let Some(asked) = AskRelations::within(stanza) else { return false };
+        if asked.is_over {
             let readers = self.pep.followed.readers.as_mut();
             if readers.is_some_and(|readers| readers.nodes.remove(node.as_str())) {
                 self.put_followed(effects);
@@ -75,7 +74,7 @@ impl User {
             return true;
         }
         self.remember_reader(node, effects);
-        let people = asked.children().filter_map(|person| BareJid::parse(person.attribute("jid")?).ok());
+        let people = asked.people.into_iter().map(|person| person.jid);
         self.report_relations(now, &node.to_bare(), &people.collect::<Vec<_>>(), effects);
         true
     }
@@ -101,13 +100,8 @@ impl User {
     }
 
     fn report_relations(&mut self, now: Now, node: &BareJid, people: &[BareJid], effects: &mut Effects) {
-        let report = people.iter().fold(ElementBuilder::new("relations", ns::RELATION), |report, who| {
-            self.described(who, report.open("relation", ns::RELATION).attr("jid", who.as_str())).close()
-        });
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.set_to(Some(node.to_jid()));
-        stanza.push(&report.build());
+        let all = people.iter().map(|who| self.described(who)).collect();
+        let stanza = Relations { all }.to_message(&self.jid, node);
         self.mail.post(now, Key::Node(node.clone()), stanza, effects);
     }
 }

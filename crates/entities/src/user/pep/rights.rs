@@ -7,8 +7,11 @@
 //! A removed account sends mail to the service of its own host, and to these services and accounts. The write that erases
 //! the account also stores this mail.
 
+use crate::protocol::{
+    Internal,
+    nodes::{Granted, Removed},
+};
 use crate::pubsub::model::{Node, Refusal};
-use crate::pubsub::service::leaving::{is_removal, removal};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -16,8 +19,7 @@ use crate::user::received::{Received, Step};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Event, Key, Now};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, is_guest, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza, is_guest};
 
 /// The name of the record, in the collection `state`.
 pub(super) const RIGHTS: &str = "rights";
@@ -81,11 +83,7 @@ impl User {
             .hosts
             .entity_of(&who.to_jid())
             .filter(|key| matches!(key, Key::User(_)) && *key != self.key)?;
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.set_to(Some(who.to_jid()));
-        stanza.push(&ElementBuilder::new("granted", ns::STENTOR_NODES).build());
-        Some((account, stanza))
+        Some((account, Granted {}.to_message(&self.jid, who)))
     }
 
     /// Checks that there is room to tell people of new rights.
@@ -117,7 +115,7 @@ impl User {
         let Some(from) = stanza.from().filter(|from| from.is_bare() && from.local().is_some()) else {
             return Step::Continue;
         };
-        if is_removal(stanza) {
+        if Removed::is_in(stanza) {
             if self.pep.has_nodes() {
                 let rights = self.pep.rights.get_or_insert_default();
                 rights.revoked.insert(from.as_str().into());
@@ -126,7 +124,7 @@ impl User {
             }
             return Step::TAKEN;
         }
-        if !stanza.has_child("granted", ns::STENTOR_NODES) {
+        if !Granted::is_in(stanza) {
             return Step::Continue;
         }
         if self.hosts.has_nodes(from.domain()) {
@@ -165,10 +163,8 @@ impl User {
         // Guests have no relations with the nodes of services. A domain that is not served any more gets no mail.
         let services = rights.services.iter().filter(|it| !is_guest(&self.jid) && self.hosts.has_nodes(it));
         let notice = |to: &str| {
-            let to = Jid::parse(to).ok()?;
-            let (target, mut stanza) = (self.hosts.entity_of(&to)?, removal(&self.jid));
-            stanza.set_to(Some(to));
-            Some((target, stanza))
+            let to = BareJid::parse(to).ok()?;
+            Some((self.hosts.entity_of(&to.to_jid())?, Removed { jid: None }.to_message(&self.jid, &to)))
         };
         let notices = services.chain(&rights.grantors).filter_map(|to| notice(to)).collect();
         self.mail.post_all(now, notices, effects);

@@ -6,6 +6,7 @@
 
 use super::rights::holders;
 use super::{Usage, query_all, read_all};
+use crate::protocol::{Internal, nodes::Upkeep};
 use crate::pubsub::model::Node;
 use crate::pubsub::model::item::{self, ITEMS};
 use crate::user::User;
@@ -14,8 +15,6 @@ use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::timer::Timer;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now, Rows};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{IqType, Stanza, ns};
 
 /// The longest timer for expired items, in milliseconds: 30 days. Items that live longer go with the next request.
 const TIMER_MAX: u64 = 30 * 24 * 3_600 * 1_000;
@@ -26,11 +25,7 @@ impl User {
     /// Starts the work, if some is due.
     pub(super) fn tend_nodes(&mut self, now: Now, effects: &mut Effects) {
         if self.is_upkeep_due(now) {
-            let mut request = Stanza::iq(IqType::Set, "upkeep");
-            request.push(&ElementBuilder::new("upkeep", ns::STENTOR_NODES).build());
-            request.set_from(Some(self.jid.to_domain().to_jid()));
-            request.set_to(Some(self.jid.to_jid()));
-            self.ask(now, Origin::Server, Asked::OwnAccount, &request, effects);
+            self.ask(now, Origin::Server, Asked::OwnAccount, &Upkeep {}.to_order(&self.jid), effects);
         }
     }
 

@@ -8,7 +8,7 @@ use crate::stored;
 use crate::transfer::{Stage, Taken};
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, in_turn};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Effects, Query, Rows};
 use stentor_transfer::Piece;
@@ -117,7 +117,7 @@ fn set(request: &Request<'_>) -> Answer {
         return Err(Condition::NotAcceptable.into());
     }
     if request.payload.children().any(xep_0402_bookmarks::is_list) {
-        return Ok(Reply::InTurn(set_bookmarks));
+        return in_turn(set_bookmarks);
     }
     let all = Query::Records { collection: PRIVATE, after: None, limit: ELEMENTS_MAX as u32 };
     let next = |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {

@@ -8,7 +8,7 @@ use crate::pubsub::model::item;
 use crate::stored;
 use crate::transfer::{Stage, Taken};
 use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, in_turn};
 use crate::user::{User, pep};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -25,7 +25,7 @@ pub(crate) const FEATURE: Feature = Feature {
     account_features: &[VCARD],
     requests: &[
         (Asked::OwnAccount, VCARD, |user, request, effects| match request.kind {
-            IqType::Set => Ok(Reply::InTurn(set)),
+            IqType::Set => in_turn(set),
             _ => get(user, request, effects),
         }),
         (Asked::Account, VCARD, get),

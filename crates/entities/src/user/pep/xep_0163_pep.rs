@@ -13,11 +13,15 @@ use super::relation::relation;
 use super::rights::{RIGHTS, Rights};
 use super::upkeep::upkeep;
 use super::{USAGE, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
+use crate::protocol::{
+    Internal,
+    nodes::{AskRelation, LastItems, Upkeep},
+};
 use crate::pubsub::model::{Refusal, verb_of};
 use crate::stored;
 use crate::user::User;
 use crate::user::feature::{Asked, Decision, Feature};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, in_turn};
 use crate::user::timer::Timer;
 use stentor_engine::Effects;
 use stentor_xml::Node;
@@ -73,9 +77,9 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::OwnAccount, ns::PUBSUB_OWNER, |user, request, effects| by_owner(user, request, effects)),
         (Asked::Account, ns::PUBSUB, |user, request, effects| by_others(user, request, effects)),
         (Asked::Account, ns::PUBSUB_OWNER, |user, request, effects| by_others(user, request, effects)),
-        (Asked::Account, ns::LAST_ITEMS, last_items),
-        (Asked::OwnAccount, ns::STENTOR_NODES, |_, _, _| Ok(Reply::InTurn(upkeep))),
-        (Asked::Account, ns::RELATION, relation),
+        (Asked::Account, LastItems::NAMESPACE, last_items),
+        (Asked::OwnAccount, Upkeep::NAMESPACE, |_, _, _| in_turn(upkeep)),
+        (Asked::Account, AskRelation::NAMESPACE, relation),
     ],
     records: &[
         (USAGE, |user, record| user.pep.usage = stored::read(record).unwrap_or_default()),
@@ -103,7 +107,7 @@ fn by_owner(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> An
     if request.kind == IqType::Get {
         return answer(user, request, effects);
     }
-    Ok(Reply::InTurn(answer))
+    in_turn(answer)
 }
 
 /// Handles a request from somebody else, who can only read and subscribe.
@@ -115,7 +119,7 @@ fn by_others(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> A
     let is_owners = request.payload.namespace() == ns::PUBSUB_OWNER;
     match (request.kind, verb_of(&request.payload).map_or("", Node::name)) {
         (IqType::Get, "items") if !is_owners => answer(user, request, effects),
-        (IqType::Set, "subscribe" | "unsubscribe") if !is_owners => Ok(Reply::InTurn(answer)),
+        (IqType::Set, "subscribe" | "unsubscribe") if !is_owners => in_turn(answer),
         _ if !user.sees_presence(request.from) => Err(Condition::ServiceUnavailable.into()),
         // Nobody can use these: an account's nodes do not have them.
         (_, "options" | "default" | "subscriptions" | "affiliations") if !is_owners => {

@@ -2,6 +2,10 @@
 //! account is removed. Otherwise, the members of an encrypted room would still encrypt for the account, and its next
 //! owner would be treated as the same person.
 
+use crate::protocol::{
+    Internal,
+    rooms::{Belongs, Removed},
+};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
@@ -9,8 +13,7 @@ use crate::user::received::{Received, Step};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key, Now};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
+use stentor_xmpp::BareJid;
 
 /// The name of their record, in the collection `state`.
 pub(super) const ROOMS: &str = "rooms";
@@ -35,13 +38,13 @@ impl User {
     /// Takes and stores a room's report that the account belongs to it, or does not any more.
     pub(crate) fn take_membership(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { stanza, .. } = received;
-        let Some(belongs) = stanza.child("belongs", ns::STENTOR_ROOMS) else { return Step::Continue };
+        let Some(belongs) = Belongs::within(stanza) else { return Step::Continue };
         // A room never forwards messages from its bare address, so this comes from the room itself.
         let is_room = |from: &&stentor_xmpp::Jid| from.is_bare() && self.hosts.has_rooms(from.domain());
         let Some(room) = stanza.from().filter(is_room) else { return Step::Continue };
         let rooms = &mut self.rooms.memberships.rooms;
-        let is_changed = match belongs.attribute("is") {
-            Some("1") if rooms.len() >= ROOMS_MAX && !rooms.contains(room.as_str()) => {
+        let is_changed = match belongs.is {
+            true if rooms.len() >= ROOMS_MAX && !rooms.contains(room.as_str()) => {
                 let text = format!(
                     "The limit of rooms that an account remembers is {ROOMS_MAX}. \
                      If your account is removed, it stays a member of {room}."
@@ -49,8 +52,8 @@ impl User {
                 self.tell_of_limit(&text, effects);
                 false
             }
-            Some("1") => rooms.insert(room.as_str().into()),
-            _ => rooms.remove(room.as_str()),
+            true => rooms.insert(room.as_str().into()),
+            false => rooms.remove(room.as_str()),
         };
         if is_changed {
             self.rooms.memberships.v = 1;
@@ -63,10 +66,7 @@ impl User {
     pub(super) fn leave_rooms(&mut self, now: Now, effects: &mut Effects) {
         let memberships = std::mem::take(&mut self.rooms.memberships);
         for room in memberships.rooms.iter().filter_map(|room| BareJid::parse(room).ok()) {
-            let mut told = Stanza::message(MessageType::Normal);
-            told.set_from(Some(self.jid.to_jid()));
-            told.set_to(Some(room.to_jid()));
-            told.push(&ElementBuilder::new("removed", ns::STENTOR_ROOMS).build());
+            let told = Removed {}.to_message(&self.jid, &room);
             self.mail.post(now, Key::Room(room), told, effects);
         }
     }

@@ -10,6 +10,7 @@ mod seats;
 
 pub(super) use seats::Seats;
 
+use crate::protocol::{Internal, remote::Broken};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
@@ -147,7 +148,7 @@ impl User {
         let Some(from) = stanza.from().filter(|_| !self.rooms.seats.is_empty()) else {
             return Step::Continue;
         };
-        if stanza.kind() == Kind::Message && stanza.has_child("broken", ns::STENTOR_REMOTE) {
+        if stanza.kind() == Kind::Message && Broken::is_in(stanza) {
             self.doubt_seats(now, Some(from.domain()), effects);
             return Step::TAKEN;
         }

@@ -3,17 +3,18 @@
 //! An account that an operator has given a role has a record, so the role ends with the account. Such an account passes
 //! its administrators' commands to the server, which checks the role, and answers the client.
 
+use crate::protocol::{Internal, accounts::SetRole};
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
 use stentor_engine::Effects;
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, ns};
+use stentor_xmpp::Condition;
 
 /// See the module.
 pub(crate) const FEATURE: Feature = Feature {
-    requests: &[(Asked::Operator, ns::STENTOR_ADMIN, set_role)],
+    requests: &[(Asked::Operator, SetRole::NAMESPACE, set_role)],
     records: &[(ROLE, |user, _| user.has_role = true)],
     on_removed: |user, _, _| user.has_role = false,
     ..Feature::named("XEP-0133", "Service Administration", "1.3.1")
@@ -26,9 +27,8 @@ pub const STANDARD_NODES: &str = "http://jabber.org/protocol/admin#";
 /// The beginning of the nodes that are named by an operation.
 pub const OPERATION_NODES: &str = "urn:stentor:operation#";
 
-/// An operator stores the record, which is the text of the payload. Without a text, the role ends.
 fn set_role(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
-    let record = request.payload.root().text();
+    let SetRole { record } = request.decode()?;
     user.has_role = !record.is_empty();
     match user.has_role {
         true => effects.put(STATE, ROLE, record),

@@ -6,23 +6,23 @@
 //! recognise them by their archive ids.
 
 use crate::archive::{Question, Step};
+use crate::protocol::accounts::{Begin, Begun};
 use crate::user::User;
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::iq::{Answer, Reply, Request, with};
 use stentor_engine::{Effects, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, IqType, ns};
 
 /// Starts the session of a resource. Carbon copies are turned on first, so they include messages that are sent while
 /// the archive is read.
-pub(crate) fn begin_session(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
-    let (name, carbons) = (request.payload.attribute("resource"), request.payload.attribute("carbons"));
-    let resource = user.resources.iter_mut().find(|resource| Some(resource.name()) == name);
+pub(crate) fn begin_session(user: &mut User, begin: &Begin, effects: &mut Effects) -> Answer {
+    let resource = user.resources.iter_mut().find(|resource| resource.name() == begin.resource);
     let resource = resource.ok_or(Condition::ItemNotFound)?;
-    if carbons.is_some() {
+    if begin.wants_carbons {
         resource.want_copies(true, effects);
     }
     if !user.has_archive() {
-        return Ok(Reply::With(ElementBuilder::new("begun", ns::STENTOR_CLIENTS).build()));
+        return with(&Begun { metadata: None });
     }
     let metadata = ElementBuilder::new("metadata", ns::ARCHIVE).build();
     go_on(Question::ask(IqType::Get, &metadata, user)?)
@@ -36,9 +36,6 @@ fn go_on(step: Step) -> Answer {
             };
             Reply::Ask(queries, Box::new(next))
         }
-        Step::Answer(_, metadata) => {
-            let begun = ElementBuilder::new("begun", ns::STENTOR_CLIENTS).child(metadata.root());
-            Reply::With(begun.build())
-        }
+        Step::Answer(_, metadata) => return with(&Begun { metadata: Some(metadata) }),
     })
 }

@@ -4,10 +4,10 @@
 //! room's server is lost before the acknowledgement. Without the proof a message would be sent again, and arrive twice
 //! or come back as an error.
 
+use crate::protocol::{Internal, remote::Arrived};
 use crate::user::User;
 use stentor_engine::{Confirm, Effects, Event, Key, Now, Outcome};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{FullJid, Kind, MessageType, Stanza, ns};
+use stentor_xmpp::{FullJid, Kind, MessageType, Stanza};
 
 impl User {
     /// Settles the message that a stanza reflects, if it does. The client may have left the room since.
@@ -31,11 +31,7 @@ impl User {
         let room = from.to_bare();
         let Some(sent) = self.mail.under_way(&room.to_jid(), id) else { return };
         let domain = room.to_domain();
-        let mut told = Stanza::message(MessageType::Normal);
-        told.set_from(Some(self.jid.to_jid()));
-        told.set_to(Some(domain.to_jid()));
-        let arrived = ElementBuilder::new("arrived", ns::STENTOR_REMOTE).attr("id", sent.0.to_string());
-        told.push(&arrived.build());
+        let told = Arrived { id: sent }.to_message(&self.jid, &domain);
         let target = Key::Domain(domain);
         effects.send(target.clone(), Event::Relay(told));
         // The domain's entity may be lost, so the outbox does not wait for its answer.

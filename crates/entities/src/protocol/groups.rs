@@ -1,50 +1,11 @@
 //! The messages between the groups of a host, its accounts and its rooms. Each is JSON in an internal element.
 
-use crate::stored;
-use serde::de::DeserializeOwned;
+use crate::groups::{Change, Verdict};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Effects, Event, Key};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{IqType, Stanza, ns};
 
-/// A value that travels in an element.
-pub(crate) trait Message: Serialize + DeserializeOwned {
-    /// The name of the element.
-    const NAME: &str;
-
-    /// The element with this value.
-    fn to_element(&self) -> Element {
-        // JSON leaves these two as they are, but XML does not allow them.
-        let text = serde_json::to_string(self).unwrap_or_default();
-        let text = text.replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff");
-        ElementBuilder::new(Self::NAME, ns::STENTOR_GROUPS).text(&text).build()
-    }
-
-    /// A request with this value.
-    fn to_iq(&self) -> Stanza {
-        let mut stanza = Stanza::iq(IqType::Set, Self::NAME);
-        stanza.push(&self.to_element());
-        stanza
-    }
-
-    /// Sends the value to an entity, in the name of the server. It may be lost.
-    fn send(&self, to: Key, effects: &mut Effects) {
-        let mut stanza = self.to_iq();
-        stanza.set_from(Some(to.jid().to_domain().to_jid()));
-        stanza.set_to(Some(to.jid().to_jid()));
-        effects.send(to, Event::Relay(stanza));
-    }
-
-    /// True if a stanza carries such a value. An error may only quote one.
-    fn is_in(stanza: &Stanza) -> bool {
-        !stanza.is_error() && stanza.has_child(Self::NAME, ns::STENTOR_GROUPS)
-    }
-
-    /// The value in a stanza.
-    fn within(stanza: &Stanza) -> Option<Self> {
-        let element = stanza.child(Self::NAME, ns::STENTOR_GROUPS).filter(|_| !stanza.is_error())?;
-        stored::read(element.text().as_bytes())
-    }
+as_json! { "urn:stentor:groups:1";
+    Change = "change" -> Verdict, Verdict = "verdict", Update = "update", Updated = "updated",
+    RoomUpdate = "room-update", RoomUpdated = "room-updated", Removed = "removed",
 }
 
 /// Tells an account everything that a group gives it.
@@ -113,24 +74,4 @@ pub(crate) struct RoomUpdated {
 pub(crate) struct Removed {
     pub id: String,
     pub created: u64,
-}
-
-impl Message for Update {
-    const NAME: &str = "update";
-}
-
-impl Message for Updated {
-    const NAME: &str = "updated";
-}
-
-impl Message for RoomUpdate {
-    const NAME: &str = "room-update";
-}
-
-impl Message for RoomUpdated {
-    const NAME: &str = "room-updated";
-}
-
-impl Message for Removed {
-    const NAME: &str = "removed";
 }

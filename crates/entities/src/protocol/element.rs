@@ -1,0 +1,293 @@
+//! Writes and reads internal elements. A type says where each of its fields stands, and gets both directions from that.
+
+use crate::stored;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use stentor_engine::{Effects, Event, Key, LogId};
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{BareJid, FullJid, IqType, Jid, MessageType, Stanza};
+
+/// A value that travels as a child of a stanza.
+pub trait Internal: Sized {
+    /// The namespace of its element.
+    const NAMESPACE: &str;
+    /// The name of its element.
+    const NAME: &str;
+
+    /// Adds its attributes and content to the element.
+    fn write(&self, element: ElementBuilder) -> ElementBuilder;
+
+    /// Reads them. `None` if something is missing.
+    fn read(element: Node<'_>) -> Option<Self>;
+
+    /// Its element.
+    fn to_element(&self) -> Element {
+        self.write(ElementBuilder::new(Self::NAME, Self::NAMESPACE)).build()
+    }
+
+    /// A request with it.
+    fn to_iq(&self) -> Stanza {
+        let mut stanza = Stanza::iq(IqType::Set, Self::NAME);
+        stanza.push(&self.to_element());
+        stanza
+    }
+
+    /// A message with it.
+    fn to_message(&self, from: &BareJid, to: &BareJid) -> Stanza {
+        let mut stanza = Stanza::message(MessageType::Normal);
+        stanza.set_from(Some(from.to_jid()));
+        stanza.set_to(Some(to.to_jid()));
+        stanza.push(&self.to_element());
+        stanza
+    }
+
+    /// A request with it to an entity, in the name of that entity's domain.
+    fn to_order(&self, to: &BareJid) -> Stanza {
+        let mut stanza = self.to_iq();
+        stanza.set_from(Some(to.to_domain().to_jid()));
+        stanza.set_to(Some(to.to_jid()));
+        stanza
+    }
+
+    /// Sends such a request. It may be lost.
+    fn send(&self, to: Key, effects: &mut Effects) {
+        let order = self.to_order(to.jid());
+        effects.send(to, Event::Relay(order));
+    }
+
+    /// The value of an element, if that has this name.
+    fn of_element(element: Node<'_>) -> Option<Self> {
+        element.is(Self::NAME, Self::NAMESPACE).then(|| Self::read(element))?
+    }
+
+    /// True if a stanza carries such an element.
+    fn is_in(stanza: &Stanza) -> bool {
+        stanza.has_child(Self::NAME, Self::NAMESPACE)
+    }
+
+    /// The value in a stanza.
+    fn within(stanza: &Stanza) -> Option<Self> {
+        Self::read(stanza.child(Self::NAME, Self::NAMESPACE)?.root())
+    }
+
+    /// Removes all such elements from a stanza.
+    fn remove_from(stanza: &mut Stanza) {
+        stanza.remove(|child| child.is(Self::NAME, Self::NAMESPACE));
+    }
+}
+
+/// A value that an entity answers.
+pub trait Request: Internal {
+    /// The payload of the result.
+    type Answer: Payload;
+}
+
+/// What the payload of an IQ can be: an element, one of several, or nothing.
+pub trait Payload: Sized {
+    /// `None` if the payload is something else.
+    fn decode(payload: Option<&Element>) -> Option<Self>;
+}
+
+impl Payload for () {
+    fn decode(_: Option<&Element>) -> Option<Self> {
+        Some(())
+    }
+}
+
+impl<T: Internal> Payload for T {
+    fn decode(payload: Option<&Element>) -> Option<Self> {
+        T::of_element(payload?.root())
+    }
+}
+
+impl<T: Internal> Payload for Option<T> {
+    fn decode(payload: Option<&Element>) -> Option<Self> {
+        Some(T::decode(payload))
+    }
+}
+
+/// The place of a field in its element. A text is the name of an attribute.
+pub(super) trait Place<T> {
+    fn put(self, value: &T, element: ElementBuilder) -> ElementBuilder;
+    fn get(self, element: Node<'_>) -> Option<T>;
+}
+
+/// A value that an attribute or a text can hold.
+pub(super) trait Value: Sized {
+    fn text(&self) -> String;
+    fn of(text: &str) -> Option<Self>;
+}
+
+macro_rules! values {
+    ($($type:ty: $text:expr, $of:expr;)*) => {$(
+        impl Value for $type {
+            fn text(&self) -> String {
+                ($text)(self)
+            }
+
+            fn of(text: &str) -> Option<Self> {
+                ($of)(text)
+            }
+        }
+    )*};
+}
+
+values! {
+    String: Self::clone, |text: &str| Some(text.into());
+    Box<str>: Self::to_string, |text: &str| Some(text.into());
+    u64: Self::to_string, |text: &str| text.parse().ok();
+    u16: Self::to_string, |text: &str| text.parse().ok();
+    bool: |is: &Self| u8::from(*is).to_string(), |text| Some(text == "1");
+    LogId: |id: &Self| id.0.to_string(), |text: &str| text.parse().ok().map(Self);
+    Jid: Self::to_string, |text| Self::parse(text).ok();
+    BareJid: Self::to_string, |text| Self::parse(text).ok();
+    FullJid: Self::to_string, |text| Self::parse(text).ok();
+}
+
+/// The other places, each with its writer and its reader.
+macro_rules! places {
+    ($($(#[$doc:meta])* $(struct $name:ident $(($($field:ty),*))?;)? [$($bounds:tt)*] $place:ty => $type:ty {
+        |$put:pat_param, $value:ident, $to:ident| $write:expr; |$get:pat_param, $from:ident| $read:expr;
+    })*) => {$(
+        $(#[$doc])* $(pub(super) struct $name $(($(pub $field),*))?;)?
+        impl<$($bounds)*> Place<$type> for $place {
+            fn put(self, $value: &$type, $to: ElementBuilder) -> ElementBuilder {
+                let $put = self;
+                $write
+            }
+
+            fn get(self, $from: Node<'_>) -> Option<$type> {
+                let $get = self;
+                $read
+            }
+        }
+    )*};
+}
+
+places! {
+    [T: Value] &str => T {
+        |name, value, to| to.attr(name, value.text());
+        |name, from| T::of(from.attribute(name)?);
+    }
+    [T: Value] &str => Option<T> {
+        |name, value, to| value.iter().fold(to, |to, value| to.attr(name, value.text()));
+        |name, from| Some(from.attribute(name).and_then(T::of));
+    }
+    /// An attribute that is there with this value, or is missing.
+    struct Flag(&'static str, &'static str);
+    [] Flag => bool {
+        |Flag(name, text), is_set, to| if *is_set { to.attr(name, text) } else { to };
+        |Flag(name, _), from| Some(from.attribute(name).is_some());
+    }
+    /// The text of the element.
+    struct Text;
+    [] Text => String {
+        |_, text, to| to.text(text);
+        |_, from| Some(from.text());
+    }
+    /// The text of the element, as JSON.
+    struct Json;
+    [T: Serialize + DeserializeOwned] Json => T {
+        // JSON leaves these two as they are, but XML does not allow them.
+        |_, value, to| to.text(&json(value).replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff"));
+        |_, from| stored::read(from.text().as_bytes());
+    }
+    /// The same with sorted keys. `None` is no text.
+    struct SortedJson;
+    [T: Serialize + DeserializeOwned] SortedJson => Option<T> {
+        |_, value, to| value.iter().fold(to, |to, value| Json.put(&serde_json::json!(value), to));
+        |_, from| if from.text().is_empty() { Some(None) } else { Json.get(from).map(Some) };
+    }
+    /// A child for each value.
+    struct Children;
+    [T: Internal] Children => Vec<T> {
+        |_, all, to| all.iter().fold(to, |to, one| one.write(to.open(T::NAME, T::NAMESPACE)).close());
+        |_, from| Some(from.children().filter_map(T::of_element).collect());
+    }
+    [] Children => Option<Element> {
+        |_, child, to| child.iter().map(Element::root).fold(to, ElementBuilder::child);
+        |_, from| Some(from.children().next().map(Node::to_element));
+    }
+    /// A child with this name and namespace for each value, which is its text.
+    struct Texts(&'static str, &'static str);
+    [T: Value] Texts => Vec<T> {
+        |Texts(name, ns), all, to| all.iter().fold(to, |to, one| to.open(name, ns).text(&one.text()).close());
+        |_, from| Some(from.children().filter_map(|child| T::of(&child.text())).collect());
+    }
+}
+
+/// A value as JSON.
+pub(crate) fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default()
+}
+
+/// Declares the elements of a namespace: `Type = "name" -> Answer { field: Type = place }`. Without a place, a field is
+/// the attribute with its name. Attributes are written in the order of the fields, and must come before the content.
+macro_rules! elements {
+    (@place $field:ident) => { stringify!($field) };
+    (@place $field:ident $place:expr) => { $place };
+    ($namespace:expr; $($(#[$doc:meta])* $type:ident = $name:literal $(-> $answer:ty)? {
+        $($(#[$about:meta])* $field:ident: $of:ty $(= $place:expr)?),* $(,)?
+    })*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Debug, PartialEq)]
+        #[allow(missing_docs, reason = "the type's sentence explains the plain fields")]
+        pub struct $type { $($(#[$about])* pub $field: $of),* }
+
+        impl $crate::protocol::Internal for $type {
+            const NAMESPACE: &str = $namespace;
+            const NAME: &str = $name;
+
+            fn write(&self, element: stentor_xml::ElementBuilder) -> stentor_xml::ElementBuilder {
+                $(let element = super::Place::put(elements!(@place $field $($place)?), &self.$field, element);)*
+                element
+            }
+
+            fn read(_element: stentor_xml::Node<'_>) -> Option<Self> {
+                Some(Self { $($field: super::Place::get(elements!(@place $field $($place)?), _element)?),* })
+            }
+        }
+
+        $(impl $crate::protocol::Request for $type {
+            type Answer = $answer;
+        })?
+    )*};
+}
+
+/// Lets types travel as JSON, in elements with these names.
+macro_rules! as_json {
+    ($namespace:expr; $($type:ty = $name:literal $(-> $answer:ty)?),* $(,)?) => {$(
+        impl $crate::protocol::Internal for $type {
+            const NAMESPACE: &str = $namespace;
+            const NAME: &str = $name;
+
+            fn write(&self, element: stentor_xml::ElementBuilder) -> stentor_xml::ElementBuilder {
+                super::Place::put(super::Json, self, element)
+            }
+
+            fn read(element: stentor_xml::Node<'_>) -> Option<Self> {
+                super::Place::get(super::Json, element)
+            }
+        }
+
+        $(impl $crate::protocol::Request for $type {
+            type Answer = $answer;
+        })?
+    )*};
+}
+
+/// Declares a [`Payload`] that is one of several elements. Each variant has the name of its type.
+macro_rules! one_of {
+    ($(#[$doc:meta])* $visibility:vis $enum:ident: $($type:ident),*) => {
+        $(#[$doc])*
+        #[derive(Debug)]
+        #[allow(missing_docs, dead_code, reason = "a variant is explained by its type, which may have no field")]
+        $visibility enum $enum { $($type($type)),* }
+
+        impl $crate::protocol::Payload for $enum {
+            fn decode(payload: Option<&stentor_xml::Element>) -> Option<Self> {
+                None$(.or_else(|| <$type>::decode(payload).map(Self::$type)))*
+            }
+        }
+    };
+}

@@ -1,0 +1,31 @@
+//! Requests about the invitations of a host (XEP-0401). Times are in milliseconds since 1970 UTC.
+
+use super::Children;
+use stentor_xml::Element;
+
+elements! { "urn:stentor:invitations:1";
+    /// An operator creates an invitation.
+    Make = "make" -> () { token: String, ends: u64, name: Option<String>, contact: Option<String>, groups: Option<String> }
+    /// An account invites somebody. If the host stores the invitation, it sends the client this answer.
+    Invite = "invite" { token: String, ends: u64, answer: Option<Element> = Children }
+    /// Asks for a valid invitation.
+    Show = "show" -> Shown { token: String }
+    /// A session is about to create an account with this name, with an invitation or without.
+    Claim = "claim" -> Option<Shown> { token: Option<String>, name: Option<String> }
+    /// The account was not created, so the invitation is free again.
+    Release = "release" -> () { token: String }
+    /// The account exists, so the invitation is used up.
+    Use = "use" -> () { token: String }
+    /// Removes the invitations in the name of this account.
+    Revoke = "revoke" -> () { contact: String }
+    /// An invitation: the localpart that it reserves, the guest's first contact, and the ids of groups with spaces
+    /// between them.
+    Shown = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
+    /// From an account to its host: it was removed.
+    Removed = "removed" {}
+}
+
+one_of! {
+    /// A request about invitations.
+    pub(crate) AboutInvitation: Make, Invite, Show, Claim, Release, Use, Revoke
+}
