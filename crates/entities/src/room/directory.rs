@@ -1,7 +1,7 @@
 //! Reports of a room to its service, which lists the room for others (XEP-0045 6.3, XEP-0433).
 
 use super::lifecycle::Stage;
-use super::{Room, timer};
+use super::{Room, Timer};
 use crate::protocol::{Internal, rooms};
 use crate::room_service::Listing;
 use stentor_engine::{Effects, Key, Now};
@@ -46,7 +46,7 @@ impl Room {
         if users == 0 {
             self.list(now, effects);
         } else if !std::mem::replace(&mut self.listed.is_timed, true) {
-            effects.timer(COUNTED_AFTER, timer::COUNT);
+            Timer::Count.set(COUNTED_AFTER, effects);
         }
     }
 

@@ -20,6 +20,7 @@ mod occupants;
 mod readers;
 mod requests;
 mod rights;
+mod timer;
 mod webhooks;
 mod xep_0452_mentions;
 mod xep_0486_avatar;
@@ -27,7 +28,7 @@ mod xep_0486_avatar;
 use crate::Hosts;
 use crate::archive::{Expiry, Ids};
 use crate::chores::Order;
-use crate::mail::{Mail, REPEAT};
+use crate::mail::Mail;
 use crate::protocol::Internal;
 use crate::seldom::Seldom;
 use directory::Listed;
@@ -47,6 +48,7 @@ use stentor_engine::{
     Retirement, Rows,
 };
 use stentor_xmpp::{BareJid, Kind, Stanza};
+use timer::Timer;
 use xep_0486_avatar::Avatar;
 
 /// Collections of a room's records, besides those of its mail.
@@ -74,37 +76,7 @@ pub mod collection {
     pub(crate) const ERRANDS: Collection = Collection("errands");
 }
 
-/// The tokens of timers. 0 is [`REPEAT`].
-mod timer {
-    /// Ends the time in which clients that want to enter wait for answers of earlier occupants.
-    pub(super) const SETTLED: u64 = 1;
-    /// Asks earlier occupants again if they have not answered.
-    pub(super) const ASK_AGAIN: u64 = 2;
-    /// Ends the creator's time to configure the room.
-    pub(super) const UNLOCK: u64 = 3;
-    /// Removes old entries from the log.
-    pub(super) const EXPIRE: u64 = 4;
-    /// Checks occupants from other servers.
-    pub(super) const FOREIGN: u64 = 5;
-    /// Reports the number of occupants to the service.
-    pub(super) const COUNT: u64 = 6;
-    /// Repeats the pings to clients that are getting a long list.
-    pub(super) const LISTS: u64 = 7;
-    /// Shows or hides more occupants.
-    pub(super) const CROWD: u64 = 8;
-    /// Repeats presence that some clients did not get.
-    pub(super) const OWED: u64 = 9;
-    /// Tells accounts that their clients did not get a stanza.
-    pub(super) const MISSED: u64 = 10;
-    /// Forgets old changes of the list of occupants.
-    pub(super) const CHANGES: u64 = 11;
-    /// Asks other servers that have not acknowledged all messages.
-    pub(super) const DOMAINS: u64 = 12;
-    /// Asks other servers that have not acknowledged all presence.
-    pub(super) const RECEIPTS: u64 = 13;
-}
-
-/// See the module.
+/// The room at one address. It is vacant until somebody creates it.
 #[derive(Debug)]
 pub struct Room {
     jid: BareJid,
@@ -241,23 +213,7 @@ impl Entity for Room {
                 self.order_goes_on(now, token, &rows, effects)
             }
             Event::Rows(token, rows) => self.retraction_goes_on(now, token, &rows, effects),
-            Event::Timer(REPEAT) => self.mail.repeat_due(now, effects),
-            Event::Timer(timer::SETTLED) => self.settled(now, effects),
-            Event::Timer(timer::ASK_AGAIN) => self.ask_again(effects),
-            Event::Timer(timer::UNLOCK) => self.unlock(now, effects),
-            Event::Timer(timer::EXPIRE) => self.expiry.go_on(EXPIRED, effects),
-            Event::Timer(timer::FOREIGN) => self.look_at_foreign(effects),
-            Event::Timer(timer::OWED) => {
-                self.begin_rounds(now, effects);
-                self.show_owed(effects);
-            }
-            Event::Timer(timer::COUNT) => self.tell_count(now, effects),
-            Event::Timer(timer::LISTS) => self.look_at_lists(now, effects),
-            Event::Timer(timer::CROWD) => self.crowd_goes_on(effects),
-            Event::Timer(timer::MISSED) => self.remind_missed(effects),
-            Event::Timer(timer::DOMAINS) => self.ask_domains(effects),
-            Event::Timer(timer::RECEIPTS) => self.ask_for_receipts(effects),
-            Event::Timer(timer::CHANGES) => self.forget_changes(now, effects),
+            Event::Timer(token) => Timer::run_out(self, now, token, effects),
             Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
             Event::Command(ask, Command::Request(it)) if Order::is_in(&it) => {
                 self.take_order(now, ask, it, effects);

@@ -13,7 +13,7 @@ use crate::room::occupants::{HATS, Secret};
 use crate::room::readers::{Domains, Reads, Untold};
 use crate::room::rights::{Affiliated, Affiliation, Affiliations, Voices};
 use crate::room::xep_0486_avatar::{AVATAR, Avatar};
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use crate::seldom::Seldom;
 use crate::stored::{self, ROWS_MAX};
 use crate::transfer::{self, IMPORTED, Importer};
@@ -201,7 +201,7 @@ impl Room {
             self.founded = founded.at;
             self.mail.begin_at(founded.at);
             if founded.is_locked {
-                effects.timer(LOCKED_MAX, timer::UNLOCK);
+                Timer::Unlock.set(LOCKED_MAX, effects);
             }
         } else if let Some(tombstone) = read::<Tombstone>(records, "destroyed") {
             self.mail.begin_at(tombstone.at);
@@ -254,7 +254,7 @@ impl Room {
         effects.delete(ROOM, "destroyed");
         self.put_founded(effects);
         self.put_config(effects);
-        effects.timer(LOCKED_MAX, timer::UNLOCK);
+        Timer::Unlock.set(LOCKED_MAX, effects);
     }
 
     fn put_founded(&self, effects: &mut Effects) {

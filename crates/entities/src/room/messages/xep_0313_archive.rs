@@ -10,7 +10,7 @@ use crate::mail::entry::{Entry, Way, contact};
 use crate::protocol::stay::plain;
 use crate::room::requests::Answer;
 use crate::room::rights::Role;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use crate::seldom::Empty;
 use crate::user::strip_own;
 use std::collections::VecDeque;
@@ -243,7 +243,7 @@ impl Room {
     /// Removes old entries, also from the history.
     pub(crate) fn remove_expired(&mut self, rows: &[Rows], effects: &mut Effects) {
         let removed =
-            self.expiry.remove(rows, |id| self.mail.has_open(id), &self.mail, timer::EXPIRE, effects);
+            self.expiry.remove(rows, |id| self.mail.has_open(id), &self.mail, Timer::Expire as u64, effects);
         removed.into_iter().for_each(|id| self.recent.remove(id));
     }
 }

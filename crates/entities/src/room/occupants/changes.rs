@@ -3,7 +3,7 @@
 //! these nicknames once more ([`catch_up`](crate::room::readers::catch_up)). Only in a cluster.
 
 use crate::room::collection::LEFT;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Now, Record};
 use stentor_xmpp::FullJid;
@@ -45,7 +45,7 @@ impl Room {
             }
         }
         if !self.changes.at.is_empty() && !std::mem::replace(&mut self.changes.is_timed, true) {
-            effects.timer(REMEMBERED, timer::CHANGES);
+            Timer::Changes.set(REMEMBERED, effects);
         }
     }
 

@@ -5,7 +5,7 @@
 
 use super::presence::Notice;
 use crate::room::rights::Role;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use stentor_engine::Effects;
 
 /// The number of stanzas that are sent at once if many occupants have to be shown or hidden, for example after a
@@ -59,7 +59,7 @@ impl Room {
         }
         if !self.give_due_voice(AT_ONCE, effects) {
             self.crowd.is_timed = true;
-            return effects.timer(MORE_AFTER, timer::CROWD);
+            return Timer::Crowd.set(MORE_AFTER, effects);
         }
         for _ in 0..(AT_ONCE / self.occupants.len().max(1)).max(1) {
             let has_place = self.has_place();
@@ -78,6 +78,6 @@ impl Room {
             }
         }
         self.crowd.is_timed = true;
-        effects.timer(MORE_AFTER, timer::CROWD);
+        Timer::Crowd.set(MORE_AFTER, effects);
     }
 }

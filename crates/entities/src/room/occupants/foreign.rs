@@ -2,7 +2,7 @@
 //! lost. So a client that has been silent for long gets an empty message. If the client does not exist any more, the
 //! error removes the occupant (XEP-0045 18.1.2).
 
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use std::collections::HashSet;
 use stentor_engine::{Effects, Key};
 use stentor_xml::ElementBuilder;
@@ -35,7 +35,7 @@ impl Room {
     /// Starts the timer for the next check, unless it runs.
     pub(crate) fn look_after_foreign(&mut self, effects: &mut Effects) {
         if !std::mem::replace(&mut self.foreign.is_timed, true) {
-            effects.timer(SILENT, timer::FOREIGN);
+            Timer::Foreign.set(SILENT, effects);
         }
     }
 

@@ -9,7 +9,7 @@
 use super::presence::Notice;
 use super::table::Occupant;
 use crate::room::collection::ENTERING;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use std::collections::HashMap;
 use stentor_engine::{Effects, Event, Now, Record};
 use stentor_xml::ElementBuilder;
@@ -152,7 +152,7 @@ impl Room {
         self.ask_of(&list, effects);
         self.lists.under_way.insert(list.client.clone(), list);
         if !std::mem::replace(&mut self.lists.is_timed, true) {
-            effects.timer(AGAIN_AFTER, timer::LISTS);
+            Timer::Lists.set(AGAIN_AFTER, effects);
         }
         None
     }
@@ -235,7 +235,7 @@ impl Room {
             }
         }
         if !self.lists.is_empty() && !std::mem::replace(&mut self.lists.is_timed, true) {
-            effects.timer(AGAIN_AFTER, timer::LISTS);
+            Timer::Lists.set(AGAIN_AFTER, effects);
         }
     }
 

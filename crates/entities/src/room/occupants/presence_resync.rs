@@ -4,7 +4,7 @@
 
 use super::presence::Notice;
 use crate::room::lifecycle::OCCUPANTS_MAX;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use crate::seldom::Empty;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
@@ -44,7 +44,7 @@ impl Owed {
     /// The client gets the presence of this nickname a moment later.
     pub(crate) fn add(&mut self, client: FullJid, nick: &str, effects: &mut Effects) {
         if self.is_empty() {
-            effects.timer(AGAIN_AFTER, timer::OWED);
+            Timer::Owed.set(AGAIN_AFTER, effects);
         }
         if self.entries.len() < OWED_MAX {
             self.entries.insert((client, nick.into()));
@@ -86,7 +86,7 @@ impl Room {
         if self.owed.nicks.is_empty() {
             self.owed.clients.clear();
         } else {
-            effects.timer(AGAIN_AFTER, timer::OWED);
+            Timer::Owed.set(AGAIN_AFTER, effects);
         }
     }
 

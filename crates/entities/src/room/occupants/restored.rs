@@ -10,7 +10,7 @@
 //! Nobody can write in the meantime, so they miss nothing. A client that does not resume its stream knows that it has
 //! lost its rooms. If other servers were told that their users are out, each restart would make all of them enter again.
 
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{FullJid, PresenceType, Stanza};
@@ -101,7 +101,7 @@ impl Room {
         self.asked.clients = (0..).zip(restored).collect();
         self.asked.is_awaited = true;
         self.asked.start_deferring();
-        effects.timer(SETTLED_AFTER, timer::SETTLED);
+        Timer::Settled.set(SETTLED_AFTER, effects);
         self.ask_again(effects);
     }
 
@@ -116,7 +116,7 @@ impl Room {
         }
         if !self.asked.clients.is_empty() {
             let after = if self.hosts.is_clustered { AGAIN_SOON } else { AGAIN_AFTER };
-            effects.timer(after, timer::ASK_AGAIN);
+            Timer::AskAgain.set(after, effects);
         }
     }
 

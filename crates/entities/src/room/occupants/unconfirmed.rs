@@ -7,7 +7,7 @@
 use super::presence_resync::NICKS_MAX;
 use crate::protocol::stay::Receipt;
 use crate::room::collection::UNCONFIRMED;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use crate::seldom::Empty;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Event, Key, Now, Record};
@@ -115,7 +115,7 @@ impl Room {
     fn ask_for_receipts_later(&mut self, effects: &mut Effects) {
         let it = &mut *self.unconfirmed;
         if !it.nicks.is_empty() && !std::mem::replace(&mut it.is_timed, true) {
-            effects.timer(ASK_AFTER, timer::RECEIPTS);
+            Timer::Receipts.set(ASK_AFTER, effects);
         }
     }
 

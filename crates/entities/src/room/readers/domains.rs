@@ -6,7 +6,7 @@ use super::catch_up::{Page, Reader};
 use crate::protocol::stay::{Advance, Progress};
 use crate::room::collection::READERS;
 use crate::room::messages::Said;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -122,7 +122,7 @@ impl Room {
 
     fn ask_domains_later(&mut self, effects: &mut Effects) {
         if !self.domains.settled.is_empty() && !std::mem::replace(&mut self.domains.is_timed, true) {
-            effects.timer(ASK_AFTER, timer::DOMAINS);
+            Timer::Domains.set(ASK_AFTER, effects);
         }
     }
 

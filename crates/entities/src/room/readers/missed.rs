@@ -3,7 +3,7 @@
 //! where its log ends, and the account asks for what it lacks ([`catch_up`](crate::room::readers::catch_up)).
 
 use crate::protocol::stay::Signal;
-use crate::room::{Room, timer};
+use crate::room::{Room, Timer};
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
 use stentor_xmpp::FullJid;
@@ -21,7 +21,7 @@ impl Room {
     /// Notes that a client did not get a stanza.
     pub(crate) fn note_missed(&mut self, client: FullJid, effects: &mut Effects) {
         if self.missed.0.is_empty() {
-            effects.timer(AGAIN_AFTER, timer::MISSED);
+            Timer::Missed.set(AGAIN_AFTER, effects);
         }
         if self.missed.0.len() < STRANGERS_MAX || self.occupants.of(&client).is_some() {
             self.missed.0.insert(client);
