@@ -5,6 +5,7 @@
 
 use crate::Hosts;
 use crate::protocol::Internal;
+use crate::state::Questions;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
 use stentor_engine::{
@@ -59,13 +60,13 @@ pub fn appended(reply: &Reply) -> Option<u64> {
     answer.id()?.parse().ok()
 }
 
-/// See the module.
+/// The entity with the records and the audit log.
 #[derive(Debug)]
 pub(crate) struct Registry {
     /// The last entry. `None` if the store could not be read.
     position: Option<LogId>,
     /// The requests of [`Change::Take`] that wait for the store. A member has a limit for its open asks.
-    taking: Vec<(Ask, Vec<String>)>,
+    taking: Questions<(Ask, Vec<String>)>,
 }
 
 impl Registry {
@@ -85,11 +86,8 @@ impl Registry {
                 Reply::NotFound
             }
             Change::Take(names) => {
-                effects.query(
-                    ask.0,
-                    vec![Query::Record { collection: RECORDS, key: names.first()?.as_str().into() }],
-                );
-                self.taking.push((ask, names));
+                let query = Query::Record { collection: RECORDS, key: names.first()?.as_str().into() };
+                self.taking.ask((ask, names), vec![query], effects);
                 return Some(());
             }
             Change::Append { domain, value } => {
@@ -113,9 +111,8 @@ impl Registry {
         Some(())
     }
 
-    fn take(&mut self, ask: Ask, rows: &[Rows], effects: &mut Effects) {
-        let Some(at) = self.taking.iter().position(|(waits, _)| *waits == ask) else { return };
-        let (_, names) = self.taking.swap_remove(at);
+    fn take(&mut self, token: u64, rows: &[Rows], effects: &mut Effects) {
+        let Some((ask, names)) = self.taking.answered(token) else { return };
         let reply = match rows {
             [Rows::Record(Some(_))] => {
                 names.into_iter().for_each(|name| effects.delete(RECORDS, name));
@@ -132,7 +129,7 @@ impl Entity for Registry {
     type Context = Arc<Hosts>;
 
     fn new(_: Key, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<Query>) {
-        (Self { position: None, taking: Vec::new() }, vec![Query::Tail])
+        (Self { position: None, taking: Questions::default() }, vec![Query::Tail])
     }
 
     fn loaded(&mut self, _: Now, rows: Vec<Rows>, _: &mut Effects) {
@@ -148,7 +145,7 @@ impl Entity for Registry {
             }
             Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
             Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
-            Event::Rows(token, rows) => self.take(Ask(token), &rows, effects),
+            Event::Rows(token, rows) => self.take(token, &rows, effects),
             _ => {}
         }
     }
@@ -156,7 +153,7 @@ impl Entity for Registry {
     fn reconfigure(&mut self, _: &Arc<Hosts>) {}
 
     fn abandon(self, effects: &mut Effects) {
-        self.taking.into_iter().for_each(|(ask, _)| effects.reply(ask, Reply::Failed));
+        self.taking.into_all().for_each(|(ask, _)| effects.reply(ask, Reply::Failed));
     }
 
     fn hand_over(self, effects: &mut Effects) -> Vec<Event> {

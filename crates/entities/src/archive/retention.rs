@@ -4,6 +4,7 @@
 
 use crate::Archive;
 use crate::mail::{Mail, first_of};
+use crate::state::Questions;
 use stentor_engine::{Ask, Effects, LogId, Now, Query, Reply, Rows, Write};
 
 /// Entries that are removed together.
@@ -11,6 +12,9 @@ const ENTRIES: u32 = 100;
 /// Milliseconds between two removals.
 const PAUSE: u64 = 100;
 const DAY: u64 = 24 * 3_600 * 1_000;
+
+/// The entity's questions, and what it continues with when old entries were read.
+type Read<'a, T> = (&'a mut Questions<T>, T);
 
 /// The removal of old entries from an entity's log, while one is under way.
 #[derive(Debug, Default)]
@@ -48,15 +52,20 @@ impl Archive {
 }
 
 impl Expiry {
-    /// Begins to remove the entries before the first that is kept. This replaces a removal under way. The store's
-    /// answers come with `token`.
-    pub(crate) fn begin(&mut self, oldest_kept: LogId, ask: Option<Ask>, token: u64, effects: &mut Effects) {
+    /// Begins to remove the entries before the first that is kept. This replaces a removal under way.
+    pub(crate) fn begin<T>(
+        &mut self,
+        oldest_kept: LogId,
+        ask: Option<Ask>,
+        read: Read<'_, T>,
+        effects: &mut Effects,
+    ) {
         let is_under_way = self.0.is_some();
         self.cancel(effects);
         let step = self.0.as_ref().map_or(Step::Pausing, |run| run.step);
         self.0 = Some(Box::new(Run { after: LogId(0), before: oldest_kept, ask, step }));
         if !is_under_way {
-            self.go_on(token, effects);
+            self.go_on(read, effects);
         }
     }
 
@@ -71,14 +80,12 @@ impl Expiry {
     }
 
     /// The timer has run out: asks the store for the next entries.
-    pub(crate) fn go_on(&mut self, token: u64, effects: &mut Effects) {
+    pub(crate) fn go_on<T>(&mut self, (questions, then): Read<'_, T>, effects: &mut Effects) {
         let Some(run) = self.0.as_mut().filter(|run| run.step == Step::Pausing) else { return };
         run.step = Step::Reading;
         let (after, before, limit) = (run.after, run.before, ENTRIES);
-        effects.query(
-            token,
-            vec![Query::LogBetween { contact: None, after, before, is_backward: false, limit }],
-        );
+        let query = Query::LogBetween { contact: None, after, before, is_backward: false, limit };
+        questions.ask(then, vec![query], effects);
     }
 
     /// Removes the old entries that the store has read, and returns them. If there may be more, it sets `timer`.

@@ -13,8 +13,8 @@ mod requests;
 
 pub(crate) use index::{BUILD_TIMER, Index, Listed};
 pub(crate) use pager::{Pager, Source};
-pub(crate) use reports::{BATCH, Reports};
-pub(crate) use requests::{Requests, WAITING_MAX};
+pub(crate) use reports::Reports;
+pub(crate) use requests::{Read, Requests, WAITING_MAX};
 
 use crate::stored;
 use std::collections::BTreeMap;

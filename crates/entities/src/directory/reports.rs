@@ -7,16 +7,14 @@
 use super::{named, records};
 use crate::mail::{Mail, SEEN};
 use std::collections::VecDeque;
-use stentor_engine::{Effects, Forward, Query, Record, Rows};
+use stentor_engine::{Forward, Query, Record, Rows};
 
-/// The token of a batch's question to the store.
-pub(crate) const BATCH: u64 = 0;
 /// Reports in one batch.
 const BATCH_MAX: usize = 256;
 /// Reports that wait for a batch. Further ones are not confirmed, so their senders repeat them.
 const WAITING_MAX: usize = 16_384;
 
-/// See the module.
+/// The reports that wait, and the batch that is under way.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
     waiting: VecDeque<Forward>,
@@ -67,13 +65,13 @@ impl Reports {
         self.waiting.iter().take(BATCH_MAX)
     }
 
-    /// Begins the next batch, with the service's own questions. No batch may be under way.
-    pub(crate) fn begin<const N: usize>(&mut self, queries: [Option<Query>; N], effects: &mut Effects) {
+    /// Begins the next batch, with the service's own questions. No batch may be under way. Returns all questions.
+    pub(crate) fn begin<const N: usize>(&mut self, queries: [Option<Query>; N]) -> Vec<Query> {
         let seen = named(SEEN, self.upcoming().map(|forward| forward.name.sender.jid().as_str()));
         let is_asked = queries.iter().map(Option::is_some).collect();
-        effects.query(BATCH, queries.into_iter().flatten().chain(seen).collect());
         let reports = self.waiting.drain(..self.waiting.len().min(BATCH_MAX)).collect();
         self.batch = Some(Batch { reports, is_asked, seen: Vec::new() });
+        queries.into_iter().flatten().chain(seen).collect()
     }
 
     /// Takes the store's answer. Returns the records for each of the service's questions that was asked. `None` if the

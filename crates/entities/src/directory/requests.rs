@@ -2,36 +2,46 @@
 //! sees its own changes.
 
 use super::Reports;
-use std::collections::{BTreeMap, VecDeque};
+use crate::state::Questions;
+use std::collections::VecDeque;
 use stentor_engine::{Effects, Query};
 
 /// Requests that may wait.
 pub(crate) const WAITING_MAX: usize = 1_000;
 /// Requests that read at a time. Logins need the same readers.
 const READING_MAX: usize = 16;
-/// The tokens of their questions are greater than this. Smaller ones are free for the service.
-const FIRST_TOKEN: u64 = 16;
 
-/// See the module.
-#[derive(Debug)]
-pub(crate) struct Requests<R> {
-    /// Each with the number of reports before it.
-    waiting: VecDeque<(u64, R)>,
-    /// By the tokens of their questions.
-    reading: BTreeMap<u64, R>,
-    token: u64,
+/// What a service continues with when the store has answered.
+pub(crate) enum Read<R, S> {
+    Request(R),
+    /// A step of the service's own work.
+    Own(S),
 }
 
-impl<R> Default for Requests<R> {
+/// The requests that wait for their turn, and all questions of the service to the store.
+#[derive(Debug)]
+pub(crate) struct Requests<R, S> {
+    /// Each with the number of reports before it.
+    waiting: VecDeque<(u64, R)>,
+    pub questions: Questions<Read<R, S>>,
+}
+
+impl<R, S> Default for Requests<R, S> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), reading: BTreeMap::new(), token: FIRST_TOKEN }
+        Self { waiting: VecDeque::new(), questions: Questions::default() }
     }
 }
 
-impl<R> Requests<R> {
+impl<R, S> Requests<R, S> {
+    fn reading(&self) -> impl Iterator<Item = &R> {
+        self.questions
+            .iter()
+            .filter_map(|read| if let Read::Request(request) = read { Some(request) } else { None })
+    }
+
     /// The number of requests, waiting or reading.
     pub(crate) fn len(&self) -> usize {
-        self.waiting.len() + self.reading.len()
+        self.waiting.len() + self.reading().count()
     }
 
     /// True if no further request may be added.
@@ -41,12 +51,16 @@ impl<R> Requests<R> {
 
     /// All requests.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &R> {
-        self.reading.values().chain(self.waiting.iter().map(|(_, request)| request))
+        self.reading().chain(self.waiting.iter().map(|(_, request)| request))
     }
 
     /// All requests, when the entity ends.
     pub(crate) fn into_all(self) -> impl Iterator<Item = R> {
-        self.reading.into_values().chain(self.waiting.into_iter().map(|(_, request)| request))
+        let reading = self
+            .questions
+            .into_all()
+            .filter_map(|read| if let Read::Request(it) = read { Some(it) } else { None });
+        reading.chain(self.waiting.into_iter().map(|(_, request)| request))
     }
 
     /// Adds a request.
@@ -56,20 +70,18 @@ impl<R> Requests<R> {
 
     /// Removes and returns the next request whose turn has come.
     pub(crate) fn next(&mut self, reports: &Reports) -> Option<R> {
-        let has_room = self.reading.len() < READING_MAX;
+        let has_room = self.reading().count() < READING_MAX;
         let next = self.waiting.pop_front_if(|(before, _)| has_room && *before <= reports.finished());
         next.map(|(_, request)| request)
     }
 
-    /// Asks the store for a request that [`Requests::next`] or [`Requests::answered`] has returned.
+    /// Asks the store for a request whose turn has come.
     pub(crate) fn ask(&mut self, request: R, queries: Vec<Query>, effects: &mut Effects) {
-        self.token += 1;
-        self.reading.insert(self.token, request);
-        effects.query(self.token, queries);
+        self.questions.ask(Read::Request(request), queries, effects);
     }
 
-    /// Removes and returns the request whose question had this token.
-    pub(crate) fn answered(&mut self, token: u64) -> Option<R> {
-        self.reading.remove(&token)
+    /// Asks the store for a step of the service's own work.
+    pub(crate) fn ask_own(&mut self, step: S, queries: Vec<Query>, effects: &mut Effects) {
+        self.questions.ask(Read::Own(step), queries, effects);
     }
 }

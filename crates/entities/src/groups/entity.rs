@@ -12,6 +12,7 @@ use crate::protocol::{
     Internal,
     groups::{Removed, RoomUpdated, Updated},
 };
+use crate::state::Questions;
 use crate::stored::ROWS_MAX;
 use crate::{Hosts, erasure};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,10 +48,10 @@ pub(crate) struct Groups {
     /// The ids in [`BUSY`].
     busy: BTreeSet<String>,
     open: BTreeMap<String, Group>,
-    /// The groups that are being loaded, each with the number of its question and with its tasks.
-    loading: BTreeMap<String, (u64, Vec<Task>)>,
+    /// The groups that are being loaded, each with its tasks.
+    loading: BTreeMap<String, Vec<Task>>,
     waiting: usize,
-    last_question: u64,
+    questions: Questions<String>,
     is_timed: bool,
 }
 
@@ -62,16 +63,17 @@ impl Groups {
             return give_up(task, effects);
         }
         self.waiting += 1;
-        let (_, tasks) = self.loading.entry(id).or_insert_with_key(|id| {
-            self.last_question += 1;
-            effects.query(self.last_question, Stored::queries(id));
-            (self.last_question, Vec::new())
+        let tasks = self.loading.entry(id).or_insert_with_key(|id| {
+            self.questions.ask(id.clone(), Stored::queries(id), effects);
+            Vec::new()
         });
         tasks.push(task);
     }
 
     fn found(&mut self, question: u64, rows: &[Rows], effects: &mut Effects) {
-        let Some((id, (_, tasks))) = self.loading.extract_if(.., |_, (it, _)| *it == question).next() else {
+        let Some((id, tasks)) =
+            self.questions.answered(question).and_then(|id| self.loading.remove_entry(&id))
+        else {
             return;
         };
         self.waiting -= tasks.len();
@@ -188,7 +190,7 @@ impl Groups {
 
     fn give_up_all(&mut self, effects: &mut Effects) {
         self.waiting = 0;
-        let tasks = std::mem::take(&mut self.loading).into_values().flat_map(|(_, tasks)| tasks);
+        let tasks = std::mem::take(&mut self.loading).into_values().flatten();
         tasks.for_each(|task| give_up(task, effects));
     }
 
@@ -249,7 +251,7 @@ impl Entity for Groups {
             open: BTreeMap::new(),
             loading: BTreeMap::new(),
             waiting: 0,
-            last_question: 0,
+            questions: Questions::default(),
             is_timed: false,
         };
         (groups, vec![Query::Tail, Query::Records { collection: BUSY, after: None, limit: ROWS_MAX }])

@@ -26,22 +26,24 @@ mod xep_0452_mentions;
 mod xep_0486_avatar;
 
 use crate::Hosts;
-use crate::archive::{Expiry, Ids};
+use crate::archive::{Expiry, Ids, Question};
 use crate::chores::Order;
 use crate::mail::Mail;
 use crate::protocol::Internal;
 use crate::seldom::Seldom;
+use crate::state::Questions;
 use directory::Listed;
 pub(crate) use lifecycle::EXPORTED;
 pub use lifecycle::OWN_FIELDS;
 pub use lifecycle::room_defaults;
 use lifecycle::{Config, Stage, Subject};
-use messages::{ASKED, EXPIRED, Errands, Log, Orders, Questions, Recent, Retractions};
+use messages::{Chore, Errands, Log, Recent, Retraction};
 use occupants::{
     Asked, Changes, Crowd, Foreign, Hats, Lists, Occupants, Owed, Passing, Renewals, Secret, Unconfirmed,
 };
 use readers::{Domains, Missed, Reads, Untold};
 use rights::{Affiliations, Voices};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::{
     Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query,
@@ -74,6 +76,20 @@ pub mod collection {
     pub(crate) const VCARD: Collection = Collection("vcard");
     /// One record for each mail that is sent on behalf of somebody.
     pub(crate) const ERRANDS: Collection = Collection("errands");
+}
+
+/// What continues when the store has answered.
+enum Due {
+    Archive(Box<(Stanza, Question)>),
+    /// Old entries are removed.
+    Expired,
+    /// The readers at this position catch up.
+    Page(LogId),
+    /// The history is completed.
+    Older,
+    Order(Box<Chore>),
+    Retraction(Box<Retraction>),
+    Card(Stanza),
 }
 
 /// The room at one address. It is vacant until somebody creates it.
@@ -114,12 +130,12 @@ pub struct Room {
     /// The key of the names that clients use for log entries.
     ids: Ids,
     untold: Untold,
-    questions: Seldom<Questions>,
-    orders: Orders,
+    questions: Questions<Due>,
+    /// Requests to the archive that wait for their turn.
+    searches: VecDeque<Stanza>,
     mail: Mail,
     errands: Errands,
     passing: Seldom<Passing>,
-    retractions: Retractions,
     voices: Voices,
     asked: Asked,
     foreign: Foreign,
@@ -164,12 +180,11 @@ impl Entity for Room {
             renewals: Renewals::default(),
             ids: Ids::default(),
             untold: Untold::default(),
-            questions: Seldom::default(),
-            orders: Orders::default(),
+            questions: Questions::default(),
+            searches: VecDeque::new(),
             mail: Mail::new(key, hosts.planted),
             errands: Errands::default(),
             passing: Seldom::default(),
-            retractions: Retractions::default(),
             voices: Voices::default(),
             asked: Asked::default(),
             foreign: Foreign::default(),
@@ -200,23 +215,22 @@ impl Entity for Room {
                 self.mail.confirmed(now, confirm, effects);
                 self.clear_mail(now, effects);
             }
-            Event::Rows(EXPIRED, rows) => self.remove_expired(&rows, effects),
-            Event::Rows(token, rows) if token & ASKED != 0 => self.question_goes_on(token, rows, effects),
-            Event::Rows(token, rows) if token & xep_0486_avatar::ASKED != 0 => {
-                self.vcard_goes_on(token, &rows, effects);
-            }
-            Event::Rows(token, rows) if token & readers::READ != 0 => {
-                self.read_goes_on(now, token, &rows, effects)
-            }
-            Event::Rows(messages::OLDER, rows) => self.load_older(now, &rows, effects),
-            Event::Rows(token, rows) if token & messages::READ != 0 => {
-                self.order_goes_on(now, token, &rows, effects)
-            }
-            Event::Rows(token, rows) => self.retraction_goes_on(now, token, &rows, effects),
+            Event::Rows(token, rows) => match self.questions.answered(token) {
+                Some(Due::Archive(asked)) => self.question_goes_on(*asked, rows, effects),
+                Some(Due::Expired) => self.remove_expired(&rows, effects),
+                Some(Due::Page(position)) => self.read_goes_on(now, position, &rows, effects),
+                Some(Due::Older) => self.load_older(now, &rows, effects),
+                Some(Due::Order(order)) => self.order_goes_on(now, *order, &rows, effects),
+                Some(Due::Retraction(retraction)) => {
+                    self.retraction_goes_on(now, *retraction, &rows, effects)
+                }
+                Some(Due::Card(request)) => self.vcard_goes_on(&request, &rows, effects),
+                None => {}
+            },
             Event::Timer(token) => Timer::run_out(self, now, token, effects),
             Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
             Event::Command(ask, Command::Request(it)) if Order::is_in(&it) => {
-                self.take_order(now, ask, it, effects);
+                self.take_order(ask, it, effects);
             }
             Event::Command(ask, command) => {
                 let reply = self.command(now, command, effects);
@@ -262,7 +276,6 @@ impl Entity for Room {
             && self.lists.is_empty()
             && self.questions.is_empty()
             && self.reads.is_empty()
-            && self.orders.is_empty()
     }
 
     fn is_vacant(&self) -> bool {

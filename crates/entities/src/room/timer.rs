@@ -1,6 +1,6 @@
 //! The timers of a room.
 
-use super::Room;
+use super::{Due, Room};
 use crate::mail::REPEAT;
 use stentor_engine::{Effects, Now};
 
@@ -42,7 +42,7 @@ const HANDLERS: &[(Timer, Handler)] = &[
     (Timer::Settled, Room::settled),
     (Timer::AskAgain, |room, _, effects| room.ask_again(effects)),
     (Timer::Unlock, Room::unlock),
-    (Timer::Expire, |room, _, effects| room.expiry.go_on(super::EXPIRED, effects)),
+    (Timer::Expire, |room, _, effects| room.expiry.go_on((&mut room.questions, Due::Expired), effects)),
     (Timer::Foreign, |room, _, effects| room.look_at_foreign(effects)),
     (Timer::Count, Room::tell_count),
     (Timer::Lists, Room::look_at_lists),

@@ -7,12 +7,12 @@ use super::collection::{ROOM, VCARD};
 use super::requests::Answer;
 use super::{Config, Room};
 use crate::limit;
+use crate::room::Due;
 use crate::seldom::Empty;
 use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::{Digest, Sha1};
-use std::collections::VecDeque;
 use stentor_engine::{Effects, Query, Rows};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, FullJid, IqType, Jid, PresenceType, Stanza, StanzaError, ns};
@@ -23,26 +23,22 @@ pub(super) const AVATAR: &str = "avatar";
 const BYTES_MAX: usize = 256 * 1024;
 /// Requests for the vCard that wait for the store.
 const WAITING_MAX: usize = 1_000;
-/// The first token for the store's answers to these requests.
-pub(super) const ASKED: u64 = 1 << 61;
 
 /// The picture of a room. It is read from the store for each request.
 #[derive(Debug, Default)]
 pub(super) struct Avatar {
     /// The SHA-1 of each picture in the vCard, in hexadecimal (4.1).
     pub hashes: Vec<String>,
-    last: u64,
-    waiting: VecDeque<(u64, Stanza)>,
 }
 
 impl Empty for Avatar {
-    const EMPTY: &'static Self = &Self { hashes: Vec::new(), last: 0, waiting: VecDeque::new() };
+    const EMPTY: &'static Self = &Self { hashes: Vec::new() };
 }
 
 impl Avatar {
     /// Restores the hashes from their record.
     pub(super) fn recover(value: &[u8]) -> Self {
-        Self { hashes: stored::read(value).unwrap_or_default(), ..Self::default() }
+        Self { hashes: stored::read(value).unwrap_or_default() }
     }
 }
 
@@ -62,17 +58,16 @@ impl Room {
         if self.avatar.hashes.is_empty() || !self.is_picture_shown_to(from) {
             return Ok(Answer::With(ElementBuilder::new("vCard", ns::VCARD).build()));
         }
-        if self.avatar.waiting.len() >= WAITING_MAX {
-            return Err(limit::reached(
-                Condition::ResourceConstraint,
-                "requests that wait for a picture",
-                WAITING_MAX,
-            ));
-        }
-        self.avatar.last += 1;
-        let number = ASKED | self.avatar.last;
-        effects.query(number, vec![Query::Record { collection: VCARD, key: AVATAR.into() }]);
-        self.avatar.waiting.push_back((number, stanza.clone()));
+        self.questions.check(
+            |due| matches!(due, Due::Card(_)),
+            "requests that wait for a picture",
+            WAITING_MAX,
+        )?;
+        self.questions.ask(
+            Due::Card(stanza.clone()),
+            vec![Query::Record { collection: VCARD, key: AVATAR.into() }],
+            effects,
+        );
         Ok(Answer::Itself)
     }
 
@@ -130,9 +125,7 @@ impl Room {
     }
 
     /// Answers with the vCard that the store has read.
-    pub(super) fn vcard_goes_on(&mut self, number: u64, rows: &[Rows], effects: &mut Effects) {
-        let Some(place) = self.avatar.waiting.iter().position(|(asked, _)| *asked == number) else { return };
-        let Some((_, stanza)) = self.avatar.waiting.remove(place) else { return };
+    pub(super) fn vcard_goes_on(&mut self, stanza: &Stanza, rows: &[Rows], effects: &mut Effects) {
         let card = match rows {
             [Rows::Record(Some(record))] => std::str::from_utf8(&record.value).ok(),
             _ => None,

@@ -9,7 +9,7 @@ mod xep_0433_search;
 
 pub(crate) use listing::Listing;
 
-use crate::directory::{self, BATCH, BUILD_TIMER, Index, LISTED, Reports, Requests};
+use crate::directory::{self, BUILD_TIMER, Index, LISTED, Read, Reports, Requests};
 use crate::mail::Mail;
 use crate::protocol::rooms;
 use crate::protocol::{Internal, operators::Erase};
@@ -29,7 +29,7 @@ pub struct RoomService {
     hosts: Arc<Hosts>,
     index: Index,
     reports: Reports,
-    requests: Requests<Request>,
+    requests: Requests<Request, ()>,
     mail: Mail,
     /// The store could not be read.
     is_unreadable: bool,
@@ -70,8 +70,11 @@ impl Entity for RoomService {
         match event {
             Event::Forward(forward) => self.forwarded(forward, effects),
             Event::Relay(stanza) => self.relayed(&stanza, effects),
-            Event::Rows(BATCH, rows) => self.apply_batch(rows, effects),
-            Event::Rows(token, rows) => self.found(token, rows, effects),
+            Event::Rows(token, rows) => match self.requests.questions.answered(token) {
+                Some(Read::Own(())) => self.apply_batch(rows, effects),
+                Some(Read::Request(request)) => self.found(request, rows, effects),
+                None => {}
+            },
             Event::Timer(BUILD_TIMER) => self.index.resume(),
             Event::Command(ask, Command::Deliver(delivery)) => {
                 let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
@@ -151,7 +154,8 @@ impl RoomService {
     fn advance(&mut self, effects: &mut Effects) {
         if !self.reports.is_busy() && (!self.reports.is_empty() || self.index.is_building()) {
             let rooms = self.reports.upcoming().map(|forward| forward.name.sender.jid().as_str());
-            self.reports.begin([directory::named(LISTED, rooms), self.index.portion()], effects);
+            let queries = self.reports.begin([directory::named(LISTED, rooms), self.index.portion()]);
+            self.requests.ask_own((), queries, effects);
         }
         while let Some(request) = self.requests.next(&self.reports) {
             self.read_for(request, effects);

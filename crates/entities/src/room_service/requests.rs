@@ -149,8 +149,7 @@ impl RoomService {
     }
 
     /// Continues a request with the store's answer.
-    pub(super) fn found(&mut self, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
-        let Some(mut request) = self.requests.answered(token) else { return };
+    pub(super) fn found(&mut self, mut request: Request, rows: Vec<Rows>, effects: &mut Effects) {
         let Some(answers) = directory::records(rows) else {
             let error = StanzaError::new(Condition::InternalServerError).with_type(ErrorType::Wait);
             return self.reply(&request.stanza, request.ask, Err(error), effects);

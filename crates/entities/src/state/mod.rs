@@ -1,4 +1,7 @@
 //! What all kinds of entity use to keep their state, in memory and in the store.
 
+mod questions;
 pub(crate) mod seldom;
 pub(crate) mod stored;
+
+pub(crate) use questions::Questions;

@@ -7,6 +7,7 @@ use super::received::refused;
 use super::sessions::Resource;
 use crate::protocol::{Internal, Payload};
 use crate::seldom::Empty;
+use crate::user::Due;
 use std::collections::VecDeque;
 use std::fmt;
 use stentor_engine::{Ask, Effects, Now, Outcome, Query, Rows};
@@ -18,9 +19,6 @@ use stentor_xmpp::{Condition, IqType, Jid, Stanza, StanzaError};
 const WAITING_MAX: usize = 1_024;
 /// Their size in bytes.
 const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Tokens from here on belong to requests that wait for the store. Smaller ones are attachments that read their
-/// messages.
-const REQUEST: u64 = 1 << 63;
 /// The prefix of the ids of operators' requests.
 const OPERATOR: &str = "operator-";
 
@@ -111,11 +109,9 @@ pub(crate) fn with(answer: &impl Internal) -> Answer {
 /// Answers a request.
 pub(crate) type Handler = fn(&mut User, &Request<'_>, &mut Effects) -> Answer;
 
-/// Requests that wait for the store.
+/// Requests that wait for their turn, and those of operators.
 #[derive(Default)]
 pub(crate) struct Waiting {
-    last: u64,
-    requests: Vec<Waits>,
     /// True if a request that is answered in turn is under way.
     is_turn_taken: bool,
     /// Requests that wait for their turn.
@@ -125,18 +121,11 @@ pub(crate) struct Waiting {
 }
 
 impl Empty for Waiting {
-    const EMPTY: &'static Self = &Self {
-        last: 0,
-        requests: Vec::new(),
-        is_turn_taken: false,
-        turns: VecDeque::new(),
-        asks: Vec::new(),
-    };
+    const EMPTY: &'static Self = &Self { is_turn_taken: false, turns: VecDeque::new(), asks: Vec::new() };
 }
 
 /// A request that waits for the store.
-struct Waits {
-    question: u64,
+pub(crate) struct Waits {
     origin: Origin,
     stanza: Stanza,
     next: Next,
@@ -146,16 +135,11 @@ struct Waits {
 
 impl fmt::Debug for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.requests.iter().map(|waits| waits.question)).finish()
+        write!(f, "{} turns", self.turns.len())
     }
 }
 
 impl Waiting {
-    /// True if no request waits for the store.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.requests.is_empty()
-    }
-
     /// Answers the open requests of operators, since the user is lost.
     pub(crate) fn give_up(&mut self, effects: &mut Effects) {
         for ask in self.asks.drain(..) {
@@ -286,19 +270,16 @@ impl User {
         self.resources.get_mut(request.origin.client()?)
     }
 
-    /// Continues a request, if the store's answer is for one. Otherwise returns the rows.
-    pub(crate) fn request_goes_on(
-        &mut self,
-        now: Now,
-        question: u64,
-        rows: Vec<Rows>,
-        effects: &mut Effects,
-    ) -> Option<Vec<Rows>> {
-        if question & REQUEST == 0 {
-            return Some(rows);
-        }
-        let at = self.waiting.requests.iter().position(|waits| waits.question == question)?;
-        let Waits { origin, stanza, next, has_turn, .. } = self.waiting.requests.swap_remove(at);
+    /// The requests that wait for the store.
+    pub(crate) fn reading(&self) -> impl Iterator<Item = &Stanza> {
+        self.questions
+            .iter()
+            .filter_map(|due| if let Due::Request(waits) = due { Some(&waits.stanza) } else { None })
+    }
+
+    /// Continues a request with the store's answer.
+    pub(super) fn request_goes_on(&mut self, now: Now, waits: Waits, rows: Vec<Rows>, effects: &mut Effects) {
+        let Waits { origin, stanza, next, has_turn } = waits;
         let origin = self.origin_now(origin, &stanza);
         let is_failed = rows.iter().any(|rows| matches!(rows, Rows::Failed(_)));
         let answer = match request(now, origin, &stanza) {
@@ -308,7 +289,6 @@ impl User {
         };
         self.answer_request(origin, &stanza, has_turn, answer, effects);
         self.take_turns(now, effects);
-        None
     }
 
     /// True if no further request of this kind may wait. Requests of the account's own clients, of the server and of
@@ -318,8 +298,7 @@ impl User {
             let from = asked.from().map_or("", Jid::bare);
             [self.jid.as_str(), self.jid.domain()].iter().position(|known| *known == from)
         };
-        let waiting = self.waiting.requests.iter().map(|waits| &waits.stanza);
-        let waiting = waiting.chain(self.waiting.turns.iter().map(|(_, stanza, _)| stanza));
+        let waiting = self.reading().chain(self.waiting.turns.iter().map(|(_, stanza, _)| stanza));
         let asks = sender(stanza);
         let (count, bytes) = waiting
             .filter(|other| sender(other) == asks)
@@ -349,17 +328,8 @@ impl User {
                 return;
             }
             Ok(Reply::Ask(queries, next)) => {
-                self.waiting.last += 1;
-                let question = REQUEST | self.waiting.last;
-                self.waiting.requests.push(Waits {
-                    question,
-                    origin,
-                    stanza: stanza.clone(),
-                    next,
-                    has_turn,
-                });
-                effects.query(question, queries);
-                return;
+                let waits = Waits { origin, stanza: stanza.clone(), next, has_turn };
+                return self.questions.ask(Due::Request(Box::new(waits)), queries, effects);
             }
             Err(error) => stanza.error_reply(error),
         };

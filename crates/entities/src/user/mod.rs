@@ -32,12 +32,13 @@ mod xep_0227_transfer;
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
+use crate::state::Questions;
 use crate::{Hosts, Profile};
 use account::{Account, Disabled, PasswordChange};
 use chores::Chores;
 use components::Components;
 use contacts::{Blocked, Expected, Gone, Joined, Online, Owed, Roster};
-use iq::Waiting;
+use iq::{Waiting, Waits};
 use load::Over;
 use messages::{Inbox, Preferences, Uncopied};
 use pacing::Paced;
@@ -85,6 +86,19 @@ pub mod collection {
     /// Single records, such as the roster's version, the last logout, and the log entries that one client has and
     /// others still need.
     pub const STATE: Collection = Collection("state");
+}
+
+/// What continues when a question has its answer.
+enum Due {
+    Request(Box<Waits>),
+    /// The resource with this attachment catches up.
+    Page(u64),
+    /// Old entries are removed.
+    Expired,
+    /// Watched entries count as missed.
+    Unacknowledged,
+    Considered(push::Considered),
+    Password(Box<PasswordChange>),
 }
 
 /// The user of a bare JID.
@@ -147,9 +161,8 @@ pub struct User {
     is_sent_settle_due: bool,
     /// Streams that have ended.
     streams: BTreeMap<StreamId, Over>,
-    /// Changes of password under way.
-    changes: Vec<PasswordChange>,
-    /// Requests that wait for the store.
+    questions: Questions<Due>,
+    /// Requests that wait for their turn, or for their answer.
     waiting: Seldom<Waiting>,
     components: Components,
     rooms: Rooms,
@@ -205,7 +218,7 @@ impl Entity for User {
             is_settle_due: false,
             is_sent_settle_due: false,
             streams: BTreeMap::new(),
-            changes: Vec::new(),
+            questions: Questions::default(),
             waiting: Seldom::default(),
             components: Components::default(),
             rooms: Rooms::default(),
@@ -317,19 +330,16 @@ impl User {
         self.host.as_ref().is_some_and(|host| host.keep)
     }
 
-    /// Handles rows from the log, for a resource that catches up, or for another question.
+    /// Continues with what the store has read.
     fn rows(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
-        match token {
-            messages::EXPIRED => return self.remove_expired(&rows, effects),
-            webhooks::UNACKNOWLEDGED => return self.announce_unacknowledged(now, &rows, effects),
-            _ if token & messages::EXPIRED != 0 => {
-                return self.considered(now, token, &rows, effects);
-            }
-            _ => {}
-        }
-        match rows.into_iter().next() {
-            Some(Rows::Log(rows)) => self.page(token, Some(&rows), effects),
-            _ => self.page_failed(token, effects),
+        match (self.questions.answered(token), &rows[..]) {
+            (Some(Due::Request(waits)), _) => self.request_goes_on(now, *waits, rows, effects),
+            (Some(Due::Page(attachment)), [Rows::Log(rows)]) => self.page(attachment, Some(rows), effects),
+            (Some(Due::Page(attachment)), _) => self.page_failed(attachment, effects),
+            (Some(Due::Expired), _) => self.remove_expired(&rows, effects),
+            (Some(Due::Unacknowledged), _) => self.announce_unacknowledged(now, &rows, effects),
+            (Some(Due::Considered(considered)), _) => self.considered(now, considered, &rows, effects),
+            (Some(Due::Password(_)) | None, _) => {}
         }
     }
 
@@ -344,11 +354,7 @@ impl User {
             Event::Relay(stanza) => {
                 self.received(now, stanza, false, effects);
             }
-            Event::Rows(token, rows) => {
-                if let Some(rows) = self.request_goes_on(now, token, rows, effects) {
-                    self.rows(now, token, rows, effects);
-                }
-            }
+            Event::Rows(token, rows) => self.rows(now, token, rows, effects),
             Event::Timer(token) => self.timer(now, token, effects),
             Event::Derived(token, credentials) => self.derived(now, token, credentials, effects),
             Event::Command(ask, command) => self.command(now, ask, command, effects),

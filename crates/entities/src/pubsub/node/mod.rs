@@ -34,12 +34,13 @@ use super::service::parts;
 use crate::mail::{Mail, REPEAT};
 use crate::protocol::nodes::{self, Removed, Wake};
 use crate::protocol::{Internal, Payload, operators::Special};
+use crate::state::Questions;
 use crate::{Hosts, erasure};
 use expiry::Expiry;
 use items::Items;
 use load::Founded;
 use rates::Rates;
-use read::Reads;
+use read::Read;
 use relation::Relations;
 use repeats::Signals;
 use std::sync::Arc;
@@ -88,7 +89,7 @@ pub struct ServiceNode {
     mail: Mail,
     rates: Rates,
     signals: Signals,
-    reads: Reads,
+    reads: Questions<Read>,
     relations: Relations,
     /// The number of notifications since it was loaded.
     events: u64,
@@ -117,7 +118,7 @@ impl Entity for ServiceNode {
             mail: Mail::new(key.clone(), hosts.planted),
             rates: Rates::default(),
             signals: Signals::default(),
-            reads: Reads::default(),
+            reads: Questions::default(),
             relations: Relations::default(),
             events: 0,
             is_settle_due: false,
@@ -180,7 +181,12 @@ impl Entity for ServiceNode {
     fn abandon(self, _effects: &mut Effects) {}
 
     fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
-        self.reads.take().chain(self.relations.take()).map(Event::Relay).collect()
+        self.reads
+            .into_all()
+            .filter_map(Read::into_request)
+            .chain(self.relations.take())
+            .map(Event::Relay)
+            .collect()
     }
 
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {

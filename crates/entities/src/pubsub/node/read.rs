@@ -8,7 +8,7 @@ use crate::pubsub::model::item::{self, Item};
 use crate::pubsub::model::page::{self, Wanted};
 use crate::pubsub::model::{Refusal, event};
 use crate::stanza::xep_0203_delay;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use stentor_engine::{Effects, Now, Query, Rows};
 use stentor_xml::{Element, ElementBuilder, Node as Xml};
 use stentor_xmpp::{Condition, Jid, Stanza, ns};
@@ -20,31 +20,17 @@ const READS_MAX: usize = 1_000;
 
 /// The purpose of a question to the store.
 #[derive(Debug)]
-enum Read {
+pub(super) enum Read {
     /// These items, for the sender of this request.
     Items { request: Stanza, ids: Vec<Box<str>>, set: Option<Element> },
     /// The last item, for these subscribers.
     Last { id: Box<str>, to: BTreeSet<Jid> },
 }
 
-/// Questions to the store, by their tokens.
-#[derive(Debug, Default)]
-pub(super) struct Reads {
-    last: u64,
-    waiting: BTreeMap<u64, Read>,
-}
-
-impl Reads {
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
-    }
-
-    /// Removes and returns all requests that wait for the store.
-    pub(super) fn take(&mut self) -> impl Iterator<Item = Stanza> + use<> {
-        std::mem::take(&mut self.waiting).into_values().filter_map(|read| match read {
-            Read::Items { request, .. } => Some(request),
-            Read::Last { .. } => None,
-        })
+impl Read {
+    /// The request that waits for it, if there is one.
+    pub(super) fn into_request(self) -> Option<Stanza> {
+        if let Self::Items { request, .. } = self { Some(request) } else { None }
     }
 }
 
@@ -70,7 +56,7 @@ impl ServiceNode {
         if ids.is_empty() {
             return Ok(Answer::With(self.written(&[], &HashMap::new(), set.as_ref())));
         }
-        if self.reads.waiting.len() >= READS_MAX {
+        if self.reads.count(|_| true) >= READS_MAX {
             return Err(Refusal::Busy(READS_MAX).into());
         }
         let read = Read::Items { request: request.stanza.clone(), ids: ids.clone(), set };
@@ -98,14 +84,12 @@ impl ServiceNode {
         } else {
             ids.iter().map(|id| item::query(&self.name, id)).collect()
         };
-        self.reads.last += 1;
-        self.reads.waiting.insert(self.reads.last, read);
-        effects.query(self.reads.last, queries);
+        self.reads.ask(read, queries, effects);
     }
 
     /// Continues with the items that the store has read.
     pub(super) fn found(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
-        let Some(read) = self.reads.waiting.remove(&token) else { return };
+        let Some(read) = self.reads.answered(token) else { return };
         let is_failed = rows.iter().any(|rows| matches!(rows, Rows::Failed(_)));
         match read {
             Read::Items { request, .. } if is_failed => {
@@ -168,7 +152,7 @@ impl ServiceNode {
         let last = self.items.newest().filter(|_| self.node.config.sends_last_on_subscription());
         let Some(id) = last.map(|head| head.id.clone()) else { return };
         // After an outage, all subscribers come at once. They share one question.
-        let waiting = self.reads.waiting.values_mut().find_map(|read| match read {
+        let waiting = self.reads.iter_mut().find_map(|read| match read {
             Read::Last { id: read, to } if *read == id => Some(to),
             _ => None,
         });

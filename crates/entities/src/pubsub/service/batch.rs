@@ -6,7 +6,7 @@
 use super::creation::{CREATED, Counts, Creation};
 use super::people::{self, PEOPLE};
 use super::reports::Listing;
-use super::{NodeService, question};
+use super::{NodeService, Work};
 use crate::directory::{self, LISTED};
 use crate::protocol::{
     Internal,
@@ -46,7 +46,8 @@ impl NodeService {
         }
         self.batch = Batch { creations, ..Batch::default() };
         let counts = directory::named(CREATED, self.batch.counts.add_unknown(creators));
-        self.reports.begin([directory::named(LISTED, names), counts, self.index.portion()], effects);
+        let queries = self.reports.begin([directory::named(LISTED, names), counts, self.index.portion()]);
+        self.requests.ask_own(Work::Batch, queries, effects);
     }
 
     /// Handles the answer to the first question.
@@ -61,7 +62,7 @@ impl NodeService {
         batch.portion = portion;
         let creators = batch.listed.values().chain(unindexed.values()).map(|listing| listing.by.clone());
         match directory::named(CREATED, batch.counts.add_unknown(creators)) {
-            Some(query) => effects.query(question::COUNTS, vec![query]),
+            Some(query) => self.requests.ask_own(Work::Counts, vec![query], effects),
             None => self.apply_batch(now, effects),
         }
     }

@@ -4,7 +4,7 @@
 //! records that are due. A woken node reports its next time, and that report removes the record. If a node does not
 //! answer, the next run wakes it again.
 
-use super::{NodeService, question, timer};
+use super::{NodeService, Work, timer};
 use crate::directory::{self, between, following};
 use crate::protocol::nodes::Due;
 use crate::protocol::{Internal, nodes::Wake};
@@ -124,7 +124,7 @@ impl NodeService {
         let end = key(now.unix + 1, "");
         let queries =
             vec![between(DUE, after.unwrap_or_default(), &end, PORTION), following(DUE, Some(&end), 1)];
-        effects.query(question::DUE, queries);
+        self.requests.ask_own(Work::Due, queries, effects);
     }
 
     /// Wakes the nodes of a portion, or ends the run.

@@ -7,7 +7,7 @@
 
 use super::people::{self, split};
 use super::requests::Request;
-use super::{NodeService, question, timer};
+use super::{NodeService, Work, timer};
 use crate::directory::{WAITING_MAX, following};
 use crate::protocol::{Internal, nodes::Removed};
 use crate::pubsub::model::event;
@@ -173,7 +173,11 @@ impl NodeService {
     /// Reads the next nodes that have not reported yet.
     pub(super) fn continue_removals(&mut self, effects: &mut Effects) {
         self.leaving.has_new = false;
-        effects.query(question::LEAVING, vec![following(LEAVING, self.leaving.after.as_deref(), NODES_MAX)]);
+        self.requests.ask_own(
+            Work::Leaving,
+            vec![following(LEAVING, self.leaving.after.as_deref(), NODES_MAX)],
+            effects,
+        );
     }
 
     /// Asks these nodes again.

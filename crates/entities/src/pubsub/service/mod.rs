@@ -14,7 +14,7 @@ mod people;
 pub(crate) mod reports;
 mod requests;
 
-use crate::directory::{self, BATCH, BUILD_TIMER, Index, Reports, Requests};
+use crate::directory::{self, BUILD_TIMER, Index, Read, Reports, Requests};
 use crate::mail::Mail;
 use crate::protocol::nodes::Removed;
 use crate::protocol::{Internal, operators::Erase};
@@ -35,14 +35,17 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, Condition, Stanza};
 
-/// The tokens of questions to the store. 0 is [`BATCH`], and [`Requests`] has those from 16 on.
-mod question {
+/// What the service reads for its own work.
+#[derive(Debug)]
+enum Work {
+    /// The records that a batch replaces.
+    Batch,
     /// The counts of further creators, for a batch.
-    pub(super) const COUNTS: u64 = 1;
+    Counts,
     /// Nodes whose items expire.
-    pub(super) const DUE: u64 = 2;
+    Due,
     /// Removals that are under way.
-    pub(super) const LEAVING: u64 = 3;
+    Leaving,
 }
 
 /// The tokens of timers. 0 is [`BUILD_TIMER`].
@@ -65,7 +68,7 @@ pub struct NodeService {
     reports: Reports,
     batch: Batch,
     creations: Creations,
-    requests: Requests<Request>,
+    requests: Requests<Request, Work>,
     expiry: Expiry,
     leaving: Leaving,
     /// False if this entity has stored nobody's affiliations and subscriptions.
@@ -122,11 +125,14 @@ impl Entity for NodeService {
         match event {
             Event::Forward(forward) => self.forwarded(forward, effects),
             Event::Relay(stanza) => self.relayed(now, &stanza, effects),
-            Event::Rows(BATCH, rows) => self.take_batch_rows(now, rows, effects),
-            Event::Rows(question::COUNTS, rows) => self.take_counts(now, rows, effects),
-            Event::Rows(question::DUE, rows) => self.take_due(now, rows, effects),
-            Event::Rows(question::LEAVING, rows) => self.take_removals(rows, effects),
-            Event::Rows(token, rows) => self.found(now, token, rows, effects),
+            Event::Rows(token, rows) => match self.requests.questions.answered(token) {
+                Some(Read::Own(Work::Batch)) => self.take_batch_rows(now, rows, effects),
+                Some(Read::Own(Work::Counts)) => self.take_counts(now, rows, effects),
+                Some(Read::Own(Work::Due)) => self.take_due(now, rows, effects),
+                Some(Read::Own(Work::Leaving)) => self.take_removals(rows, effects),
+                Some(Read::Request(request)) => self.found(now, request, rows, effects),
+                None => {}
+            },
             Event::Timer(_) if self.is_retiring => {}
             Event::Timer(BUILD_TIMER) => self.index.resume(),
             Event::Timer(timer::LEAVING) => self.continue_removals(effects),

@@ -188,8 +188,7 @@ impl NodeService {
     }
 
     /// Continues a request with the store's answer.
-    pub(super) fn found(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
-        let Some(request) = self.requests.answered(token) else { return };
+    pub(super) fn found(&mut self, now: Now, request: Request, rows: Vec<Rows>, effects: &mut Effects) {
         let Some(records) = directory::records(rows).and_then(|mut answers| answers.pop()) else {
             return request.into_stanza().iter().for_each(|stanza| self.reply_failed(stanza, effects));
         };

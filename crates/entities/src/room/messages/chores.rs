@@ -6,29 +6,21 @@ use crate::chores::trace::{Fate, Side, Sighting, Trace, View};
 use crate::chores::{Order, answer};
 use crate::mail::entry::{Entry, Way};
 use crate::protocol::Internal;
+use crate::room::Due;
 use crate::room::Room;
 use crate::room::rights::Affiliation;
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Query, Reply, Rows};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
 
-/// The bit in the tokens of these reads.
-pub(crate) const READ: u64 = 1 << 58;
 /// Orders that wait for the store.
 const WAITING_MAX: usize = 16;
 /// XEP-0045 8.2: the status code for an occupant who is removed.
 const KICKED: u16 = 307;
 
-/// The orders that wait for the store.
-#[derive(Debug, Default)]
-pub(crate) struct Orders {
-    last: u64,
-    waiting: Vec<Waiting>,
-}
-
+/// An order that waits for the store.
 #[derive(Debug)]
-struct Waiting {
-    number: u64,
+pub(crate) struct Chore {
     ask: Ask,
     request: Stanza,
     person: BareJid,
@@ -42,13 +34,6 @@ enum Work {
     Purge(Purge, Option<LogId>),
 }
 
-impl Orders {
-    /// True if none waits.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
-    }
-}
-
 /// The entry of a row, if it is a message of this person.
 fn said_by(person: &BareJid, row: &LogRow) -> Option<(LogId, Entry)> {
     let entry = Entry::parse(&row.value).ok()?;
@@ -57,20 +42,16 @@ fn said_by(person: &BareJid, row: &LogRow) -> Option<(LogId, Entry)> {
 
 impl Room {
     /// Begins to carry out the order in a request.
-    pub(crate) fn take_order(&mut self, now: Now, ask: Ask, request: Stanza, effects: &mut Effects) {
+    pub(crate) fn take_order(&mut self, ask: Ask, request: Stanza, effects: &mut Effects) {
         if !self.stage.exists() {
             return effects.reply(ask, Reply::NotFound);
         }
         let planned = Order::within(&request).and_then(|order| self.plan(order));
-        let Some((person, work, queries)) = planned.filter(|_| self.orders.waiting.len() < WAITING_MAX)
-        else {
+        let has_room = self.questions.count(|due| matches!(due, Due::Order(_))) < WAITING_MAX;
+        let Some((person, work, queries)) = planned.filter(|_| has_room) else {
             return effects.reply(ask, Reply::Failed);
         };
-        // An answer to an earlier entity of this room has another token.
-        self.orders.last = (self.orders.last + 1).max(now.monotonic << 4) % READ;
-        let number = READ | self.orders.last;
-        effects.query(number, queries);
-        self.orders.waiting.push(Waiting { number, ask, request, person, work });
+        self.questions.ask(Due::Order(Box::new(Chore { ask, request, person, work })), queries, effects);
     }
 
     /// Messages that are not archived cannot be found by their author. They only matter at the end of the log, which
@@ -97,11 +78,8 @@ impl Room {
     }
 
     /// Continues an order with the store's answer.
-    pub(crate) fn order_goes_on(&mut self, now: Now, number: u64, rows: &[Rows], effects: &mut Effects) {
-        let Some(at) = self.orders.waiting.iter().position(|waiting| waiting.number == number) else {
-            return;
-        };
-        let Waiting { ask, request, person, work, .. } = self.orders.waiting.swap_remove(at);
+    pub(crate) fn order_goes_on(&mut self, now: Now, chore: Chore, rows: &[Rows], effects: &mut Effects) {
+        let Chore { ask, request, person, work } = chore;
         let payload = match (work, rows) {
             _ if !self.stage.exists() => return effects.reply(ask, Reply::NotFound),
             (Work::Trace(trace), [Rows::Log(archived), Rows::Log(end)]) => {

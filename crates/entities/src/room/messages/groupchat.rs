@@ -66,7 +66,7 @@ impl Room {
             return Err(Condition::Forbidden.into());
         }
         if stanza.has_child("retract", ns::RETRACT) {
-            self.retractions.check_room()?;
+            self.check_retractions()?;
         }
         let person = speaker.person();
         let stanza = self.reflected(speaker, stanza);

@@ -7,6 +7,7 @@ use crate::Archive;
 use crate::mail::entry::{Entry, Way};
 use crate::protocol::stay::{Signal, plain};
 use crate::protocol::{Internal, rooms::Follows};
+use crate::room::Due;
 use crate::room::Room;
 use crate::transfer::append_entry;
 use crate::user;
@@ -15,8 +16,6 @@ use stentor_engine::{Effects, Event, Key, LogId, LogRow, Now, Query, Rows};
 use stentor_transfer::Message;
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
 
-/// The token of the store's answers with older entries.
-pub(crate) const OLDER: u64 = 1 << 59;
 /// Log entries that are read at once when the room is loaded.
 pub(crate) const LOG_READ: u32 = 300;
 /// The same in all. Read markers, subjects and mail lie between the messages of the history.
@@ -165,7 +164,8 @@ impl Room {
             || self.archive() == Archive::Off && self.log.kept.len() < KEPT;
         let may_read_more = rows.len() >= LOG_READ as usize && read < LOG_READ_MAX;
         if let Some(oldest) = rows.last().filter(|_| needs_more && may_read_more) {
-            effects.query(OLDER, vec![Query::LogBefore { before: Some(oldest.id), limit: LOG_READ }]);
+            let query = Query::LogBefore { before: Some(oldest.id), limit: LOG_READ };
+            self.questions.ask(Due::Older, vec![query], effects);
             self.log.loading = Some(read);
             self.asked.start_deferring();
         }

@@ -10,9 +10,8 @@ mod moderation;
 mod submitted;
 mod xep_0313_archive;
 
-pub(super) use chores::{Orders, READ};
+pub(super) use chores::Chore;
 pub(super) use history::{Recent, Said, Wanted};
-pub(super) use log::{LOG_READ, Log, OLDER};
+pub(super) use log::{LOG_READ, Log};
 pub(super) use message_relay::Errands;
-pub(super) use moderation::{FASTEN, MODERATE_BEFORE, Retractions};
-pub(super) use xep_0313_archive::{ASKED, EXPIRED, Questions};
+pub(super) use moderation::{FASTEN, MODERATE_BEFORE, Retraction};

@@ -5,9 +5,9 @@
 
 use super::groupchat::is_subject;
 use crate::archive::aliases;
-use crate::limit;
 use crate::mail::entry::{Entry, Way};
 use crate::protocol::is_internal;
+use crate::room::Due;
 use crate::room::Room;
 use crate::room::requests::Answer;
 use crate::room::rights::Role;
@@ -47,32 +47,23 @@ pub(crate) struct Moderation {
 
 /// A retraction that waits until the store has read the message.
 #[derive(Debug)]
-struct Waiting {
-    number: u64,
+pub(crate) struct Retraction {
     id: LogId,
     by: By,
     /// Somebody else has retracted the message in the meantime.
     is_late: bool,
 }
 
-/// Retractions that wait.
-#[derive(Debug, Default)]
-pub(crate) struct Retractions {
-    last: u64,
-    waiting: Vec<Waiting>,
-}
-
-impl Retractions {
-    /// Checks that a further retraction can wait.
-    pub(crate) fn check_room(&self) -> Result<(), StanzaError> {
-        if self.waiting.len() < WAITING_MAX {
-            return Ok(());
-        }
-        Err(limit::reached(Condition::ResourceConstraint, "retractions that wait in a room", WAITING_MAX))
-    }
-}
-
 impl Room {
+    /// Checks that a further retraction can wait.
+    pub(crate) fn check_retractions(&self) -> Result<(), StanzaError> {
+        self.questions.check(
+            |due| matches!(due, Due::Retraction(_)),
+            "retractions that wait in a room",
+            WAITING_MAX,
+        )
+    }
+
     /// A moderator asks for the retraction of a message (3).
     pub(crate) fn moderate(
         &mut self,
@@ -93,7 +84,7 @@ impl Room {
             return Err(Condition::FeatureNotImplemented.into());
         }
         let id = payload.attribute("id").ok_or(Condition::ItemNotFound)?;
-        self.retractions.check_room()?;
+        self.check_retractions()?;
         self.retract_named(id, By::Moderator(stanza.clone()), effects)?;
         Ok(Answer::Itself)
     }
@@ -119,10 +110,11 @@ impl Room {
     }
 
     fn wait_for(&mut self, query: Query, id: LogId, by: By, effects: &mut Effects) {
-        self.retractions.last += 1;
-        let number = self.retractions.last;
-        effects.query(number, vec![query]);
-        self.retractions.waiting.push(Waiting { number, id, by, is_late: false });
+        self.questions.ask(
+            Due::Retraction(Box::new(Retraction { id, by, is_late: false })),
+            vec![query],
+            effects,
+        );
     }
 
     /// Asks the store for the message. The caller has checked that there is room to wait.
@@ -133,10 +125,14 @@ impl Room {
     }
 
     /// Continues with the message that the store has read.
-    pub(crate) fn retraction_goes_on(&mut self, now: Now, number: u64, rows: &[Rows], effects: &mut Effects) {
-        let waiting = &mut self.retractions.waiting;
-        let Some(place) = waiting.iter().position(|waiting| waiting.number == number) else { return };
-        let Waiting { id, by, is_late, .. } = waiting.swap_remove(place);
+    pub(crate) fn retraction_goes_on(
+        &mut self,
+        now: Now,
+        retraction: Retraction,
+        rows: &[Rows],
+        effects: &mut Effects,
+    ) {
+        let Retraction { id, by, is_late } = retraction;
         if let [Rows::Records(aliases)] = rows
             && let Some(id) = aliases.first().and_then(aliases::entry_in)
         {
@@ -254,8 +250,11 @@ impl Room {
         if is_subject(&said.stanza) && self.subject.take_if(|subject| subject.at == said.at).is_some() {
             self.put_subject(effects);
         }
-        let same = self.retractions.waiting.iter_mut().filter(|waiting| waiting.id == id);
-        same.for_each(|waiting| waiting.is_late = true);
+        for due in self.questions.iter_mut() {
+            if let Due::Retraction(other) = due {
+                other.is_late |= other.id == id;
+            }
+        }
         let value = Entry { stanza, ..said }.to_bytes();
         effects.write(Write::Amend { id, value: Some(value) });
     }

@@ -8,12 +8,11 @@ use crate::archive::{Archived, Ids, Question, Step};
 use crate::limit;
 use crate::mail::entry::{Entry, Way, contact};
 use crate::protocol::stay::plain;
+use crate::room::Due;
 use crate::room::requests::Answer;
 use crate::room::rights::Role;
 use crate::room::{Room, Timer};
-use crate::seldom::Empty;
 use crate::user::strip_own;
-use std::collections::VecDeque;
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Reply, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};
@@ -22,35 +21,6 @@ use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};
 const ASKED_MAX: usize = 32;
 /// Requests that wait for their turn. After an outage, everybody in a large room may ask at the same time.
 const WAITING_MAX: usize = 5_000;
-/// The first token for the store's answers to these requests.
-pub(crate) const ASKED: u64 = 1 << 63;
-/// The token of the store's answer with old entries to be removed.
-pub(crate) const EXPIRED: u64 = 1 << 62;
-
-/// Requests to the archive.
-#[derive(Default)]
-pub(crate) struct Questions {
-    last: u64,
-    asked: Vec<(u64, Stanza, Question)>,
-    waiting: VecDeque<Stanza>,
-}
-
-impl Empty for Questions {
-    const EMPTY: &'static Self = &Self { last: 0, asked: Vec::new(), waiting: VecDeque::new() };
-}
-
-impl std::fmt::Debug for Questions {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} asked, {} waiting", self.asked.len(), self.waiting.len())
-    }
-}
-
-impl Questions {
-    /// True if no request is open.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.asked.is_empty() && self.waiting.is_empty()
-    }
-}
 
 /// The archive as one person may see it.
 struct Seen<'a> {
@@ -130,10 +100,10 @@ impl Room {
         if self.archive() == Archive::Off {
             return Err(Condition::ServiceUnavailable.into());
         }
-        if self.questions.asked.len() < ASKED_MAX {
+        if self.can_search() {
             self.begin_question(stanza, effects);
-        } else if self.questions.waiting.len() < WAITING_MAX {
-            self.questions.waiting.push_back(stanza.clone());
+        } else if self.searches.len() < WAITING_MAX {
+            self.searches.push_back(stanza.clone());
         } else {
             return Err(limit::reached(
                 Condition::ResourceConstraint,
@@ -142,6 +112,10 @@ impl Room {
             ));
         }
         Ok(Answer::Itself)
+    }
+
+    fn can_search(&self) -> bool {
+        self.questions.count(|due| matches!(due, Due::Archive(_))) < ASKED_MAX
     }
 
     fn begin_question(&mut self, stanza: &Stanza, effects: &mut Effects) {
@@ -154,17 +128,18 @@ impl Room {
     }
 
     /// Continues a request with the rows that the store has read.
-    pub(crate) fn question_goes_on(&mut self, number: u64, rows: Vec<Rows>, effects: &mut Effects) {
-        let place = self.questions.asked.iter().position(|(asked, ..)| *asked == number);
-        let Some((_, stanza, question)) = place.map(|place| self.questions.asked.swap_remove(place)) else {
-            return;
-        };
+    pub(crate) fn question_goes_on(
+        &mut self,
+        (stanza, question): (Stanza, Question),
+        rows: Vec<Rows>,
+        effects: &mut Effects,
+    ) {
         // The sender may have been removed in the meantime.
         let step = self.seen_by(&stanza).map_err(StanzaError::from);
         let step = step.and_then(|seen| question.goes_on(&seen, rows));
         self.question_steps(stanza, step, effects);
-        while self.questions.asked.len() < ASKED_MAX
-            && let Some(stanza) = self.questions.waiting.pop_front()
+        while self.can_search()
+            && let Some(stanza) = self.searches.pop_front()
         {
             self.begin_question(&stanza, effects);
         }
@@ -173,10 +148,7 @@ impl Room {
     fn question_steps(&mut self, stanza: Stanza, step: Result<Step, StanzaError>, effects: &mut Effects) {
         let reply = match step {
             Ok(Step::Ask(question, queries)) => {
-                self.questions.last += 1;
-                let number = ASKED | self.questions.last;
-                effects.query(number, queries);
-                return self.questions.asked.push((number, stanza, question));
+                return self.questions.ask(Due::Archive(Box::new((stanza, question))), queries, effects);
             }
             Ok(Step::Answer(found, payload)) => {
                 let (room, asker) = (self.jid.to_jid(), stanza.from().and_then(Jid::to_full));
@@ -221,7 +193,7 @@ impl Room {
             archive => archive.oldest_kept(now),
         };
         match oldest.filter(|_| self.stage.exists()) {
-            Some(oldest) => self.expiry.begin(oldest, None, EXPIRED, effects),
+            Some(oldest) => self.expiry.begin(oldest, None, (&mut self.questions, Due::Expired), effects),
             None => self.expiry.cancel(effects),
         }
     }
@@ -230,7 +202,7 @@ impl Room {
     pub(crate) fn expire_and_answer(&mut self, now: Now, ask: Ask, effects: &mut Effects) {
         if let Some(oldest) = self.archive().oldest_kept(now).filter(|_| self.stage.exists()) {
             self.mail.begin_check(oldest);
-            return self.expiry.begin(oldest, Some(ask), EXPIRED, effects);
+            return self.expiry.begin(oldest, Some(ask), (&mut self.questions, Due::Expired), effects);
         }
         if self.stage.exists() && !self.config.is_archived {
             // The age of the history does not matter. Loading the room has begun to remove all else.

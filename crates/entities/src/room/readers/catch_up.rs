@@ -2,6 +2,7 @@
 //! client, or the entity of another server ([`domains`](crate::room::readers::domains)). Readers at the same position share one read.
 
 use crate::protocol::stay::Signal;
+use crate::room::Due;
 use crate::room::Room;
 use crate::room::messages::Said;
 use std::collections::BTreeMap;
@@ -9,8 +10,6 @@ use stentor_engine::{Effects, Key, LogId, Now, Query, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, ns};
 
-/// The bit in the tokens of these reads. The other bits are the position.
-pub(crate) const READ: u64 = 1 << 60;
 /// Log entries that are read for a page.
 const PAGE: usize = 100;
 /// A page ends when it has this many bytes. That is far less than a client may leave unacknowledged.
@@ -132,14 +131,17 @@ impl Room {
         while reading.len() < READING_MAX
             && let Some(after) = waiting.keys().find(|position| !reading.contains_key(position)).copied()
         {
-            effects.query(READ | after.0, vec![Query::LogAfter { after, limit: PAGE as u32 }]);
+            self.questions.ask(
+                Due::Page(after),
+                vec![Query::LogAfter { after, limit: PAGE as u32 }],
+                effects,
+            );
             reading.insert(after, Vec::new());
         }
     }
 
     /// The store has read a page. If it has failed, the readers ask again.
-    pub(crate) fn read_goes_on(&mut self, now: Now, token: u64, rows: &[Rows], effects: &mut Effects) {
-        let position = LogId(token & !READ);
+    pub(crate) fn read_goes_on(&mut self, now: Now, position: LogId, rows: &[Rows], effects: &mut Effects) {
         let Some(since) = self.reads.reading.remove(&position) else { return };
         let waiting = self.reads.waiting.remove(&position).unwrap_or_default();
         if let [Rows::Log(rows)] = rows {

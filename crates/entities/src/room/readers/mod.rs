@@ -5,7 +5,7 @@ mod domains;
 mod missed;
 mod resting;
 
-pub(super) use catch_up::{READ, Reads};
+pub(super) use catch_up::Reads;
 pub(super) use domains::Domains;
 pub(super) use missed::Missed;
 pub(super) use resting::Untold;

@@ -3,11 +3,11 @@
 //! since only username and password are needed. Errors have no numbers (9), because XEP-0086, which defines them, is
 //! deprecated.
 
-use crate::limit;
 use crate::protocol::{
     Internal,
     accounts::{Admit, MakeReset},
 };
+use crate::user::Due;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
@@ -26,7 +26,6 @@ pub(crate) const FEATURE: Feature = Feature {
         (Asked::Operator, MakeReset::NAMESPACE, super::password_reset::answer),
         (Asked::Operator, Admit::NAMESPACE, super::external::answer),
     ],
-    is_idle: |user| user.changes.is_empty(),
     ..Feature::named("XEP-0077", "In-Band Registration", "2.4")
 };
 
@@ -40,7 +39,6 @@ const CHANGES_MAX: usize = 4;
 /// A change of password that waits for its keys. They are derived elsewhere.
 #[derive(Debug)]
 pub(crate) struct PasswordChange {
-    token: u64,
     /// The client that asked. It keeps its session.
     by: FullJid,
     request: Stanza,
@@ -97,17 +95,17 @@ impl User {
         if password.is_empty() || stentor_xmpp::prepare_password(&password).is_err() {
             return Err(Condition::NotAcceptable.into());
         }
-        if self.changes.len() >= CHANGES_MAX {
-            return Err(limit::reached(
-                Condition::ResourceConstraint,
-                "changes of a password at once",
-                CHANGES_MAX,
-            ));
-        }
+        self.questions.check(
+            |due| matches!(due, Due::Password(_)),
+            "changes of a password at once",
+            CHANGES_MAX,
+        )?;
         let Some(by) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return Ok(()) };
-        let token = self.changes.last().map_or(0, |change| change.token + 1);
-        self.changes.push(PasswordChange { token, by, request: stanza.clone() });
-        effects.derive(token, password);
+        self.questions.derive(
+            Due::Password(Box::new(PasswordChange { by, request: stanza.clone() })),
+            password,
+            effects,
+        );
         Ok(())
     }
 
@@ -119,8 +117,8 @@ impl User {
         credentials: Option<Bytes>,
         effects: &mut Effects,
     ) {
-        let Some(at) = self.changes.iter().position(|change| change.token == token) else { return };
-        let PasswordChange { by, request, .. } = self.changes.remove(at);
+        let Some(Due::Password(change)) = self.questions.answered(token) else { return };
+        let PasswordChange { by, request } = *change;
         let Some(index) = self.resources.iter().position(|resource| resource.jid == by) else { return };
         let Some(credentials) = credentials else {
             return self.refuse(index, &request, Condition::NotAcceptable, effects);

@@ -49,7 +49,7 @@ impl User {
     /// Removes a guest that has no clients left, after its sent messages have arrived.
     pub(crate) fn end_guest(&mut self, now: Now, effects: &mut Effects) {
         let is_left = self.resources.is_empty() && self.gathering.is_none() && self.mail.is_quiet();
-        if is_left && self.account.is_some() && is_guest(&self.jid) && self.waiting.is_empty() {
+        if is_left && self.account.is_some() && is_guest(&self.jid) && self.reading().next().is_none() {
             self.remove_for(now, None, effects);
         }
     }

@@ -13,6 +13,7 @@ use super::inbox::{TAKEN_MAX, is_of_device};
 use super::xep_0359_stanza_ids;
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0203_delay;
+use crate::user::Due;
 use crate::user::User;
 use crate::user::feature::Passing;
 use crate::user::sessions::{Reading, Resource, Source};
@@ -316,7 +317,8 @@ impl User {
                     missed.asked = missed.until;
                 }
                 let after = LogId(id.0.saturating_sub(1));
-                effects.query(resource.attachment, vec![Query::LogAfter { after, limit: PAGE }]);
+                let page = Due::Page(resource.attachment);
+                self.questions.ask(page, vec![Query::LogAfter { after, limit: PAGE }], effects);
             }
             // Reading continues when the session has passed on more stanzas, when the client has acknowledged some,
             // or when the stream is resumed.

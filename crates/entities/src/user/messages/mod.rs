@@ -20,6 +20,6 @@ pub(crate) use overflow::is_marker;
 pub(crate) use rfc_6121_delivery::{Addressed, Available, Delivery, of_message};
 pub(crate) use stranded::Stranded;
 pub(crate) use xep_0280_carbons::{FEATURE as CARBONS, Uncopied};
-pub(crate) use xep_0313_archive::{EXPIRED, FEATURE as ARCHIVE};
+pub(crate) use xep_0313_archive::FEATURE as ARCHIVE;
 pub(crate) use xep_0359_stanza_ids::{FEATURE as STANZA_IDS, add_stanza_id, strip_forged, strip_own};
 pub(crate) use xep_0441_preferences::{FEATURE as ARCHIVE_PREFERENCES, Preferences};

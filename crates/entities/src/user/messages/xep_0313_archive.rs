@@ -9,6 +9,7 @@ use super::xep_0359_stanza_ids::strip_own;
 use super::xep_0441_preferences::preferences;
 use crate::archive::{self, Archived, IDS, Ids, Question, Step};
 use crate::mail::entry::{Entry, contact};
+use crate::user::Due;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Handling, Passing};
@@ -32,7 +33,7 @@ pub(crate) const FEATURE: Feature = Feature {
     records: &[(IDS, |user, record| user.ids = Ids::recover(record))],
     on_timer: |user, _, timer, effects| {
         if timer == Timer::Retention {
-            user.expiry.go_on(EXPIRED, effects);
+            user.expiry.go_on((&mut user.questions, Due::Expired), effects);
         }
     },
     on_removed: |user, _, effects| {
@@ -41,9 +42,6 @@ pub(crate) const FEATURE: Feature = Feature {
     },
     ..Feature::named("XEP-0313", "Message Archive Management", "1.1.3")
 };
-
-/// The token of the store's answer with old entries. No attachment and no request has it.
-pub(crate) const EXPIRED: u64 = 1 << 62;
 
 fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     if request.payload.name() == "prefs" {
@@ -165,7 +163,7 @@ impl User {
         match archive.oldest_kept(now).filter(|_| self.account.is_some()) {
             Some(oldest) => {
                 self.mail.begin_check(oldest);
-                self.expiry.begin(oldest, Some(ask), EXPIRED, effects);
+                self.expiry.begin(oldest, Some(ask), (&mut self.questions, Due::Expired), effects);
             }
             None => effects.reply(ask, stentor_engine::Reply::Done),
         }

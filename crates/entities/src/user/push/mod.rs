@@ -8,7 +8,7 @@ mod xep_0357_push;
 mod xep_0492_muted;
 
 use crate::seldom::Empty;
-use schedule::Considered;
+pub(crate) use schedule::Considered;
 use xep_0357_push::Registration;
 
 pub(crate) use filter::{notable, notable_message};
@@ -18,15 +18,10 @@ pub(crate) use xep_0357_push::{FEATURE as PUSH, exported};
 #[derive(Debug, Default)]
 pub(crate) struct Push {
     clients: Vec<Registration>,
-    /// Messages that wait until the store has read whether their chats are muted.
-    considered: Vec<Considered>,
-    /// The number of the last such question.
-    questions: u64,
     /// The number of the last timer for a notification.
     timers: u32,
 }
 
 impl Empty for Push {
-    const EMPTY: &'static Self =
-        &Self { clients: Vec::new(), considered: Vec::new(), questions: 0, timers: 0 };
+    const EMPTY: &'static Self = &Self { clients: Vec::new(), timers: 0 };
 }

@@ -9,6 +9,7 @@ use super::publish::Owed;
 use super::xep_0357_push::Registration;
 use super::xep_0492_muted::is_muted;
 use crate::pubsub::model::item;
+use crate::user::Due;
 use crate::user::User;
 use crate::user::sessions::Resource;
 use crate::user::timer::Timer;
@@ -25,8 +26,6 @@ const WOKEN_FOR: u64 = 5 * 60_000;
 const AWAITED_MAX: usize = 32;
 /// Messages for which the store is asked at once whether their chats are muted. Further ones wake clients unasked.
 const CONSIDERED_MAX: usize = 1_024;
-/// Questions to the store about muted chats have tokens from here on.
-const QUESTION: u64 = crate::user::messages::EXPIRED;
 
 /// Messages that a client was sent and has not acknowledged.
 #[derive(Clone, Debug)]
@@ -40,8 +39,7 @@ pub(super) struct Awaited {
 
 /// Messages for which clients are woken, unless the chats are muted.
 #[derive(Debug)]
-pub(super) struct Considered {
-    question: u64,
+pub(crate) struct Considered {
     clients: Vec<u8>,
     stanzas: Vec<Stanza>,
 }
@@ -136,22 +134,26 @@ impl User {
             return;
         }
         // Without bookmarks nothing is muted.
-        if !self.pep.has_nodes() || self.push.considered.len() >= CONSIDERED_MAX {
+        if !self.pep.has_nodes()
+            || self.questions.count(|due| matches!(due, Due::Considered(_))) >= CONSIDERED_MAX
+        {
             return self.wake(at, &clients, &stanzas, effects);
         }
-        self.push.questions += 1;
-        let question = QUESTION | self.push.questions;
         let chat = |stanza: &Stanza| stanza.from().map(|from| from.to_bare());
         let queries = stanzas.iter().filter_map(chat).map(|chat| item::query(ns::BOOKMARKS, chat.as_str()));
-        effects.query(question, queries.collect());
-        self.push.considered.push(Considered { question, clients, stanzas });
+        let queries = queries.collect();
+        self.questions.ask(Due::Considered(Considered { clients, stanzas }), queries, effects);
     }
 
     /// Continues with the bookmarks of the chats, which the store has read.
-    pub(crate) fn considered(&mut self, now: Now, question: u64, rows: &[Rows], effects: &mut Effects) {
-        let at = self.push.considered.iter().position(|considered| considered.question == question);
-        let Some(at) = at else { return };
-        let Considered { clients, mut stanzas, .. } = self.push.considered.swap_remove(at);
+    pub(crate) fn considered(
+        &mut self,
+        now: Now,
+        considered: Considered,
+        rows: &[Rows],
+        effects: &mut Effects,
+    ) {
+        let Considered { clients, mut stanzas } = considered;
         let mut bookmarks = rows.iter().map(|row| item::read(Some(row)).and_then(|item| item.payload()));
         stanzas.retain(|stanza| {
             let bookmark = bookmarks.next().flatten();

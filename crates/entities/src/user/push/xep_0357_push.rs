@@ -37,7 +37,7 @@ pub(crate) const FEATURE: Feature = Feature {
         _ => {}
     },
     on_removed: |user, _, _| user.push = Seldom::default(),
-    is_idle: |user| user.push.considered.is_empty() && user.push.clients.iter().all(|it| it.owed.is_none()),
+    is_idle: |user| user.push.clients.iter().all(|it| it.owed.is_none()),
     ..Feature::named("XEP-0357", "Push Notifications", "0.4.1")
 };
 

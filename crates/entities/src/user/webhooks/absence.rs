@@ -6,6 +6,7 @@
 
 use crate::mail::entry::{Entry, For, Way};
 use crate::mail::time_of;
+use crate::user::Due;
 use crate::user::User;
 use crate::user::messages::Waiting;
 use crate::user::push::notable;
@@ -14,8 +15,6 @@ use crate::webhooks::Kind;
 use stentor_engine::{Effects, LogId, Now, Query, Rows, Write};
 use stentor_xmpp::{Jid, MessageType, Stanza};
 
-/// The token of the question for watched entries. No attachment has such a small number.
-pub(crate) const UNACKNOWLEDGED: u64 = 1;
 /// Entries that are read at once.
 const PAGE: u32 = 50;
 /// Milliseconds that a connected client has to acknowledge a message. A phone that has lost its network seems
@@ -100,7 +99,7 @@ impl User {
     fn read_overdue(&mut self, now: Now, effects: &mut Effects) {
         if let Some((id, _)) = self.inbox.waiting.iter().find(|(id, it)| self.is_overdue(now, **id, it)) {
             let after = LogId(id.0.saturating_sub(1));
-            effects.query(UNACKNOWLEDGED, vec![Query::LogAfter { after, limit: PAGE }]);
+            self.questions.ask(Due::Unacknowledged, vec![Query::LogAfter { after, limit: PAGE }], effects);
             self.inbox.absence.is_reading = true;
         }
     }

@@ -4,4 +4,4 @@ mod absence;
 mod changes;
 mod rooms;
 
-pub(crate) use absence::{Absence, UNACKNOWLEDGED};
+pub(crate) use absence::Absence;
