@@ -5,14 +5,12 @@ use super::contacts::SubscriptionType;
 use super::feature::Passing;
 use super::iq::Origin;
 use super::sessions::Source;
+use crate::mail::Mark;
 use crate::mail::entry::Entry;
-use crate::mail::{Letter, Mark};
-use crate::stanza::xep_0334_hints;
-use crate::{Responsible, protocol, webhooks};
+use crate::{Responsible, protocol};
 use stentor_engine::{Effects, Event, Key, Now, ToSession};
 use stentor_xmpp::{
-    Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, StreamCondition,
-    StreamError,
+    Condition, IqType, Jid, Kind, PresenceType, Stanza, StanzaError, StreamCondition, StreamError,
 };
 
 /// Inbound stanzas that are handled without a confirmation to the session. The session's window is several times as
@@ -134,10 +132,7 @@ impl User {
         }
         if let Some(error) = self.guarded(Passing::Sent, &stanza) {
             self.note_uncopied(&stanza);
-            return match self.stores(&stanza) {
-                true => self.refuse_kept(now, Some(index), &stanza, error, effects),
-                false => self.refuse(index, &stanza, error, effects),
-            };
+            return self.refuse_message(now, index, &stanza, self.stores(&stanza), error, effects);
         }
         match stanza.kind() {
             Kind::Message => self.sent_message(now, index, stanza, effects),
@@ -163,74 +158,24 @@ impl User {
         }
         // This comes first, since nobody else may see the element (XEP-0490 4.2).
         self.take_displayed(now, &mut stanza, effects);
-        super::messages::strip_forged(&mut stanza, &self.hosts);
-        let is_kept = self.stores(&stanza) || self.is_said_in_room(&stanza);
-        let mark = if is_kept { Mark::of(&stanza) } else { None };
-        if mark.is_some_and(|mark| self.mail.recognise_resent(now, mark, &stanza)) {
-            return;
-        }
-        let decision = self.decide(Passing::Sent, &stanza);
-        if !decision.is_copied {
-            self.note_uncopied(&stanza);
-        }
-        let target = match self.destination(stanza.to()) {
-            Destination::Own => Ok(self.key.clone()),
-            Destination::Entity(key) => Ok(self.hosts.named_in(&stanza, key)),
-            Destination::Server => Err(Condition::ServiceUnavailable.into()),
-            Destination::Nobody => Err(Condition::RemoteServerNotFound.into()),
-        };
-        let target =
-            target.and_then(|key| if is_kept { self.check_room(&key).map(|()| key) } else { Ok(key) });
-        let target = match target {
-            Ok(target) => target,
-            Err(error) if is_kept => return self.refuse_kept(now, Some(index), &stanza, error, effects),
-            Err(error) => return self.refuse(index, &stanza, error, effects),
-        };
-        if is_kept && target == self.key {
-            return self.sent_to_self(now, Origin::Client(index), stanza, mark, effects);
-        }
-        if !is_kept {
-            if decision.is_copied && target != self.key {
-                self.copy_passing(Passing::Sent, &stanza, effects);
-            }
-            return effects.send(target, Event::Relay(stanza));
-        }
-        if decision.is_archived {
-            self.make_ids(now.unix, effects);
-        }
-        let counted = self.resources.get_mut(index).and_then(|resource| resource.logged());
-        let letter = Letter { stanza: stanza.clone(), counted, mark, is_archived: decision.is_archived };
-        let id = self.mail.send(now, target, letter, effects);
-        let archived = Some(id).filter(|_| decision.is_archived);
-        self.announce_message(now, webhooks::Kind::MessageSent, &stanza, archived, effects);
-        if decision.is_copied && self.resources.len() > 1 {
-            let stamped = self.stamped(id, &stanza, decision.is_archived);
-            self.copy_entry(Passing::Sent, id, &stamped, effects);
-        }
+        // A client gets its error on the stream.
+        self.send(now, Origin::Client(index), stanza, effects).ok();
     }
 
-    /// Checks that there is room for a message to this entity. Another server sends its errors later, whether there is
-    /// room for them or not. So nothing goes there while there is none.
-    fn check_room(&self, target: &Key) -> Result<(), StanzaError> {
-        let lacks_room = matches!(target, Key::Domain(_)) && !self.has_room_for_error(0);
-        let limit = match lacks_room {
-            true => Some("Too many errors wait for your acknowledgement.".to_owned()),
-            false => self.mail.reached_limit(&self.hosts.limits, target),
-        };
-        limit.map_or(Ok(()), |text| Err(StanzaError::from(Condition::ResourceConstraint).with_text(text)))
-    }
-
-    /// True if a message of one of the user's clients is stored until it has arrived.
-    pub(crate) fn stores(&self, stanza: &Stanza) -> bool {
-        self.keeps() && xep_0334_hints::is_kept(stanza)
-    }
-
-    /// True if a message is for everybody in a room that stores it. The room may be on another server.
-    fn is_said_in_room(&self, stanza: &Stanza) -> bool {
-        let target = || stanza.to().and_then(|to| self.hosts.entity_of(to));
-        let is_to_room = || matches!(target(), Some(Key::Room(_) | Key::Domain(_)));
-        let is_lasting = || xep_0334_hints::is_lasting(stanza);
-        stanza.message_type() == MessageType::Groupchat && self.keeps() && is_lasting() && is_to_room()
+    /// Refuses a stanza of a client. The error is stored if the stanza would have been.
+    pub(crate) fn refuse_message(
+        &mut self,
+        now: Now,
+        index: usize,
+        stanza: &Stanza,
+        is_kept: bool,
+        error: StanzaError,
+        effects: &mut Effects,
+    ) {
+        match is_kept {
+            true => self.refuse_kept(now, Some(index), stanza, error, effects),
+            false => self.refuse(index, stanza, error, effects),
+        }
     }
 
     /// Refuses a message that would have been stored, by an error that is stored. If there is no room for the error

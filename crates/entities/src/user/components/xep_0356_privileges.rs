@@ -2,14 +2,13 @@
 //! users' names, and see who is online. The [`Rights`] of each component say which of these it may do.
 
 use crate::limit;
-use crate::mail::Letter;
 use crate::seldom::Empty;
-use crate::user::feature::{Asked, Feature, Passing};
+use crate::user::User;
+use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::received::{Received, Step};
-use crate::user::{User, messages};
 use crate::{Hosts, Responsible, Rights, Watched, protocol};
-use stentor_engine::{Effects, Event, Now, Outcome};
+use stentor_engine::{Effects, Outcome};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
     BareJid, Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns,
@@ -174,55 +173,13 @@ impl User {
         let exists = self.account.is_some() || self.jid.local().is_none();
         let is_allowed = exists && self.hosts.spoken_for(outer).is_some_and(|user| user == self.jid);
         let said = if is_allowed { stanza(&message) } else { Err(Condition::Forbidden) };
-        match said.map_err(StanzaError::from).and_then(|said| self.say_on_behalf(now, said, effects)) {
+        match said
+            .map_err(StanzaError::from)
+            .and_then(|said| self.send(now, Origin::Component, said, effects))
+        {
             Ok(()) => Step::TAKEN,
             Err(error) => Step::Done(Outcome::Refused(error)),
         }
-    }
-
-    /// Sends a message as if a client of the user had sent it. It is archived, and the user's clients get copies.
-    pub(crate) fn say_on_behalf(
-        &mut self,
-        now: Now,
-        mut said: Stanza,
-        effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
-        said.set_from(Some(self.jid.to_jid()));
-        messages::strip_forged(&mut said, &self.hosts);
-        let target = match self.hosts.responsible(said.to().ok_or(Condition::BadRequest)?) {
-            Responsible::Entity(target) => target,
-            Responsible::Server => return Err(Condition::ServiceUnavailable.into()),
-            Responsible::Nobody => return Err(Condition::RemoteServerNotFound.into()),
-        };
-        let decision = self.decide(Passing::Sent, &said);
-        let is_to_self = target == self.key;
-        if !self.stores(&said) {
-            if decision.is_copied && !is_to_self {
-                self.copy_passing(Passing::Sent, &said, effects);
-            }
-            effects.send(target, Event::Relay(said));
-            return Ok(());
-        }
-        if is_to_self {
-            self.sent_to_self(now, Origin::Component, said, None, effects);
-            return Ok(());
-        }
-        if let Some(text) = self.mail.reached_limit(&self.hosts.limits, &target) {
-            return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
-        }
-        if decision.is_archived {
-            self.make_ids(now.unix, effects);
-        }
-        let letter =
-            Letter { stanza: said.clone(), counted: None, mark: None, is_archived: decision.is_archived };
-        let id = self.mail.send(now, target, letter, effects);
-        let archived = Some(id).filter(|_| decision.is_archived);
-        self.announce_message(now, crate::webhooks::Kind::MessageSent, &said, archived, effects);
-        if decision.is_copied {
-            let stamped = self.stamped(id, &said, decision.is_archived);
-            self.copy_entry(Passing::Sent, id, &stamped, effects);
-        }
-        Ok(())
     }
 
     /// 5.3: refuses a request that a component sends in a user's name to another address than the user's bare one.
