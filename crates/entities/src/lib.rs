@@ -12,6 +12,7 @@ mod domains;
 pub mod groups;
 mod hosts;
 mod kinds;
+mod listeners;
 mod mail;
 pub mod protocol;
 mod pubsub;

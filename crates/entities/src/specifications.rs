@@ -68,5 +68,5 @@ const ELSEWHERE: &[Feature] = &[
 
 /// All implemented specifications. Their order has no meaning.
 pub fn all() -> impl Iterator<Item = &'static Feature> {
-    FEATURES.iter().copied().chain(ELSEWHERE)
+    FEATURES.iter().copied().chain(crate::user::listeners_features()).chain(ELSEWHERE)
 }

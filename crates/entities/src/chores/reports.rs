@@ -6,7 +6,7 @@
 use crate::mail::Mark;
 use crate::stored;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Collection, Effects, Query, Rows};
+use stentor_engine::{Collection, Query, Rows};
 
 /// Both lists. The first part of a key names the list.
 const REPORTS: Collection = Collection("reports");
@@ -59,15 +59,10 @@ impl Report {
         [None, bare].map(|about| prefix(about) + &self.id())
     }
 
-    /// Stores it.
-    pub(crate) fn insert(&self, effects: &mut Effects) {
+    /// Its records, one in each list.
+    pub(crate) fn records(&self) -> impl Iterator<Item = (Collection, String, Vec<u8>)> + use<> {
         let value = serde_json::to_vec(self).unwrap_or_default();
-        self.keys().into_iter().for_each(|key| effects.put(REPORTS, key, value.clone()));
-    }
-
-    /// Removes it from both lists.
-    pub(crate) fn remove(&self, effects: &mut Effects) {
-        self.keys().into_iter().for_each(|key| effects.delete(REPORTS, key));
+        self.keys().into_iter().map(move |key| (REPORTS, key, value.clone()))
     }
 }
 

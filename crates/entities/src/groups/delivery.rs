@@ -4,10 +4,8 @@
 
 use super::group::Group;
 use super::records::Stored;
-use crate::protocol::{
-    Internal,
-    groups::{Membership, RoomUpdate, RoomUpdated, Update, Updated},
-};
+use crate::protocol::Internal;
+use crate::protocol::groups::{Membership, RoomUpdate, RoomUpdated, Update, Updated};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use stentor_engine::{Effects, Key, Now};

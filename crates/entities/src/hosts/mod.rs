@@ -3,15 +3,19 @@
 mod address_book;
 mod by_host;
 mod component;
+mod known_hashes;
+pub(crate) mod privileged;
 
 pub use address_book::Responsible;
 pub use by_host::{ByHost, OfHost};
 pub use component::{Access, Component, Delegation, Delegations, Rights, Watched};
 
+pub(crate) use known_hashes::Interests;
+
 use crate::pubsub::node::People;
-use crate::user::KnownHashes;
 use crate::webhooks::Webhook;
 use crate::{CallServers, Domains, Host, Profile, Role};
+use known_hashes::KnownHashes;
 use std::sync::Arc;
 use stentor_engine::{FormatLevel, Planted};
 use stentor_upload::SlotKey;

@@ -40,6 +40,9 @@ elements! { NS;
     /// In a notification to a contact: the contact's addresses that have subscribed. With `is_last`, interested clients
     /// have the item already.
     Subscribed = "subscribed" { is_last: bool = "last", addresses: Vec<Jid> = Texts("jid", NS) }
+    /// From an account to itself: bookmarks a room, or without a name removes its bookmark. With `old_name`, none is
+    /// added, but one that has this name is renamed.
+    Bookmark = "bookmark" -> () { room: String, name: Option<String>, old_name: Option<String> }
     /// From an account to itself: work on its nodes is due.
     Upkeep = "upkeep" {}
 }

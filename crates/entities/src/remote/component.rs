@@ -3,7 +3,7 @@
 
 use super::RemoteDomain;
 use super::link::{Open, State};
-use crate::user::{announced_delegations, announced_privileges};
+use crate::hosts::privileged::{announced_delegations, announced_privileges};
 use stentor_engine::{Effects, FromSession, LogId, Now, PeerOrder, SessionKey, ToSession};
 use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, StreamCondition};
 

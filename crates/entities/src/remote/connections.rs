@@ -7,7 +7,7 @@
 
 use super::RemoteDomain;
 use super::link::{Link, State};
-use crate::user::delegating_account;
+use crate::hosts::privileged::delegating_account;
 use core::hash::Hasher;
 use siphasher::sip::SipHasher24;
 use std::collections::HashMap;

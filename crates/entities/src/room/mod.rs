@@ -12,18 +12,21 @@
 //! - [`administration`] changes affiliations and roles, [`ownership`] the configuration. [`privileges`] has the
 //!   tables, and [`voice`] says who may speak.
 
-mod directory;
-mod group;
 mod lifecycle;
+mod listener;
 mod messages;
 mod occupants;
 mod readers;
 mod requests;
 mod rights;
 mod timer;
-mod webhooks;
-mod xep_0452_mentions;
-mod xep_0486_avatar;
+mod view;
+
+pub(crate) use lifecycle::Stage;
+pub(crate) use listener::{Fact, Listener};
+pub(crate) use requests::Answer;
+pub(crate) use rights::Affiliation;
+pub(crate) use view::InRoom;
 
 use crate::Hosts;
 use crate::archive::{Expiry, Ids, Question};
@@ -31,12 +34,11 @@ use crate::chores::Order;
 use crate::mail::Mail;
 use crate::protocol::Internal;
 use crate::seldom::Seldom;
-use crate::state::Questions;
-use directory::Listed;
+use crate::state::{Questions, States};
 pub(crate) use lifecycle::EXPORTED;
 pub use lifecycle::OWN_FIELDS;
 pub use lifecycle::room_defaults;
-use lifecycle::{Config, Stage, Subject};
+use lifecycle::{Config, Subject};
 use messages::{Chore, Errands, Log, Recent, Retraction};
 use occupants::{
     Asked, Changes, Crowd, Foreign, Hats, Lists, Occupants, Owed, Passing, Renewals, Secret, Unconfirmed,
@@ -51,7 +53,6 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, Kind, Stanza};
 use timer::Timer;
-use xep_0486_avatar::Avatar;
 
 /// Collections of a room's records, besides those of its mail.
 pub mod collection {
@@ -72,8 +73,6 @@ pub mod collection {
     pub(crate) const READERS: Collection = Collection("readers");
     /// One record for each nickname whose last presence another server has not acknowledged.
     pub(crate) const UNCONFIRMED: Collection = Collection("unconfirmed");
-    /// One record with the room's picture.
-    pub(crate) const VCARD: Collection = Collection("vcard");
     /// One record for each mail that is sent on behalf of somebody.
     pub(crate) const ERRANDS: Collection = Collection("errands");
 }
@@ -89,7 +88,8 @@ enum Due {
     Older,
     Order(Box<Chore>),
     Retraction(Box<Retraction>),
-    Card(Stanza),
+    /// The listener at this place goes on.
+    Listener(u64, view::Then),
 }
 
 /// The room at one address. It is vacant until somebody creates it.
@@ -102,8 +102,6 @@ pub struct Room {
     imported: Option<Box<crate::transfer::Imported>>,
     /// Set once a backend has submitted a stanza with an idempotency key.
     receipts: Option<Box<crate::submission::Latest>>,
-    /// Set if the room belongs to a group.
-    claim: Option<Box<crate::groups::RoomClaim>>,
     expiry: Expiry,
     /// When it was created, in milliseconds since 1970 UTC.
     founded: u64,
@@ -142,8 +140,7 @@ pub struct Room {
     /// The nicknames whose presence a client did not get.
     owed: Seldom<Owed>,
     missed: Missed,
-    listed: Listed,
-    avatar: Seldom<Avatar>,
+    listeners: States,
     /// The store could not be read, so the room decides nothing.
     is_unreadable: bool,
 }
@@ -158,7 +155,6 @@ impl Entity for Room {
             stage: Stage::Vacant,
             imported: None,
             receipts: None,
-            claim: None,
             expiry: Expiry::default(),
             founded: 0,
             config: Config::default(),
@@ -190,8 +186,7 @@ impl Entity for Room {
             foreign: Foreign::default(),
             owed: Seldom::default(),
             missed: Missed::default(),
-            listed: Listed::default(),
-            avatar: Seldom::default(),
+            listeners: States::default(),
             is_unreadable: false,
         };
         (room, lifecycle::queries())
@@ -224,7 +219,7 @@ impl Entity for Room {
                 Some(Due::Retraction(retraction)) => {
                     self.retraction_goes_on(now, *retraction, &rows, effects)
                 }
-                Some(Due::Card(request)) => self.vcard_goes_on(&request, &rows, effects),
+                Some(Due::Listener(_, then)) => then(self, now, rows, effects),
                 None => {}
             },
             Event::Timer(token) => Timer::run_out(self, now, token, effects),
@@ -243,7 +238,7 @@ impl Entity for Room {
         let changed = self.occupants.take_changed();
         self.note_unconfirmed(now, &changed, effects);
         self.note_changes(now, changed, effects);
-        self.count_people(now, effects);
+        self.tell(now, Fact::EventEnds, effects);
         self.rest(effects);
         self.mail.record_lead(effects);
     }

@@ -5,10 +5,9 @@ use super::messages::{FASTEN, MODERATE_BEFORE};
 use super::occupants::is_answer;
 use super::rights::Role;
 use super::{Room, occupants};
-use crate::Archive;
 use crate::archive;
-use crate::protocol::{Internal, groups::RoomUpdate};
 use crate::stanza::xep_0004_forms::{self as forms, Field};
+use crate::{Archive, archive};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, StanzaError, ns};
@@ -49,8 +48,8 @@ pub(crate) enum Answer {
 impl Room {
     /// Handles an iq stanza. A room sends no requests of its own, so a result or an error is for an occupant.
     pub(super) fn request(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        if let Some(update) = RoomUpdate::within(stanza) {
-            return self.follow_group(now, update, effects);
+        if self.offer_to_listeners(now, stanza, effects) {
+            return;
         }
         if is_answer(stanza) {
             if self.list_goes_on(now, stanza, effects) {
@@ -91,7 +90,10 @@ impl Room {
         }
         let is_get = stanza.iq_type() == IqType::Get;
         match (payload.name(), payload.namespace()) {
-            ("query", ns::DISCO_INFO) if is_get => self.info(from, payload),
+            ("query", ns::DISCO_INFO) if is_get => {
+                let more = self.described(now, from, effects);
+                self.info(from, payload, &more)
+            }
             ("query", ns::DISCO_ITEMS) if is_get && payload.attribute("node") == Some(ns::COMMANDS) => {
                 Ok(Answer::With(self.commands(from)))
             }
@@ -107,11 +109,12 @@ impl Room {
                 self.moderate(stanza, from, payload, effects)
             }
             ("query", ns::REGISTER) => self.register(now, stanza.iq_type(), from, payload, effects),
-            ("vCard", ns::VCARD) => self.vcard(stanza, from, payload, effects),
             (_, ns::ARCHIVE) => self.ask_archive(stanza, effects),
             ("query", ns::MUC_OWNER) if is_get => self.configuration(from),
             ("query", ns::MUC_OWNER) => self.configure(now, from, payload, effects),
-            _ => Err(Condition::ServiceUnavailable.into()),
+            _ => self
+                .ask_listeners(now, (stanza, from, payload), effects)
+                .ok_or(Condition::ServiceUnavailable)?,
         }
     }
 
@@ -144,7 +147,12 @@ impl Room {
     }
 
     /// The identity and features of the room (6.4), or the nickname that is reserved for the sender (7.12).
-    fn info(&self, from: &Jid, payload: &Element) -> Result<Answer, StanzaError> {
+    fn info(
+        &self,
+        from: &Jid,
+        payload: &Element,
+        more: &[(&str, Vec<String>)],
+    ) -> Result<Answer, StanzaError> {
         let query = ElementBuilder::new("query", ns::DISCO_INFO);
         let identity = |query: ElementBuilder, name: &str| {
             let identity = query.open("identity", ns::DISCO_INFO).attr("category", "conference");
@@ -170,10 +178,11 @@ impl Room {
         });
         let info = self.room_info(from);
         let fields = info.iter().map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
-        let hashes = self.avatar.hashes.iter().filter(|_| self.is_picture_shown_to(from));
-        let hashes: Vec<&str> = hashes.map(String::as_str).collect();
-        let avatar = Field { name: "muc#roominfo_avatarhash", values: hashes, ..Field::default() };
-        let fields = fields.chain((!avatar.values.is_empty()).then_some(avatar));
+        let fields = fields.chain(more.iter().map(|(name, values)| Field {
+            name,
+            values: values.iter().map(String::as_str).collect(),
+            ..Field::default()
+        }));
         let form = forms::write("result", ns::MUC_ROOMINFO, fields);
         Ok(Answer::With(query.child(form.root()).build()))
     }

@@ -17,8 +17,6 @@ pub(super) enum Timer {
     Expire,
     /// Checks occupants from other servers.
     Foreign,
-    /// Reports the number of occupants to the service.
-    Count,
     /// Repeats the pings to clients that are getting a long list.
     Lists,
     /// Shows or hides more occupants.
@@ -44,7 +42,6 @@ const HANDLERS: &[(Timer, Handler)] = &[
     (Timer::Unlock, Room::unlock),
     (Timer::Expire, |room, _, effects| room.expiry.go_on((&mut room.questions, Due::Expired), effects)),
     (Timer::Foreign, |room, _, effects| room.look_at_foreign(effects)),
-    (Timer::Count, Room::tell_count),
     (Timer::Lists, Room::look_at_lists),
     (Timer::Crowd, |room, _, effects| room.crowd_goes_on(effects)),
     (Timer::Owed, |room, now, effects| {
@@ -68,7 +65,7 @@ impl Timer {
         match HANDLERS.iter().find(|(timer, _)| *timer as u64 == token) {
             Some((_, handler)) => handler(room, now, effects),
             None if token == REPEAT => room.mail.repeat_due(now, effects),
-            None => {}
+            None => room.wake_listener(now, token, effects),
         }
     }
 }

@@ -11,8 +11,8 @@ pub(crate) use listing::Listing;
 
 use crate::directory::{self, BUILD_TIMER, Index, LISTED, Read, Reports, Requests};
 use crate::mail::Mail;
-use crate::protocol::rooms;
 use crate::protocol::{Internal, operators::Erase};
+use crate::protocol::{Internal, operators::Erase, rooms};
 use crate::{Hosts, erasure};
 use requests::Request;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! Parts of stanzas that all kinds of entity read and write.
 
 pub(crate) mod limit;
+pub(crate) mod notable;
 pub mod xep_0004_forms;
 pub(crate) mod xep_0045_status;
 pub(crate) mod xep_0059_paging;

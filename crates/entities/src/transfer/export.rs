@@ -16,6 +16,7 @@ const PAGE_BYTES: usize = 256 * 1024;
 type ReadRecord = fn(&Record) -> Option<Vec<(u64, Piece)>>;
 
 /// A kind of data that an entity exports.
+#[derive(Clone, Copy)]
 pub(crate) enum Stage {
     /// The records of a collection. The function returns `None` for one that cannot be read.
     Records(Collection, ReadRecord),
@@ -26,8 +27,8 @@ pub(crate) enum Stage {
 
 fn stages(key: &Key) -> &'static [Stage] {
     match key {
-        Key::User(_) => user::EXPORTED,
-        Key::Room(_) => room::EXPORTED,
+        Key::User(_) => &user::EXPORTED,
+        Key::Room(_) => &room::EXPORTED,
         Key::Node(_) => pubsub::node::EXPORTED,
         Key::Service(_) | Key::Domain(_) => &[],
     }

@@ -73,7 +73,7 @@ pub(crate) trait Importer {
     ) -> Taken;
 
     /// Stores what the pieces of a portion have changed only in memory.
-    fn end_portion(&mut self, effects: &mut Effects);
+    fn end_portion(&mut self, _: Now, effects: &mut Effects);
 
     /// Makes the entity exist. `last` is the last piece.
     fn finish(&mut self, now: Now, last: Option<&Piece>, notes: &mut Vec<String>, effects: &mut Effects);
@@ -143,7 +143,7 @@ pub(super) fn take<E: Importer>(
         remarks.extend(notes.drain(..).map(|text| Remark { piece: Some(at), text, is_left_out: false }));
         remarks.extend(refused.map(|text| Remark { piece: Some(at), text, is_left_out: true }));
     }
-    entity.end_portion(effects);
+    entity.end_portion(now, effects);
     let pieces = pieces + portion.pieces.len() as u64;
     if let Some(imported) = entity.imported() {
         (imported.pieces, imported.is_finished) = (pieces, portion.is_last);

@@ -1,10 +1,9 @@
 //! Imported messages, for accounts and rooms alike.
 
-use crate::Archive;
 use crate::archive::aliases;
 use crate::mail::entry::Entry;
 use crate::mail::first_of;
-use crate::{protocol, user};
+use crate::{Archive, protocol, user};
 use stentor_engine::{Effects, LogId, Now};
 use stentor_transfer::Message;
 use stentor_xmpp::{BareJid, Kind, Stanza};

@@ -5,12 +5,10 @@ use super::User;
 use super::features::FEATURES;
 use super::iq::Handler;
 use super::timer::Timer;
-use crate::Profile;
 use crate::mail::entry::Way;
-use crate::pubsub::model::item::Item;
+use crate::{Hosts, Profile};
 use std::sync::LazyLock;
 use stentor_engine::{Effects, Now};
-use stentor_xml::Element;
 use stentor_xmpp::{Stanza, StanzaError};
 
 /// An implemented specification.
@@ -26,10 +24,8 @@ pub struct Feature {
     pub account_features: &'static [&'static str],
     /// The requests that it answers: the recipient, the namespace of the payload, and the handler.
     pub(crate) requests: &'static [(Asked, &'static str, Handler)],
-    /// Called when a client of the user becomes available, or sends a changed presence.
-    pub(crate) on_available: Option<fn(&User, &Stanza) -> Option<Decision>>,
-    /// Called when the last item of one of the user's nodes changes. It gets the payload, if there still is an item.
-    pub(crate) on_item: &'static [(&'static str, Follow)],
+    /// The namespaces of the requests on which it depends, if a listener answers them. A component can take those over.
+    pub(crate) namespaces: &'static [&'static str],
     /// Refuses stanzas, before anything else handles them.
     pub(crate) guard: Option<Guard>,
     /// Changes how messages are treated.
@@ -49,18 +45,6 @@ pub struct Feature {
 
 /// Restores a feature's state from the value of a record.
 pub(crate) type Recover = fn(&mut User, &[u8]);
-
-/// Handles a change of a node's last item. It gets the payload, if there is an item.
-pub(crate) type Follow = fn(&mut User, Option<&Element>, &mut Effects);
-
-/// The decision of a feature about presence. The user carries it out.
-#[derive(Debug)]
-pub(crate) enum Decision {
-    /// Contacts get this child with the presence. It replaces a child of the same name that the client wrote.
-    Add(Element),
-    /// The server learns of which nodes the client wants notifications.
-    LearnInterests,
-}
 
 /// Refuses a stanza that an account sends or receives. Nothing happens with it, except for the error.
 pub(crate) type Guard = fn(&User, Passing, &Stanza) -> Option<StanzaError>;
@@ -111,6 +95,17 @@ pub(crate) enum Asked {
     Operator,
 }
 
+impl Asked {
+    /// The recipient of a request in an account's own name, to the account or to the server.
+    pub(crate) fn by_own(request: &Stanza, hosts: &Hosts) -> Self {
+        match request.to().filter(|to| to.local().is_none()) {
+            Some(to) if hosts.has_uploads(to.domain()) => Self::Uploads,
+            Some(_) => Self::Server,
+            None => Self::OwnAccount,
+        }
+    }
+}
+
 impl Feature {
     /// A specification that takes part in nothing here. Its code is in another crate, or spread over this one.
     pub(crate) const fn named(number: &'static str, title: &'static str, version: &'static str) -> Self {
@@ -121,8 +116,7 @@ impl Feature {
             account_identities: &[],
             account_features: &[],
             requests: &[],
-            on_available: None,
-            on_item: &[],
+            namespaces: &[],
             guard: None,
             messages: None,
             records: &[],
@@ -140,30 +134,6 @@ static SEEING: LazyLock<Vec<&Feature>> = LazyLock::new(|| {
 });
 
 impl User {
-    /// The decisions of all features about the presence of one of the user's clients.
-    pub(super) fn decide_on_presence(&self, presence: &Stanza) -> Vec<Decision> {
-        let features = FEATURES.iter();
-        features.filter_map(|feature| feature.on_available?(self, presence)).collect()
-    }
-
-    /// Adds the children to presence that features want others to get.
-    pub(super) fn add_decided(&self, presence: &mut Stanza) {
-        for decision in self.decide_on_presence(presence) {
-            if let Decision::Add(child) = decision {
-                presence.remove(|other| other.is(child.name(), child.namespace()));
-                presence.push(&child);
-            }
-        }
-    }
-
-    /// Calls the features that handle a change of a node's last item.
-    pub(super) fn item_changed(&mut self, node: &str, item: Option<&Item>, effects: &mut Effects) {
-        let features = FEATURES.iter().flat_map(|feature| feature.on_item);
-        for (_, follow) in features.filter(|(of, _)| *of == node) {
-            follow(self, item.and_then(Item::payload).as_ref(), effects);
-        }
-    }
-
     /// Those of these features that this account's host has.
     fn features(&self, all: &'static [&Feature]) -> impl Iterator<Item = &'static &'static Feature> {
         let host = self.host.as_deref();

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use stentor_engine::{Ask, Effects, Now, Outcome, Query, Rows};
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, IqType, Jid, Stanza, StanzaError};
+use stentor_xmpp::{Condition, IqType, Jid, Stanza, StanzaError, ns};
 
 /// The number of requests that may wait for the store. Some clients store all their bookmarks at once. When somebody
 /// enters a room, all occupants ask for his picture at the same time.
@@ -118,10 +118,13 @@ pub(crate) struct Waiting {
     turns: VecDeque<(Origin, Stanza, Turn)>,
     /// Requests of operators without an answer.
     asks: Vec<Ask>,
+    /// The last number that a request of a component got.
+    last: u64,
 }
 
 impl Empty for Waiting {
-    const EMPTY: &'static Self = &Self { is_turn_taken: false, turns: VecDeque::new(), asks: Vec::new() };
+    const EMPTY: &'static Self =
+        &Self { is_turn_taken: false, turns: VecDeque::new(), asks: Vec::new(), last: 0 };
 }
 
 /// A request that waits for the store.
@@ -140,6 +143,12 @@ impl fmt::Debug for Waiting {
 }
 
 impl Waiting {
+    /// A number that no other request of a component gets.
+    pub(crate) fn next_number(&mut self) -> u64 {
+        self.last += 1;
+        self.last
+    }
+
     /// Answers the open requests of operators, since the user is lost.
     pub(crate) fn give_up(&mut self, effects: &mut Effects) {
         for ask in self.asks.drain(..) {
@@ -163,17 +172,6 @@ impl User {
         stanza.set_id(Some(&format!("{OPERATOR}{}", ask.0)));
         self.waiting.asks.push(ask);
         self.ask(now, Origin::Operator, Asked::Operator, &stanza, effects);
-    }
-
-    /// Handles a request in the account's own name, to the account or to the server.
-    pub(crate) fn serve(&mut self, now: Now, origin: Origin, stanza: &Stanza, effects: &mut Effects) {
-        let asked = match stanza.to() {
-            Some(to) if to.local().is_some() => Asked::OwnAccount,
-            Some(to) if self.hosts.has_uploads(to.domain()) => Asked::Uploads,
-            Some(_) => Asked::Server,
-            None => Asked::OwnAccount,
-        };
-        self.ask(now, origin, asked, stanza, effects);
     }
 
     /// Handles a request from somebody else, to the account or to the server. The server answers for the account.
@@ -202,17 +200,36 @@ impl User {
         effects: &mut Effects,
     ) {
         let answer = match request(now, origin, stanza) {
-            Some(request) => match self.delegated(asked, &request) {
-                Some(component) => self.forward_to_component(&request, component, effects),
-                None => match self.handler(asked, request.payload.namespace()) {
-                    Some(handler) => handler(self, &request, effects),
-                    None => Err(Condition::ServiceUnavailable.into()),
-                },
-            },
+            Some(request) => self.answer_behind(0, asked, &request, effects),
             None => Err(Condition::BadRequest.into()),
         };
         self.answer_request(origin, stanza, false, answer, effects);
         self.take_turns(now, effects);
+    }
+
+    /// The answer of the listeners behind this place, or else of the core.
+    pub(super) fn answer_behind(
+        &mut self,
+        place: u64,
+        asked: Asked,
+        request: &Request<'_>,
+        effects: &mut Effects,
+    ) -> Answer {
+        let namespace = request.payload.namespace();
+        if (asked, namespace, request.kind) == (Asked::OwnAccount, ns::ROSTER, IqType::Get) {
+            // The client gets the roster's changes, whoever answers.
+            self.asks_for_roster(request, effects);
+        }
+        self.ask_listeners(place, asked, request, effects).unwrap_or_else(|| {
+            self.handler(asked, namespace).ok_or(Condition::ServiceUnavailable)?(self, request, effects)
+        })
+    }
+
+    /// XEP-0356 4.3: whether a component may send this roster request. `None` if it is not a roster request, or not from
+    /// a component of this host.
+    pub(crate) fn roster_right(&self, request: &Stanza) -> Option<bool> {
+        self.account.as_ref().filter(|_| request.has_child("query", ns::ROSTER))?;
+        Some(self.hosts.rights(request.from()?, self.jid.domain())?.roster.allows(request.iq_type()))
     }
 
     /// Reads from the store for a request of the server itself, and continues with the answers.
@@ -358,30 +375,6 @@ fn request(now: Now, origin: Origin, stanza: &Stanza) -> Option<Request<'_>> {
     let (payload, from) = (stanza.payload()?, stanza.from()?);
     let to_domain = stanza.to().unwrap_or(from).domain();
     Some(Request { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
-}
-
-/// Continues after a part of a request has ended. It gets the error, if that part was refused.
-pub(crate) type Afterwards =
-    Box<dyn FnOnce(&mut User, &Request<'_>, Option<StanzaError>, &mut Effects) -> Answer + Send>;
-
-impl User {
-    /// Lets `answer` ask the store until it is finished, and then continues with `afterwards`.
-    pub(crate) fn after(
-        &mut self,
-        request: &Request<'_>,
-        answer: Answer,
-        afterwards: Afterwards,
-        effects: &mut Effects,
-    ) -> Answer {
-        let Ok(Reply::Ask(queries, next)) = answer else {
-            return afterwards(self, request, answer.err(), effects);
-        };
-        let next: Next = Box::new(move |user, request, rows, effects| {
-            let answer = next(user, request, rows, effects);
-            user.after(request, answer, afterwards, effects)
-        });
-        Ok(Reply::Ask(queries, next))
-    }
 }
 
 /// Refuses a `set` for data that can only be read.

@@ -1,6 +1,6 @@
 //! Loading a user, and its answers while the store cannot be read.
 
-use super::account::{Account, CREDENTIALS, DISABLED, Disabled};
+use super::account::{CREDENTIALS, DISABLED, Disabled, Existing};
 use super::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
 use super::contacts::Item;
 use super::messages::TAKEN;
@@ -118,7 +118,7 @@ impl User {
                 Some(Rows::Records(about_log)),
                 Some(Rows::Log(log)),
             ) => {
-                self.account = account.map(|_| Account { knows_services: false });
+                self.account = account.map(|_| Existing { knows_services: false });
                 self.mail.recover_tail(tail);
                 self.mail.recover_open(&about_log, !log.is_empty());
                 self.load_roster(&roster);
@@ -168,8 +168,9 @@ impl User {
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
                 name => {
                     let mut records = FEATURES.iter().flat_map(|feature| feature.records);
-                    if let Some((_, recover)) = records.find(|(of, _)| *of == name) {
-                        recover(self, &record.value);
+                    match records.find(|(of, _)| *of == name) {
+                        Some((_, recover)) => recover(self, &record.value),
+                        None => self.recover_listeners(record),
                     }
                 }
             }

@@ -3,53 +3,48 @@
 //! [`sent`] handles the stanzas of its sessions, and decides where each goes. A stanza that must be kept is sent by
 //! [`Mail`], others directly. [`received`] handles the stanzas of others. It decides by RFC 6121 8.5, and
 //! passes them to the inbox in [`messages`] if they must be kept, or else directly to resources. [`sessions`] handles
-//! attachments. Each subject has a folder, which others use only through its `mod.rs`. Each specification has a file of
+//! attachments. Listeners hear each [`Fact`] through an [`Account`]. Each subject has a folder, which others use only through its `mod.rs`. Each specification has a file of
 //! its own.
 
 mod account;
 mod chores;
-mod components;
 mod contacts;
+mod fact;
 mod feature;
 mod features;
 mod foreign;
 mod iq;
+mod listener;
 mod load;
 mod messages;
 mod notices;
 mod pacing;
-mod pep;
-mod push;
 mod received;
 mod rooms;
 mod sent;
 mod services;
 mod sessions;
 mod timer;
-mod webhooks;
+mod view;
 mod xep_0227_transfer;
 
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
-use crate::state::Questions;
+use crate::state::{Questions, States};
 use crate::{Hosts, Profile};
-use account::{Account, Disabled, PasswordChange};
-use chores::Chores;
-use components::Components;
-use contacts::{Blocked, Expected, Gone, Joined, Online, Owed, Roster};
+use account::{Disabled, Existing, PasswordChange};
+use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
 use iq::{Waiting, Waits};
 use load::Over;
 use messages::{Inbox, Preferences, Uncopied};
 use pacing::Paced;
-use pep::Pep;
-use push::Push;
 use rooms::Rooms;
-use sessions::{Gathering, Resource};
+use sessions::Gathering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
-    Attach, Collection, Effects, Entity, Epoch, Event, FromSession, Key, Now, Planted, Query, Reply,
+    self as engine, Attach, Collection, Effects, Entity, Epoch, Event, FromSession, Key, Now, Planted, Query,
     Retirement, Rows, SessionKey, StreamId, ToSession,
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
@@ -57,16 +52,22 @@ use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 pub(crate) use account::REMOVED;
 pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_id, invitation_probe, invitation_uri};
 pub use account::{EXTERNAL, External, is_suspension, removed_name};
-pub(crate) use components::{announced_delegations, announced_privileges, delegating_account};
+pub(crate) use contacts::{Sharing, bare_presence};
+pub(crate) use fact::{Fact, Gate};
+pub(crate) use feature::Asked;
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
 pub(crate) use foreign::changes_subscription;
+pub(crate) use iq::{Answer, Origin, Reply, Request, only_get, with};
+pub(crate) use listener::{Listener, Recover, Wakeable, features as listeners_features};
+pub(crate) use messages::is_marker;
 pub(crate) use messages::{add_stanza_id, strip_forged, strip_own};
-pub(crate) use pep::KnownHashes;
-pub(crate) use push::notable_message;
+pub(crate) use received::Step;
 pub(crate) use services::server_info;
 pub use services::{CallServer, CallServers, OPERATION_NODES, ROLE, STANDARD_NODES, Uploads};
 pub use sessions::RESTING;
+pub(crate) use sessions::Resource;
+pub(crate) use view::{Account, after, ask, in_turn};
 pub(crate) use xep_0227_transfer::EXPORTED;
 pub use xep_0227_transfer::credentials_in;
 
@@ -97,7 +98,8 @@ enum Due {
     Expired,
     /// Watched entries count as missed.
     Unacknowledged,
-    Considered(push::Considered),
+    /// The listener at this place goes on.
+    Listener(u64, view::Then),
     Password(Box<PasswordChange>),
 }
 
@@ -113,7 +115,7 @@ pub struct User {
     /// True if its host is closed, or is not served.
     is_closed: bool,
     /// `None` if the account does not exist. Then everything is refused.
-    account: Option<Account>,
+    account: Option<Existing>,
     /// An operator has disabled the account.
     disabled: Option<Box<Disabled>>,
     /// True if an operator has given the account a role (XEP-0133).
@@ -123,8 +125,6 @@ pub struct User {
     /// Set once a backend has submitted a stanza with an idempotency key.
     receipts: Option<Box<crate::submission::Latest>>,
     roster: Roster,
-    /// The groups that it is in.
-    joined: Seldom<Joined>,
     resources: Vec<Resource>,
     /// Set while sessions of the previous user are expected to attach.
     gathering: Option<Box<Gathering>>,
@@ -152,8 +152,6 @@ pub struct User {
     blocked: Blocked,
     /// The account's choice of what is archived, if it has made one (XEP-0441).
     preferences: Option<Box<Preferences>>,
-    push: Seldom<Push>,
-    chores: Seldom<Chores>,
     uncopied: Seldom<Uncopied>,
     /// Tokens of people whom the user has invited (XEP-0379).
     expected: Seldom<Expected>,
@@ -164,9 +162,8 @@ pub struct User {
     questions: Questions<Due>,
     /// Requests that wait for their turn, or for their answer.
     waiting: Seldom<Waiting>,
-    components: Components,
     rooms: Rooms,
-    pep: Pep,
+    listeners: States,
     /// When the last resource ended, and its last status text (XEP-0012).
     last_activity: Option<(u64, Box<str>)>,
     /// The store could not be read, so the user decides nothing.
@@ -193,7 +190,6 @@ impl Entity for User {
             imported: None,
             receipts: None,
             roster: Roster::default(),
-            joined: Seldom::default(),
             resources: Vec::new(),
             gathering: None,
             given_at: None,
@@ -211,8 +207,6 @@ impl Entity for User {
             ids: Ids::default(),
             blocked: Blocked::default(),
             preferences: None,
-            push: Seldom::default(),
-            chores: Seldom::default(),
             uncopied: Seldom::default(),
             expected: Seldom::default(),
             is_settle_due: false,
@@ -220,9 +214,8 @@ impl Entity for User {
             streams: BTreeMap::new(),
             questions: Questions::default(),
             waiting: Seldom::default(),
-            components: Components::default(),
             rooms: Rooms::default(),
-            pep: Pep::default(),
+            listeners: States::default(),
             last_activity: None,
             is_unreadable: false,
         };
@@ -247,16 +240,14 @@ impl Entity for User {
         }
         self.end_closed(now, effects);
         self.answer_rooms(effects);
-        self.tell_nodes(now, effects);
         self.bounce_refused(now, effects);
         self.end_overrun(now, effects);
         self.watch_sleepers(now, effects);
-        self.watch_pushes(now.unix, effects);
+        self.tell(now, Fact::EventEnds { is_gathering: self.gathering.is_some() }, effects);
         self.watch_absence(now, effects);
         self.settle_along(now, effects);
         self.keep_pace(now, effects);
         self.tend_journal(now, effects);
-        self.follow_watched(now, effects);
         self.mail.record_lead(effects);
         self.end_guest(now, effects);
     }
@@ -277,7 +268,7 @@ impl Entity for User {
         self.waiting.give_up(effects);
         for event in self.gathering.into_iter().flat_map(|gathering| gathering.deferred()) {
             if let Event::Command(ask, _) = event {
-                effects.reply(ask, Reply::Failed);
+                effects.reply(ask, engine::Reply::Failed);
             }
         }
     }
@@ -288,12 +279,11 @@ impl Entity for User {
 
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
         self.release_paced(now, effects);
-        self.give_up_delegated(now, effects);
         self.record_told(now, effects);
-        self.record_answers(effects);
+        self.tell(now, Fact::Retiring, effects);
         self.record_resting(now, effects);
         self.write_settled(now, effects);
-        self.resend_all(effects);
+        self.resend_all(now, effects);
     }
 
     fn is_idle(&self) -> bool {
@@ -302,7 +292,7 @@ impl Entity for User {
             && self.mail.is_quiet()
             && self.online.is_empty()
             && self.owed.is_empty()
-            && self.chores.is_idle()
+            && self.are_listeners_idle()
             && self.settled.is_empty()
             && self.inbox.unrecorded() == 0
             && !self.inbox.absence.is_watching
@@ -337,8 +327,8 @@ impl User {
             (Some(Due::Page(attachment)), [Rows::Log(rows)]) => self.page(attachment, Some(rows), effects),
             (Some(Due::Page(attachment)), _) => self.page_failed(attachment, effects),
             (Some(Due::Expired), _) => self.remove_expired(&rows, effects),
-            (Some(Due::Unacknowledged), _) => self.announce_unacknowledged(now, &rows, effects),
-            (Some(Due::Considered(considered)), _) => self.considered(now, considered, &rows, effects),
+            (Some(Due::Unacknowledged), _) => self.miss_unacknowledged(now, &rows, effects),
+            (Some(Due::Listener(_, then)), _) => then(self, now, rows, effects),
             (Some(Due::Password(_)) | None, _) => {}
         }
     }

@@ -1,17 +1,18 @@
 //! Stanzas from other entities. Each passes through [`STEPS`] until one takes it. RFC 6121 8.5 decides what happens
 //! with the rest.
 
-use super::User;
 use super::contacts::{SubscriptionType, hidden_from, unmarked};
 use super::feature::Passing;
 use super::iq::Origin;
 use super::messages::{Addressed, Available, Delivery, of_message};
 use super::sessions::Source;
+use super::{Fact, Gate, User};
 use crate::mail::Mark;
 use crate::mail::entry::{Entry, For, Way};
 use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::{Effects, Now, Outcome};
+use stentor_xmpp::{Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, ns};
 use stentor_xmpp::{Condition, IqType, Kind, MessageType, PresenceType, Stanza, ns};
 
 /// A stanza from another entity.
@@ -60,29 +61,19 @@ const STEPS: &[(Classes, Take)] = &[
     (ANY, User::follow_stay),
     (ANY | SAID, User::watch_remote_rooms),
     (MESSAGE, User::take_domain_return),
-    // Before the guards: the rights of a blocked account also end with it.
-    (MESSAGE, User::take_rights_message),
-    // Before the guards: a user who blocks the component still gets its answers in the server's name.
-    (IQ, User::take_delegated_answer),
-    // Before the guards: a user who blocks the server's domain is still in its groups.
-    (IQ, User::take_group_update),
+    (ANY, |user, received, effects| user.judge(Gate::First, received, effects)),
     (ANY | SAID, User::apply_guards),
-    // Before the check for an account: a component may also speak for the server.
-    (MESSAGE, User::send_on_behalf),
+    (ANY, |user, received, effects| user.judge(Gate::Guarded, received, effects)),
     (MESSAGE, User::take_removed_account),
-    (MESSAGE, User::take_report),
     (MESSAGE | SAID, User::refuse_without_account),
     (MESSAGE | SAID, User::refuse_stranger),
-    (MESSAGE, User::pass_contacts_event),
-    (MESSAGE, User::take_membership),
-    (MESSAGE, User::take_node_message),
+    (MESSAGE, |user, received, effects| user.judge(Gate::Admitted, received, effects)),
     (MESSAGE, User::keep_late_error),
     (MESSAGE, User::keep_notification),
     // Behind the mail of rooms and nodes, which a domain needs when it is opened again.
     (ANY | SAID, User::refuse_closed),
     (PRESENCE, User::take_presence_overflow),
-    (IQ, User::count_node_answer),
-    (IQ, User::refuse_misdirected),
+    (ANY, |user, received, effects| user.judge(Gate::Last, received, effects)),
     (IQ, User::take_list_ping),
 ];
 
@@ -115,7 +106,9 @@ impl User {
     fn received_by(&mut self, class: Classes, received: Received<'_>, effects: &mut Effects) -> Outcome {
         let tail = self.mail.tail();
         let outcome = self.outcome_by(class, received, effects);
-        self.watch_received(received, &outcome, tail);
+        let decided =
+            Fact::Decided { stanza: received.stanza, outcome: &outcome, is_logged: tail != self.mail.tail() };
+        self.tell(received.now, decided, effects);
         if let (Outcome::Refused(error), false) = (&outcome, received.is_kept)
             && let Some(reply) = received.stanza.error_reply(error.clone())
         {
@@ -274,8 +267,7 @@ impl User {
         if decision.is_copied {
             self.copy_passing(Passing::Received, stanza, effects);
         }
-        self.wake_for(now.unix, stanza, effects);
-        self.announce_unstored(now, stanza, effects);
+        self.tell_passed(now, stanza, effects);
         Outcome::Accepted
     }
 
@@ -296,16 +288,34 @@ impl User {
                     && self.addressed(stanza).0 == Addressed::NoMatch => {}
             Some(subscription) => self.received_subscription(now, subscription, stanza, effects),
             None if kind == PresenceType::Probe => self.probed(now, stanza, effects),
-            None if self.repeats_known_end(now, stanza) => {}
-            None => {
-                let stanza = unmarked(stanza);
-                let (stanza, hidden) = hidden_from(&stanza);
-                self.show_contact(&stanza, effects);
-                self.learn_from_contact(now, &stanza, effects);
-                self.notified(&stanza, &hidden, effects);
-            }
+            None => self.received_from_contact(now, stanza, effects),
         }
         Outcome::Accepted
+    }
+
+    /// Handles presence that says whether somebody is available.
+    pub(super) fn received_from_contact(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if !self.repeats_known_end(now, stanza) {
+            let stanza = unmarked(stanza);
+            let (stanza, hidden) = hidden_from(&stanza);
+            self.tell(now, Fact::PresenceReceived(&stanza), effects);
+            self.notified(&stanza, &hidden, effects);
+        }
+    }
+
+    /// Why a message from this address would be refused now.
+    pub(super) fn obstacle(&self, from: &Jid) -> Option<String> {
+        let (own, other) = (&self.jid, from.bare());
+        Some(match () {
+            () if self.is_closed => format!("the domain {} is closed", own.domain()),
+            () if self.hosts.is_banned(other, own.domain()) => format!("{other} is banned"),
+            () if self.is_blocked(from) => format!("{own} has blocked {other}"),
+            () if self.is_unwanted_stranger(from) => {
+                format!("{other} is no contact of {own}, and strangers are refused")
+            }
+            () if self.resources.is_empty() && !self.has_room(1) => format!("the inbox of {own} is full"),
+            () => return None,
+        })
     }
 
     fn received_iq(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Outcome {
@@ -316,17 +326,14 @@ impl User {
             // since only the server changes rosters.
             (Addressed::Match, Some(index)) if !is_request || !stanza.has_child("query", ns::ROSTER) => {
                 self.reply(index, stanza, effects);
-                self.wake_for(now.unix, stanza, effects);
+                self.tell(now, Fact::Passed(stanza), effects);
                 Outcome::Accepted
             }
             // RFC 6121 8.5.2.1.3: the server answers for the account.
             (Addressed::Bare, _) if is_request => self.serve_other(now, stanza, effects),
-            // The server sends requests in the account's name only to push services, to clients of contacts, and for
-            // components.
+            // Only listeners send requests in the account's name.
             (Addressed::Bare, _) => {
-                self.contact_answered(now, stanza, effects);
-                self.push_answered(now.unix, stanza, effects);
-                self.answered_on_behalf(stanza, effects);
+                self.tell(now, Fact::Answered(None, stanza), effects);
                 Outcome::Accepted
             }
             _ if is_request => refused(Condition::ServiceUnavailable),

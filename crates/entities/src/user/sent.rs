@@ -1,10 +1,10 @@
 //! Handles stanzas from the user's own clients, and decides where each goes.
 
-use super::User;
 use super::contacts::SubscriptionType;
 use super::feature::Passing;
 use super::iq::Origin;
 use super::sessions::Source;
+use super::{Asked, Fact, User};
 use crate::mail::Mark;
 use crate::mail::entry::Entry;
 use crate::{Responsible, protocol};
@@ -156,8 +156,7 @@ impl User {
             // RFC 6120 10.3.1: as if sent to the sender's bare JID.
             stanza.set_to(Some(self.jid.to_jid()));
         }
-        // This comes first, since nobody else may see the element (XEP-0490 4.2).
-        self.take_displayed(now, &mut stanza, effects);
+        self.amend(now, index, &mut stanza, effects);
         // A client gets its error on the stream.
         self.send(now, Origin::Client(index), stanza, effects).ok();
     }
@@ -252,12 +251,12 @@ impl User {
         let is_request = matches!(stanza.iq_type(), IqType::Get | IqType::Set);
         match self.destination(stanza.to()) {
             Destination::Own | Destination::Server if is_request => {
-                self.serve(now, Origin::Client(index), &stanza, effects)
+                self.ask(now, Origin::Client(index), Asked::by_own(&stanza, &self.hosts), &stanza, effects)
             }
-            Destination::Own => self.client_answered(index, &stanza, effects),
+            Destination::Own => self.tell(now, Fact::Answered(Some(index), &stanza), effects),
             Destination::Server => {}
             Destination::Entity(target) => {
-                self.asks_node(now, index, &mut stanza, effects);
+                self.amend(now, index, &mut stanza, effects);
                 effects.send(self.hosts.named_in(&stanza, target), Event::Relay(stanza));
             }
             Destination::Nobody => self.refuse(index, &stanza, Condition::RemoteServerNotFound, effects),

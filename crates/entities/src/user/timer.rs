@@ -11,10 +11,6 @@ const READ_AGAIN: u64 = 1 << ATTACHMENT_BITS;
 const RESUMPTION: u64 = 1 << 62;
 const SILENCE: u64 = READ_AGAIN | RESUMPTION;
 const ARRIVAL: u64 = 1 << 63;
-/// The first token of [`Timer::PushAwaited`].
-const PUSH_AWAITED: u64 = 256;
-/// The first token of [`Timer::PushAgain`].
-const PUSH_AGAIN: u64 = 1 << 32;
 
 /// The reason for a timer. A timer cannot be cancelled, so its handler checks whether there is still something to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,26 +33,12 @@ pub(crate) enum Timer {
     Resync,
     /// Continues to remove old entries from the archive.
     Retention,
-    /// Begins the next round of publications at services.
-    Round,
-    /// Removes expired items from the account's nodes.
-    ItemExpiry,
     /// Asks rooms of other servers whether clients are still there.
     SelfPing,
-    /// Ends questions to components that have waited too long.
-    Delegation,
     /// Repeats questions to rooms that have no answer.
     RoomCatchUp,
-    /// Ends the wait for clients of contacts whose server was lost.
-    DoubtedClients,
-    /// Looks for messages that no client has acknowledged, for webhooks.
+    /// Looks for messages that no client has acknowledged.
     Absence,
-    /// Ends the watch of traced messages.
-    Watch,
-    /// Ends the time in which the client with this push registration has to acknowledge its messages.
-    PushAwaited(u8),
-    /// Publishes the notification that has the timer with this number.
-    PushAgain(u32),
     /// Asks again for a page of the log that could not be read for this attachment.
     ReadAgain(u64),
     /// Ends the time in which the lost stream of this attachment can be resumed.
@@ -85,16 +67,9 @@ impl Timer {
             Self::SettleSent => 5,
             Self::Resync => 6,
             Self::Retention => 7,
-            Self::Round => 32,
-            Self::ItemExpiry => 33,
             Self::SelfPing => 8,
-            Self::Delegation => 9,
             Self::RoomCatchUp => 10,
-            Self::DoubtedClients => 11,
             Self::Absence => 38,
-            Self::Watch => 40,
-            Self::PushAwaited(number) => PUSH_AWAITED + number as u64,
-            Self::PushAgain(number) => PUSH_AGAIN + number as u64,
             Self::ReadAgain(attachment) => READ_AGAIN | attachment,
             Self::Resumption(attachment) => RESUMPTION | attachment,
             Self::Silence(attachment) => SILENCE | attachment,
@@ -113,20 +88,14 @@ impl Timer {
             5 => Self::SettleSent,
             6 => Self::Resync,
             7 => Self::Retention,
-            32 => Self::Round,
-            33 => Self::ItemExpiry,
             8 => Self::SelfPing,
-            9 => Self::Delegation,
             10 => Self::RoomCatchUp,
-            11 => Self::DoubtedClients,
             38 => Self::Absence,
-            40 => Self::Watch,
             ARRIVAL.. => Self::Arrival(token - ARRIVAL),
             SILENCE.. => Self::Silence(token - SILENCE),
             RESUMPTION.. => Self::Resumption(token - RESUMPTION),
             READ_AGAIN.. => Self::ReadAgain(token - READ_AGAIN),
-            PUSH_AGAIN.. => Self::PushAgain(u32::try_from(token - PUSH_AGAIN).ok()?),
-            _ => Self::PushAwaited(u8::try_from(token.checked_sub(PUSH_AWAITED)?).ok()?),
+            _ => return None,
         })
     }
 }
@@ -134,7 +103,7 @@ impl Timer {
 impl User {
     /// A timer has run out.
     pub(super) fn timer(&mut self, now: Now, token: u64, effects: &mut Effects) {
-        let Some(timer) = Timer::of(token) else { return };
+        let Some(timer) = Timer::of(token) else { return self.wake_listener(now, token, effects) };
         match timer {
             Timer::Repeat => self.mail.repeat_due(now, effects),
             Timer::Pace => self.pause_ends(now, effects),
@@ -142,7 +111,7 @@ impl User {
             Timer::SettleSent => self.settle_sent(now, effects),
             Timer::Gathered => self.stop_expecting(now, effects),
             Timer::Online => self.remove_online(now, effects),
-            Timer::ResyncAll => self.exchange_if_due(effects),
+            Timer::ResyncAll => self.exchange_if_due(now, effects),
             Timer::Absence => self.look_at_absence(),
             Timer::Resync => self.resend_next(effects),
             Timer::ReadAgain(attachment) => self.page(attachment, None, effects),

@@ -6,11 +6,13 @@ use super::collection::{ACCOUNT, ROSTER, STATE};
 use super::contacts::{Blocked, exported_contact};
 use super::feature::Feature;
 use super::messages::{Inbox, Preferences, TAKEN};
-use super::{FEATURES, Roster, User, pep, push};
+use super::{Fact, Listener, Roster, User};
 use crate::archive::Ids;
+use crate::listeners::each_of_account as each;
 use crate::stored;
 use crate::transfer::{IMPORTED, Imported, Importer, Stage, Taken, invalid_address};
 use serde_json::{Map, Value, json};
+use std::sync::LazyLock;
 use stentor_auth::{Credential, Hash};
 use stentor_engine::{Collection, Effects, Now, Record, Write};
 use stentor_transfer::{Credentials, Piece};
@@ -24,20 +26,20 @@ pub(crate) const FEATURE: Feature = Feature {
 };
 
 /// The data that an account exports. A host has only the first kind.
-pub(crate) const EXPORTED: &[Stage] = &[
-    Stage::Records(REMOVED, |record| Some(vec![(0, Piece::RemovedName(record.key.to_string()))])),
-    Stage::Records(ACCOUNT, |record| match &*record.key {
-        CREDENTIALS => Some(vec![(0, Piece::Credentials(credentials_in(&record.value)?))]),
-        _ => Some(Vec::new()),
-    }),
-    Stage::Records(STATE, exported_state),
-    Stage::Records(ROSTER, exported_contact),
-    pep::EXPORTED_PRIVATE,
-    pep::EXPORTED_CARD,
-    pep::EXPORTED_NODES,
-    pep::EXPORTED_ITEMS,
-    Stage::Log(STATE, TAKEN),
-];
+pub(crate) static EXPORTED: LazyLock<Vec<Stage>> = LazyLock::new(|| {
+    let mut all = vec![
+        Stage::Records(REMOVED, |record| Some(vec![(0, Piece::RemovedName(record.key.to_string()))])),
+        Stage::Records(ACCOUNT, |record| match &*record.key {
+            CREDENTIALS => Some(vec![(0, Piece::Credentials(credentials_in(&record.value)?))]),
+            _ => Some(Vec::new()),
+        }),
+        Stage::Records(STATE, exported_state),
+        Stage::Records(ROSTER, exported_contact),
+    ];
+    each!(L => all.extend(L::EXPORTED));
+    all.push(Stage::Log(STATE, TAKEN));
+    all
+});
 
 /// The keys in the stored form of a password.
 pub fn credentials_in(value: &[u8]) -> Option<Credentials> {
@@ -54,8 +56,10 @@ fn exported_state(record: &Record) -> Option<Vec<(u64, Piece)>> {
             vec![Piece::Disabled { reason }]
         }
         _ => {
-            let features = Blocked::exported(record).into_iter().chain(Preferences::exported(record));
-            features.chain(push::exported(record)).collect()
+            let mut pieces: Vec<Piece> =
+                Blocked::exported(record).into_iter().chain(Preferences::exported(record)).collect();
+            each!(L => pieces.extend(L::export(record)));
+            pieces
         }
     };
     Some(pieces.into_iter().map(|piece| (0, piece)).collect())
@@ -93,7 +97,7 @@ impl Importer for User {
         self.account.is_some() || is_guest(&self.jid)
     }
 
-    fn discard_import(&mut self, now: Now, effects: &mut Effects) {
+    fn discard_import(&mut self, _: Now, effects: &mut Effects) {
         // A host only adds names, which does no harm twice.
         if self.jid.local().is_none() || self.imported.as_ref().is_none_or(|imported| imported.is_finished) {
             return;
@@ -103,10 +107,8 @@ impl Importer for User {
             (None, Roster::default(), Inbox::default(), Ids::default());
         self.mail.outlive_erasure(effects);
         self.mail.keep_tail(effects);
-        // These features store what an import brings. The others would tell rooms and the host of a removal.
-        let has_imported = |feature: &&&Feature| IMPORTING.contains(&feature.specification.0);
-        FEATURES.iter().filter(has_imported).for_each(|feature| (feature.on_removed)(self, now, effects));
-        self.forget_imported_nodes();
+        (self.imported, self.blocked, self.preferences) = Default::default();
+        self.reset_listeners();
     }
 
     fn take_piece(
@@ -134,8 +136,8 @@ impl Importer for User {
                 effects.put(STATE, DISABLED, record);
                 Ok(())
             }
-            (Piece::Contact(contact), _) => self.import_contact(contact, effects),
-            (Piece::Request { jid, xml }, _) => self.import_request(jid, xml, effects),
+            (Piece::Contact(contact), _) => self.import_contact(now, contact, effects),
+            (Piece::Request { jid, xml }, _) => self.import_request(now, jid, xml, effects),
             (Piece::Blocked(jids), _) => {
                 self.import_blocked(jids, notes, effects);
                 Ok(())
@@ -143,14 +145,13 @@ impl Importer for User {
             (Piece::Preferences { default, always, never }, _) => {
                 self.import_preferences(default, [always, never], notes, effects)
             }
-            (Piece::Push { .. }, _) => self.import_push(now, piece, effects),
             (Piece::Message(message), _) => self.import_message(now, message, notes, effects),
-            _ => self.import_personal(now, piece, notes, effects),
+            _ => self.import_by_listener(now, piece, notes, effects),
         }
     }
 
-    fn end_portion(&mut self, effects: &mut Effects) {
-        self.store_imported_node(effects);
+    fn end_portion(&mut self, now: Now, effects: &mut Effects) {
+        self.tell(now, Fact::PortionEnds, effects);
         self.mail.record_open(effects);
         if self.mail.is_quiet() {
             self.mail.note_quiet(true, effects);
@@ -183,6 +184,3 @@ impl Importer for User {
         }
     }
 }
-
-/// The features whose state an import fills, and whose `on_removed` only resets it.
-const IMPORTING: [&str; 5] = ["XEP-0191", "XEP-0227", "XEP-0357", "XEP-0398", "XEP-0441"];

@@ -84,7 +84,7 @@ impl Importer for ServiceNode {
         Ok(())
     }
 
-    fn end_portion(&mut self, effects: &mut Effects) {
+    fn end_portion(&mut self, _: Now, effects: &mut Effects) {
         self.put_node(effects);
     }
 

@@ -12,8 +12,7 @@ use crate::room::messages::{LOG_READ, Log, Recent};
 use crate::room::occupants::{HATS, Secret};
 use crate::room::readers::{Domains, Reads, Untold};
 use crate::room::rights::{Affiliated, Affiliation, Affiliations, Voices};
-use crate::room::xep_0486_avatar::{AVATAR, Avatar};
-use crate::room::{Room, Timer};
+use crate::room::{Fact, Room, Timer};
 use crate::seldom::Seldom;
 use crate::stored::{self, ROWS_MAX};
 use crate::transfer::{self, IMPORTED, Importer};
@@ -184,7 +183,7 @@ impl Room {
         self.recover_changes(now, &restored, &left);
         self.recover_unconfirmed(&unconfirmed, effects);
         let restored = restored.into_iter().map(|(client, _)| client).collect();
-        self.recover_count();
+        self.tell(now, Fact::Loaded, effects);
         // The room may have been lost while it showed or hid occupants.
         self.unsettle_crowd();
         self.ask(restored, effects);
@@ -209,11 +208,9 @@ impl Room {
         }
         self.config = read(records, "config").unwrap_or_default();
         let ids = records.iter().find(|record| &*record.key == IDS);
-        let avatar = records.iter().find(|record| &*record.key == AVATAR);
-        self.avatar = avatar.map(|record| Seldom::new(Avatar::recover(&record.value))).unwrap_or_default();
         self.ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
         self.imported = read(records, IMPORTED);
-        self.claim = read(records, crate::groups::ROOM_RECORD);
+        records.iter().for_each(|record| self.recover_listeners(record));
         self.subject = read(records, "subject");
         self.revealed_after = LogId(read::<Revealed>(records, "revealed").map_or(0, |it| it.after));
         self.hats = read(records, HATS).map(Seldom::new).unwrap_or_default();
@@ -284,8 +281,8 @@ impl Room {
         if matches!(self.stage, Stage::Locked) {
             self.stage = Stage::Open;
             self.put_founded(effects);
-            self.list(now, effects);
-            self.announce_created(now, effects);
+            self.tell(now, Fact::Changed, effects);
+            self.tell(now, Fact::Opened, effects);
         }
     }
 
@@ -293,8 +290,10 @@ impl Room {
     pub(crate) fn end(&mut self, now: Now, effects: &mut Effects) {
         self.erase(now, effects);
         let before = std::mem::take(&mut self.stage);
-        self.announce_destroyed(now, &before, effects);
-        self.list(now, effects);
+        if matches!(before, Stage::Open) {
+            self.tell(now, Fact::Ended, effects);
+        }
+        self.tell(now, Fact::Changed, effects);
     }
 
     /// The same. In addition, only the former owners may create the room again for a while.
@@ -310,13 +309,15 @@ impl Room {
         let tombstone = Tombstone { v: 1, at: now.unix, venue, reason, owners };
         put("destroyed", &tombstone, effects);
         let before = std::mem::replace(&mut self.stage, Stage::Destroyed(tombstone));
-        self.announce_destroyed(now, &before, effects);
-        self.list(now, effects);
+        if matches!(before, Stage::Open) {
+            self.tell(now, Fact::Ended, effects);
+        }
+        self.tell(now, Fact::Changed, effects);
     }
 
     pub(crate) fn erase(&mut self, now: Now, effects: &mut Effects) {
         effects.write(Write::Erase);
-        (self.imported, self.claim) = (None, None);
+        self.imported = None;
         self.affiliations = Affiliations::default();
         self.recent = Recent::default();
         self.config = Config::default();
@@ -328,7 +329,7 @@ impl Room {
         self.errands.record_all(effects);
         self.untold = Untold::default();
         self.unconfirmed = Seldom::default();
-        self.avatar = Seldom::default();
+        self.reset_listeners();
         self.hats = Seldom::default();
         self.voices = Voices::default();
     }

@@ -10,5 +10,5 @@ mod transfer;
 pub use config::OWN_FIELDS;
 pub(super) use config::{Config, HISTORY_MAX, OCCUPANTS_MAX, Senders};
 pub use defaults::room_defaults;
-pub(super) use load::{Stage, Subject, queries};
+pub(crate) use load::{Stage, Subject, queries};
 pub(crate) use transfer::EXPORTED;

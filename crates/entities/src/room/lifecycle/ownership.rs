@@ -6,6 +6,7 @@ use crate::room::Room;
 use crate::room::occupants::{Notice, stamp};
 use crate::room::requests::Answer;
 use crate::room::rights::Affiliation;
+use crate::room::{Fact, Room};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
@@ -113,7 +114,7 @@ impl Room {
         };
         let before = self.affiliations.list(Affiliation::Owner).map(|(person, _)| person);
         let has_owner = before.chain(changes.iter().map(|(person, _)| person)).any(is_owner);
-        if has_owner || self.claim.is_some() { Ok(changes) } else { Err(Condition::Conflict) }
+        if has_owner || self.is_governed() { Ok(changes) } else { Err(Condition::Conflict) }
     }
 
     /// Applies this configuration. Occupants are notified by the codes of 10.2.1.
@@ -128,7 +129,7 @@ impl Room {
             self.expire(now, effects);
         }
         if matches!(self.stage, Stage::Open) {
-            self.list(now, effects);
+            self.tell(now, Fact::Changed, effects);
         }
         if (&before.shown_roles, before.shown_max) != (&self.config.shown_roles, self.config.shown_max) {
             self.unsettle_crowd();

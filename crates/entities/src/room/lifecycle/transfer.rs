@@ -3,31 +3,34 @@
 use super::config::Config;
 use super::load::Subject;
 use crate::archive::{IDS, Ids};
+use crate::listeners::each_of_room as each;
 use crate::mail::entry::{Entry, Way};
 use crate::room::Room;
-use crate::room::collection::{AFFILIATIONS, ROOM, VCARD};
+use crate::room::collection::{AFFILIATIONS, ROOM};
 use crate::room::occupants::Secret;
 use crate::room::rights::{Affiliated, Affiliation};
+use crate::room::{Listener, Room};
 use crate::transfer::{Imported, Importer, Stage, Taken, invalid_address, read_message, stored_text};
 use crate::{Archive, protocol, stored};
+use std::sync::LazyLock;
 use stentor_engine::{Collection, Effects, Now, Record};
 use stentor_transfer::{Message, Piece};
-use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 /// The data that a room exports.
-pub(crate) const EXPORTED: &[Stage] = &[
-    Stage::Records(ROOM, exported_single),
-    Stage::Records(AFFILIATIONS, |record| {
-        let Affiliated { affiliation, nick, reason, .. } = stored::read(&record.value)?;
-        let (jid, affiliation) = (record.key.to_string(), affiliation.name().to_owned());
-        Some(vec![(0, Piece::Affiliation { node: String::new(), jid, affiliation, nick, reason })])
-    }),
-    Stage::Records(VCARD, |record| {
-        Some(vec![(0, Piece::Card(str::from_utf8(&record.value).ok()?.to_owned()))])
-    }),
-    Stage::Log(ROOM, "revealed"),
-];
+pub(crate) static EXPORTED: LazyLock<Vec<Stage>> = LazyLock::new(|| {
+    let mut all = vec![
+        Stage::Records(ROOM, exported_single),
+        Stage::Records(AFFILIATIONS, |record| {
+            let Affiliated { affiliation, nick, reason, .. } = stored::read(&record.value)?;
+            let (jid, affiliation) = (record.key.to_string(), affiliation.name().to_owned());
+            Some(vec![(0, Piece::Affiliation { node: String::new(), jid, affiliation, nick, reason })])
+        }),
+    ];
+    each!(L => all.extend(L::EXPORTED));
+    all.push(Stage::Log(ROOM, "revealed"));
+    all
+});
 
 fn exported_single(record: &Record) -> Option<Vec<(u64, Piece)>> {
     let piece = match &*record.key {
@@ -96,20 +99,13 @@ impl Importer for Room {
                 self.subject = Some(Subject::new(set, stored_text(&stanza)));
                 self.put_subject(effects);
             }
-            Piece::Card(xml) => {
-                let card = Element::parse(xml, "").map_err(|_| "its XML is invalid")?;
-                self.set_vcard(&card, effects).map_err(|error| error.text.unwrap_or_default())?;
-                if self.avatar.hashes.is_empty() {
-                    return Err("a room keeps its vCard only with a picture".to_owned());
-                }
-            }
             Piece::OccupantKey(_) => {}
-            _ => return Err("a room has no such data".to_owned()),
+            _ => self.import_by_listener(now, piece, effects)?,
         }
         Ok(())
     }
 
-    fn end_portion(&mut self, effects: &mut Effects) {
+    fn end_portion(&mut self, _: Now, effects: &mut Effects) {
         self.put_config(effects);
         self.mail.record_open(effects);
         if self.mail.is_quiet() {

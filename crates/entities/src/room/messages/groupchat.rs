@@ -1,13 +1,13 @@
 //! Messages: to all occupants (XEP-0045 7.4), the subject (8.1), and private ones (7.5).
 
-use crate::protocol;
 use crate::protocol::{Internal, rooms::Removed};
 use crate::room::Room;
 use crate::room::lifecycle::{Senders, Stage, Subject};
 use crate::room::occupants::{Occupant, stamp};
 use crate::room::rights::Role;
+use crate::room::{Fact, Room};
 use crate::stanza::{xep_0203_delay, xep_0334_hints};
-use crate::user;
+use crate::{protocol, user};
 use stentor_engine::{Effects, Now, Outcome};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, Jid, MessageType, Stanza, StanzaError, ns};
@@ -87,7 +87,7 @@ impl Room {
         let id = self.mail.next_id(now.unix);
         let stanza = self.publish(now, id, &person, stanza, effects);
         self.retracts_own(&person, &stanza, effects);
-        self.notify_mentioned(now, &stanza, effects);
+        self.tell(now, Fact::Said(&stanza), effects);
         Ok(())
     }
 

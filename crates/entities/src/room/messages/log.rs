@@ -3,14 +3,13 @@
 
 use super::groupchat as messages;
 use super::history::Said;
-use crate::Archive;
 use crate::mail::entry::{Entry, Way};
 use crate::protocol::stay::{Signal, plain};
 use crate::protocol::{Internal, rooms::Follows};
-use crate::room::Due;
-use crate::room::Room;
+use crate::room::Fact;
+use crate::room::{Due, Fact, Room};
 use crate::transfer::append_entry;
-use crate::user;
+use crate::{Archive, user};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, Event, Key, LogId, LogRow, Now, Query, Rows};
 use stentor_transfer::Message;
@@ -61,7 +60,8 @@ impl Room {
         effects: &mut Effects,
     ) -> Stanza {
         let after = std::mem::replace(&mut self.last_said, id);
-        let said = Said { id, after, at: now.unix, stanza: self.named(&self.ids.text(id), &stanza) };
+        let name = self.ids.text(id);
+        let said = Said { id, after, at: now.unix, stanza: self.named(&name, &stanza) };
         let mut entry = Entry::new(now, Way::Said(by.clone()), stanza);
         entry.is_archived =
             self.archive() != Archive::Off && !entry.stanza.has_child("no-permanent-store", ns::HINTS);
@@ -70,9 +70,9 @@ impl Room {
         self.untold.push(id);
         self.reads.note(&said);
         self.send_said(&said, effects);
-        if !self.hosts.webhooks.is_empty() && said.is_history() {
-            let archive_id = entry.is_archived.then(|| self.ids.text(id));
-            self.announce_said(now, by, &said.stanza, archive_id.as_deref(), effects);
+        if said.is_history() {
+            let archive_id = Some(&*name).filter(|_| entry.is_archived);
+            self.tell(now, Fact::Stored { by, message: &said.stanza, archive_id }, effects);
         }
         let stanza = said.stanza.clone();
         self.keep(said, effects);

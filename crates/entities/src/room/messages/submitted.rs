@@ -3,6 +3,7 @@
 use crate::room::Room;
 use crate::room::lifecycle::Stage;
 use crate::room::occupants::stamp;
+use crate::room::{Fact, Room};
 use crate::stanza::xep_0334_hints;
 use crate::submission::Submission;
 use crate::user;
@@ -44,7 +45,7 @@ impl Room {
                 stamp(&mut message, &this.secret.id_of(&room));
                 let id = this.mail.next_id(now.unix);
                 let message = this.publish(now, id, &room, message, effects);
-                this.notify_mentioned(now, &message, effects);
+                this.tell(now, Fact::Said(&message), effects);
                 Ok(this.ids.text(id).to_string())
             },
         )

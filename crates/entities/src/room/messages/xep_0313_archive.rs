@@ -3,16 +3,14 @@
 //! the archive, in the history and live. A retracted message is a tombstone there. Only the bare address of an author
 //! is stored, not the client's.
 
-use crate::Archive;
 use crate::archive::{Archived, Ids, Question, Step};
-use crate::limit;
 use crate::mail::entry::{Entry, Way, contact};
 use crate::protocol::stay::plain;
-use crate::room::Due;
 use crate::room::requests::Answer;
 use crate::room::rights::Role;
-use crate::room::{Room, Timer};
+use crate::room::{Due, Room, Timer};
 use crate::user::strip_own;
+use crate::{Archive, limit};
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Reply, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, Jid, Stanza, StanzaError, ns};

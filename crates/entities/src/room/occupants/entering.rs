@@ -5,7 +5,6 @@ use super::presence::Notice;
 use super::table::{Client, Stay};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
-use crate::RoomCreators;
 use crate::limit;
 use crate::protocol::is_internal;
 use crate::protocol::stay::{Signal, plain};
@@ -13,7 +12,9 @@ use crate::room::Room;
 use crate::room::lifecycle::Stage;
 use crate::room::messages::Wanted;
 use crate::room::rights::{Affiliation, Role};
+use crate::room::{Fact, Room};
 use crate::stanza::xep_0203_delay;
+use crate::{RoomCreators, limit};
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, ErrorType, FullJid, Jid, MessageType, PresenceType, Stanza, StanzaError, ns};
@@ -295,7 +296,7 @@ impl Room {
     }
 
     /// Shows a client the history and the subject. Live messages follow (7.2.13, 7.2.15).
-    fn show_history(&self, now: Now, client: &FullJid, request: &Stanza, effects: &mut Effects) {
+    fn show_history(&mut self, now: Now, client: &FullJid, request: &Stanza, effects: &mut Effects) {
         let wanted = request.child("x", ns::MUC).map(|join| Wanted::of(join.root(), now.unix));
         let has_stay = self.occupants.stay_of(client).is_some_and(|stay| stay.id != 0);
         let start = has_stay.then(|| self.ids.text(self.last_said));
@@ -315,7 +316,7 @@ impl Room {
             stanza
         });
         self.send_to(&subject, client, effects);
-        self.show_picture(client, effects);
+        self.tell(now, Fact::Entered(client), effects);
         self.show_voice_requests(client, effects);
     }
 

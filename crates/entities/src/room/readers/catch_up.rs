@@ -2,9 +2,9 @@
 //! client, or the entity of another server ([`domains`](crate::room::readers::domains)). Readers at the same position share one read.
 
 use crate::protocol::stay::Signal;
-use crate::room::Due;
 use crate::room::Room;
 use crate::room::messages::Said;
+use crate::room::{Due, Room};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Key, LogId, Now, Query, Rows};
 use stentor_xml::ElementBuilder;

@@ -20,14 +20,4 @@ impl Room {
             affiliation => affiliation >= Affiliation::Member || !self.config.is_members_only,
         }
     }
-
-    /// True if somebody may see the room's picture. Apps show it in the list of public rooms, and in a member's list
-    /// of chats before he has entered.
-    pub(crate) fn is_picture_shown_to(&self, viewer: &Jid) -> bool {
-        match self.affiliation_of(viewer) {
-            Affiliation::Outcast => false,
-            Affiliation::None => self.config.is_public || self.is_readable_by(viewer),
-            Affiliation::Member | Affiliation::Admin | Affiliation::Owner => true,
-        }
-    }
 }

@@ -240,7 +240,7 @@ impl Room {
         });
         let has_owner =
             new_owner || self.affiliations.list(Affiliation::Owner).any(|(owner, _)| stays(owner));
-        if has_owner || self.claim.is_some() { Ok(()) } else { Err(Condition::Conflict) }
+        if has_owner || self.is_governed() { Ok(()) } else { Err(Condition::Conflict) }
     }
 
     /// Gives an occupant another role.

@@ -1,11 +1,10 @@
 //! The affiliations of a room, by bare JID or by domain, and the nicknames that are reserved for people.
 
 use super::privileges::Affiliation;
-use crate::limit;
 use crate::protocol::{Internal, rooms::Belongs};
 use crate::room::Room;
 use crate::room::collection::AFFILIATIONS;
-use crate::stored;
+use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};

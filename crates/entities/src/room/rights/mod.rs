@@ -8,5 +8,5 @@ mod registration;
 mod voice;
 
 pub(super) use affiliations::{Affiliated, Affiliations};
-pub(super) use privileges::{Affiliation, Role};
+pub(crate) use privileges::{Affiliation, Role};
 pub(super) use voice::Voices;

@@ -3,12 +3,11 @@
 //! may take a nickname that has become free.
 
 use super::privileges::Role;
-use crate::limit;
 use crate::room::Room;
 use crate::room::collection::VOICES;
 use crate::room::occupants::{Notice, Occupant};
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
-use crate::stored;
+use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Now, Record};

@@ -8,6 +8,7 @@ use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::iq::{Answer, Reply, Request, in_turn};
 use crate::user::services::{Command, asks, completed, note, refusal};
+use crate::user::{Fact, User};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Record};
 
@@ -104,7 +105,7 @@ fn remove(user: &mut User, request: &Request<'_>, records: Vec<Record>, effects:
         && let Some(index) = user.resources.iter().position(|resource| resource.name() == name)
     {
         user.end_resource(request.now, index, Some(removed()), effects);
-        user.stop_pushes(|resource| resource == name, effects);
+        user.tell(request.now, Fact::ClientsRemoved(&|resource| resource == name), effects);
     }
     Ok(Reply::Itself)
 }

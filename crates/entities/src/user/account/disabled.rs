@@ -8,7 +8,7 @@ use crate::stored;
 use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply};
-use crate::webhooks::Kind;
+use crate::user::{Fact, User};
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Now, Record};
@@ -64,7 +64,7 @@ pub(super) fn disable_by(
     let disabled = Disabled { v: 1, since, reason: reason.map(Into::into), by };
     effects.put(STATE, DISABLED, serde_json::to_vec(&disabled).unwrap_or_default());
     if user.disabled.replace(Box::new(disabled)).is_none() {
-        user.announce_account(now, Kind::AccountDisabled, effects);
+        user.tell(now, Fact::StandingChanged { is_disabled: true }, effects);
     }
     for record in records {
         if let Some(mut client) = KnownClient::from_json(&record.value) {
@@ -76,8 +76,7 @@ pub(super) fn disable_by(
         reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
     let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
     user.end_all(now, None, &error, effects);
-    // Phones are no longer woken, because they could not fetch anything.
-    user.stop_pushes(|_| true, effects);
+    user.tell(now, Fact::ClientsRemoved(&|_| true), effects);
 }
 
 /// An operator enables the account again. If its name has passed to another person, that person gets it.
@@ -92,7 +91,7 @@ pub(super) fn enable(user: &mut User, now: Now, effects: &mut Effects) -> Answer
 pub(super) fn lift(user: &mut User, now: Now, effects: &mut Effects) {
     if user.disabled.take().is_some() {
         effects.delete(STATE, DISABLED);
-        user.announce_account(now, Kind::AccountEnabled, effects);
+        user.tell(now, Fact::StandingChanged { is_disabled: false }, effects);
     }
 }
 

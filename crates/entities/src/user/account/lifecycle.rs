@@ -6,14 +6,14 @@ use crate::transfer::{self, Importer};
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::State;
-use crate::webhooks::Kind;
+use crate::user::{Fact, User};
 use bytes::Bytes;
 use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 
 /// An existing account. Its credentials are not here. The login reads them from the store.
 #[derive(Debug)]
-pub(crate) struct Account {
+pub(crate) struct Existing {
     /// False for an account of a version in which nodes did not tell it of its rights at other hosts' services.
     pub knows_services: bool,
 }
@@ -41,7 +41,7 @@ impl User {
                 self.set_credentials(now, credentials, but.as_deref(), effects)
             }
             Command::RemoveAccount => return self.remove_for(now, Some(ask), effects),
-            Command::AddContact { jid, name } => self.add_contact(jid, &name, effects),
+            Command::AddContact { jid, name } => self.add_contact(now, jid, &name, effects),
             Command::Sessions if self.account.is_none() => Reply::NotFound,
             Command::Sessions => Reply::Sessions(self.sessions()),
             Command::Describe if self.account.is_none() => Reply::NotFound,
@@ -75,12 +75,12 @@ impl User {
         self.discard_import(now, effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1}}", now.unix));
-        self.account = Some(Account { knows_services: true });
+        self.account = Some(Existing { knows_services: true });
         self.mail.begin_at(now.unix);
         self.roster.version = now.unix;
         self.put_roster_version(effects);
         if self.imported.is_none() {
-            self.announce_account(now, Kind::AccountCreated, effects);
+            self.tell(now, Fact::Created, effects);
         }
         Reply::Done
     }
@@ -102,7 +102,7 @@ impl User {
         Reply::Done
     }
 
-    fn add_contact(&mut self, jid: BareJid, name: &str, effects: &mut Effects) -> Reply {
+    fn add_contact(&mut self, now: Now, jid: BareJid, name: &str, effects: &mut Effects) -> Reply {
         if self.account.is_none() {
             return Reply::NotFound;
         }
@@ -110,7 +110,7 @@ impl User {
         item.name = Some(name).filter(|name| !name.is_empty()).map(Into::into);
         item.is_listed = true;
         item.subscription.state = State::Both;
-        self.change_item(item, true, effects);
+        self.change_item(now, item, true, effects);
         Reply::Done
     }
 

@@ -6,8 +6,7 @@ use crate::stored::ROWS_MAX;
 use crate::user::contacts::Roster;
 use crate::user::iq::{self, Answer, Request};
 use crate::user::messages::Inbox;
-use crate::user::{FEATURES, User};
-use crate::webhooks::Kind;
+use crate::user::{FEATURES, Fact, User};
 use stentor_engine::{Ask, Effects, Key, LogId, LogRow, Now, Query, Reply, Rows, Write};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{
@@ -113,9 +112,6 @@ impl User {
     /// Ends the sessions and subscriptions, and erases everything but the outbox.
     pub(super) fn remove(&mut self, now: Now, effects: &mut Effects) -> Reply {
         let Some(account) = self.account.take() else { return Reply::NotFound };
-        if !account.knows_services {
-            self.assume_all_services();
-        }
         let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
         self.end_all(now, None, &error, effects);
         let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
@@ -133,8 +129,10 @@ impl User {
         self.settled.clear();
         self.online.clear();
         self.streams.clear();
+        self.tell(now, Fact::Leaving { knows_services: account.knows_services }, effects);
+        self.reset_listeners();
         FEATURES.iter().for_each(|feature| (feature.on_removed)(self, now, effects));
-        self.announce_account(now, Kind::AccountRemoved, effects);
+        self.tell(now, Fact::Removed, effects);
         Reply::Done
     }
 }

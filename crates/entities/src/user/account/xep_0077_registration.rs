@@ -7,10 +7,10 @@ use crate::protocol::{
     Internal,
     accounts::{Admit, MakeReset},
 };
-use crate::user::Due;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::user::{Due, User};
 use bytes::Bytes;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};

@@ -10,7 +10,7 @@ use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::collection::CLIENTS;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, in_turn, with};
-use crate::user::{User, sessions};
+use crate::user::{Fact, User, sessions};
 use stentor_auth::limits::TOKEN_MILLISECONDS;
 use stentor_auth::{KnownClient, TokenRecord};
 use stentor_engine::{Effects, Now, Query, Record, Rows};
@@ -127,7 +127,10 @@ fn forget_one(user: &User, now: u64, records: &[Record], effects: &mut Effects) 
 
 /// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.
 fn bound(user: &User, id: &str, name: &str, records: &[Record], effects: &mut Effects) {
-    let is_in_use = |name: &str| user.has_push(name) || user.resources.iter().any(|it| it.name() == name);
+    let is_in_use = |name: &str| {
+        user.wakeable().iter().any(|it| it.client == name)
+            || user.resources.iter().any(|it| it.name() == name)
+    };
     for record in records {
         let Some(mut client) = KnownClient::from_json(&record.value) else { continue };
         let is_its = &*record.key == id;
@@ -159,7 +162,7 @@ pub(super) fn remove_client(
     while let Some(index) = user.resources.iter().position(|resource| is_of(resource.name(), &client)) {
         user.end_resource(now, index, Some(removed()), effects);
     }
-    user.stop_pushes(|resource| is_of(resource, &client), effects);
+    user.tell(now, Fact::ClientsRemoved(&|resource| is_of(resource, &client)), effects);
     Ok(())
 }
 

@@ -16,13 +16,13 @@ pub(super) fn remove(order: Purge) -> Answer {
     let sender = address(&order.sender)?;
     let mut queries = vec![order.query(Some(&sender), order.start())];
     queries.extend(order.before.is_none().then_some(Query::LogOpen { limit: ROWS_MAX }));
-    let next = move |user: &mut User, _: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
         let (archived, open) = match &rows[..] {
             [Rows::Log(archived)] => (archived, &[][..]),
             [Rows::Log(archived), Rows::Log(open)] => (archived, &open[..]),
             _ => return Err(Condition::InternalServerError.into()),
         };
-        with(&user.purge(&order, &sender, (archived, open), effects))
+        with(&user.purge(request.now, &order, &sender, (archived, open), effects))
     };
     Ok(Reply::Ask(queries, Box::new(next)))
 }
@@ -30,6 +30,7 @@ pub(super) fn remove(order: Purge) -> Answer {
 impl User {
     fn purge(
         &mut self,
+        now: Now,
         order: &Purge,
         sender: &BareJid,
         (archived, open): (&[LogRow], &[LogRow]),
@@ -71,7 +72,7 @@ impl User {
         if let Some(item) = self.roster.get(sender).filter(|_| purged.requests > 0).map(|item| item.own()) {
             // RFC 6121 3.3.3: as if the sender had withdrawn the request.
             let change = item.subscription.inbound(SubscriptionType::Unsubscribe);
-            self.move_to(item, change.subscription, change.push, effects);
+            self.move_to(now, item, change.subscription, change.push, effects);
         }
         purged
     }

@@ -1,29 +1,27 @@
-//! Contacts: the roster, subscriptions, presence, blocking and groups.
+//! Contacts: the roster, subscriptions, presence and blocking.
 
 mod authors;
-mod groups;
 mod online;
 mod presence_resync;
 mod rfc_6121_presence;
 mod rfc_6121_roster;
 mod rfc_6121_subscription;
 mod roster;
+mod sharing;
 mod subscribing;
 mod transfer;
 mod xep_0012_last_activity;
 mod xep_0191_blocking;
-mod xep_0377_reports;
 mod xep_0379_preauth;
 
-pub(crate) use groups::Joined;
 pub(crate) use online::Online;
 pub(crate) use presence_resync::{GIVEN_LATELY, Gone, Owed, unmarked};
 pub(crate) use rfc_6121_presence::bare_presence;
 pub(crate) use rfc_6121_roster::FEATURE as ROSTER;
 pub(crate) use rfc_6121_subscription::{State, SubscriptionType};
 pub(crate) use roster::{Item, Roster};
+pub(crate) use sharing::Sharing;
 pub(crate) use transfer::exported_contact;
 pub(crate) use xep_0012_last_activity::FEATURE as LAST_ACTIVITY;
 pub(crate) use xep_0191_blocking::{Blocked, FEATURE as BLOCKING, copied_sender, hidden_from};
-pub(crate) use xep_0377_reports::FEATURE as REPORTS;
 pub(crate) use xep_0379_preauth::{Expected, FEATURE as PREAUTH};

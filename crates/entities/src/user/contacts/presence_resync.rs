@@ -10,6 +10,7 @@ use crate::protocol::{Internal, accounts::Directed, remote::Returned};
 use crate::user::User;
 use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Key, Now};
@@ -127,7 +128,7 @@ impl User {
             let contacts = self.roster.subscribers().chain(self.roster.subscriptions());
             let there: Vec<BareJid> = contacts.filter(|it| it.domain() == domain).cloned().collect();
             there.into_iter().for_each(|contact| self.owe(contact));
-            self.pep.doubt_contacts(domain);
+            self.tell(received.now, Fact::DomainReturned(domain), effects);
             self.resend_later(effects);
         }
         Step::TAKEN
@@ -170,9 +171,9 @@ impl User {
     }
 
     /// Exchanges presence with all contacts, if the loss of the previous owner requires it.
-    pub(crate) fn exchange_if_due(&mut self, effects: &mut Effects) {
+    pub(crate) fn exchange_if_due(&mut self, now: Now, effects: &mut Effects) {
         if std::mem::take(&mut self.owed.is_exchange_due) {
-            self.pep.watch_contacts();
+            self.tell(now, Fact::ContactsAsked, effects);
             self.exchange_again(None, effects);
             if self.given_at.is_none() {
                 self.exchange_own(effects);
@@ -197,13 +198,13 @@ impl User {
 
     /// The slot is about to move. All exchanges that are due happen at once, since the next owner only asks which
     /// resources are available.
-    pub(crate) fn resend_all(&mut self, effects: &mut Effects) {
+    pub(crate) fn resend_all(&mut self, now: Now, effects: &mut Effects) {
         for contact in std::mem::take(&mut self.owed.contacts) {
             if !self.owed.is_exchange_due {
                 self.exchange_again(Some(&contact), effects);
             }
         }
-        self.exchange_if_due(effects);
+        self.exchange_if_due(now, effects);
     }
 
     fn jid_number(&self) -> u32 {

@@ -1,12 +1,12 @@
 //! RFC 6121 section 4: presence. Broadcast, probes, directed presence, priorities.
 
-use super::groups::GROUPED;
 use super::presence_resync::{AGAIN, THERE};
+use super::sharing::GROUPED;
 use crate::Responsible;
 use crate::user::User;
-use crate::user::feature::Decision;
 use crate::user::messages::Stranded;
 use crate::user::sessions::{Available, Source};
+use crate::user::{Fact, User};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{Effects, Key, Now};
@@ -24,8 +24,7 @@ impl User {
         mut stanza: Stanza,
         effects: &mut Effects,
     ) {
-        let decisions = self.decide_on_presence(&stanza);
-        self.add_decided(&mut stanza);
+        self.amend(now, index, &mut stanza, effects);
         let Some(available) = Available::of(stanza.clone()) else {
             return self.refuse(index, &stanza, Condition::BadRequest, effects);
         };
@@ -42,9 +41,8 @@ impl User {
         self.record_online(now, index, is_initial, effects);
         self.broadcast(&stanza, effects);
         if is_initial {
-            self.show_components(&stanza, effects);
-            self.show_to_nodes(&stanza, effects);
-            self.pep.watch_contacts();
+            self.tell(now, Fact::Shown(&stanza), effects);
+            self.tell(now, Fact::ContactsAsked, effects);
             self.probe_contacts(index, effects);
             self.show_own(index, effects);
             self.offer_requests(index, effects);
@@ -56,9 +54,7 @@ impl User {
             self.arrived(index, effects);
             self.begin_reading(index, effects);
         }
-        if decisions.iter().any(|decision| matches!(decision, Decision::LearnInterests)) {
-            self.learn_interests(index, effects);
-        }
+        self.tell(now, Fact::PresenceSent(index), effects);
     }
 
     /// A resource becomes unavailable, or ends (4.5).
@@ -70,7 +66,7 @@ impl User {
         effects: &mut Effects,
     ) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        resource.has_last_items = false;
+        resource.notes.is_greeted = false;
         let directed = resource.directed.take();
         self.leaves_seat(now, index, None, effects);
         self.leaves_stays(index);
@@ -83,7 +79,7 @@ impl User {
         let stanza =
             stanza.unwrap_or_else(|| bare_presence(PresenceType::Unavailable, resource.jid.clone().into()));
         if self.resources.iter().all(|resource| resource.presence.is_none()) {
-            self.pep.forget_contacts();
+            self.tell(now, Fact::Unavailable, effects);
         }
         self.record_online(now, index, false, effects);
         if was_available && is_by_client {
@@ -107,7 +103,7 @@ impl User {
         if was_available {
             self.note_ended(stanza);
             self.broadcast(stanza, effects);
-            self.show_components(stanza, effects);
+            self.tell(now, Fact::Shown(stanza), effects);
             self.note_last_activity(now, stanza, effects);
         }
         for to in directed.iter().flat_map(|directed| directed.iter()) {
@@ -125,6 +121,18 @@ impl User {
         let mut own = stanza.clone();
         own.set_to(Some(self.jid.to_jid()));
         self.reply_to_available(&own, effects);
+    }
+
+    /// Changes the presence of each available client, and sends it again.
+    pub(crate) fn change_presence(&mut self, change: impl Fn(&mut Stanza), effects: &mut Effects) {
+        for index in 0..self.resources.len() {
+            let Some(resource) = self.resources.get_mut(index) else { break };
+            let Some(presence) = &mut resource.presence else { continue };
+            change(&mut presence.stanza);
+            let stanza = presence.stanza.clone();
+            resource.show(effects);
+            self.broadcast(&stanza, effects);
+        }
     }
 
     /// Sends a probe to each contact to whom the user is subscribed (4.3.1).
@@ -173,7 +181,7 @@ impl User {
     pub(crate) fn probed(&mut self, now: Now, probe: &Stanza, effects: &mut Effects) {
         let Some(from) = probe.from() else { return };
         if probe.id() == Some(GROUPED) {
-            return self.greet_member(from, effects);
+            return self.greet_member(now, from, effects);
         }
         let asked = probe.to().and_then(Jid::resource);
         let answers = if self.sees_presence(from) {
@@ -311,7 +319,7 @@ impl User {
         let Some(to) = stanza.to().cloned() else { return };
         match stanza.presence_type() {
             PresenceType::Available => {
-                self.add_decided(&mut stanza);
+                self.amend(now, index, &mut stanza, effects);
                 self.takes_seat(now, index, &stanza, effects);
             }
             _ => self.leaves_seat(now, index, Some(&to), effects),

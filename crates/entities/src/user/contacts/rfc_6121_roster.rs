@@ -1,14 +1,12 @@
 //! RFC 6121 section 2: the roster. Get, set, push, versioning (2.6).
 
-use super::groups::{self, JOINED};
 use super::rfc_6121_subscription::State;
 use super::roster::Item;
-use crate::protocol::{Internal, groups::Update};
-use crate::stored;
 use crate::user::User;
 use crate::user::collection::{ROSTER, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
@@ -18,13 +16,10 @@ pub(crate) const FEATURE: Feature = Feature {
     requests: &[
         (Asked::OwnAccount, ns::ROSTER, User::roster_iq),
         (Asked::Account, ns::ROSTER, |user, request, _| user.foreign_roster_iq(request)),
-        (Asked::Operator, Update::NAMESPACE, groups::answer),
         // Appendix E.1.3: clients of RFC 3921 establish a session. There is nothing left to do for that.
         (Asked::OwnAccount, ns::SESSION, |_, _, _| Ok(Reply::Done)),
         (Asked::Server, ns::SESSION, |_, _, _| Ok(Reply::Done)),
     ],
-    records: &[(JOINED, |user, record| *user.joined = stored::read(record).unwrap_or_default())],
-    on_removed: User::leave_groups,
     ..Feature::named("RFC 6121", "XMPP: Instant Messaging and Presence", "")
 };
 
@@ -43,7 +38,7 @@ impl User {
     /// A roster get (2.2), which also asks for pushes, or a roster set (2.3 to 2.5).
     fn roster_iq(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
         match request.kind {
-            IqType::Get => self.roster_get(request, effects),
+            IqType::Get => self.roster_get(request),
             _ => self.roster_set(request, effects),
         }
     }
@@ -66,8 +61,7 @@ impl User {
         }
     }
 
-    fn roster_get(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        self.asks_for_roster(request, effects);
+    fn roster_get(&self, request: &Request<'_>) -> Answer {
         let version = self.roster.version.to_string();
         if request.payload.attribute("ver") == Some(&version) {
             // 2.6.3: the client has the current version.
@@ -127,7 +121,7 @@ impl User {
                 _ => item.subscription.state,
             };
         }
-        self.change_item(item, true, effects);
+        self.change_item(request.now, item, true, effects);
         Ok(Reply::Done)
     }
 
@@ -138,45 +132,45 @@ impl User {
         };
         if let Some(share) = item.shares().first() {
             // The push is for a client that has removed the contact without waiting for the answer.
-            self.change_item(item.own(), true, effects);
+            self.change_item(now, item.own(), true, effects);
             let text = format!("this contact is in your group {}", share.label);
             return Err(StanzaError::new(Condition::NotAllowed).with_text(text));
         }
         self.leave(now, jid, effects);
-        self.replace_item(Item::new(item.jid), effects);
+        self.replace_item(now, Item::new(item.jid), effects);
         self.put_roster_version(effects);
         Ok(Reply::Done)
     }
 
     /// Stores the user's own item of a contact, and pushes it to the clients that see it. The contact's groups stay.
-    pub(crate) fn change_item(&mut self, own: Item, is_pushed: bool, effects: &mut Effects) {
+    pub(crate) fn change_item(&mut self, now: Now, own: Item, is_pushed: bool, effects: &mut Effects) {
         let (jid, shares) = (own.jid.clone(), self.roster.shares(&own.jid).to_vec());
-        self.put_item_of_roster(own.with_shares(shares), effects);
+        self.put_item_of_roster(now, own.with_shares(shares), effects);
         if is_pushed {
-            self.push(&jid, false, effects);
+            self.push(now, &jid, false, effects);
             self.put_roster_version(effects);
         }
     }
 
     /// Replaces and pushes a whole item, also with its groups. The caller stores the roster's version.
-    pub(super) fn replace_item(&mut self, item: Item, effects: &mut Effects) {
+    pub(super) fn replace_item(&mut self, now: Now, item: Item, effects: &mut Effects) {
         let (jid, is_removed) = (item.jid.clone(), !item.is_visible());
         match item.is_empty() {
-            true => self.forget_item(&jid, effects),
-            false => self.put_item_of_roster(item, effects),
+            true => self.forget_item(now, &jid, effects),
+            false => self.put_item_of_roster(now, item, effects),
         }
-        self.push(&jid, is_removed, effects);
+        self.push(now, &jid, is_removed, effects);
     }
 
-    fn put_item_of_roster(&mut self, item: Item, effects: &mut Effects) {
+    fn put_item_of_roster(&mut self, now: Now, item: Item, effects: &mut Effects) {
         effects.put(ROSTER, item.jid.as_str(), item.to_json());
-        self.relation_changes(&item.jid);
+        self.tell(now, Fact::RosterChanging(&item.jid), effects);
         self.roster.put(item);
     }
 
     /// Removes an item that has no content any more.
-    pub(crate) fn forget_item(&mut self, jid: &BareJid, effects: &mut Effects) {
-        self.relation_changes(jid);
+    pub(crate) fn forget_item(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) {
+        self.tell(now, Fact::RosterChanging(jid), effects);
         self.roster.remove(jid);
         effects.delete(ROSTER, jid.as_str());
     }
@@ -187,7 +181,7 @@ impl User {
     }
 
     /// Sends a roster push (2.1.6) with the next version, to every resource that asked for the roster.
-    fn push(&mut self, jid: &BareJid, is_removed: bool, effects: &mut Effects) {
+    fn push(&mut self, now: Now, jid: &BareJid, is_removed: bool, effects: &mut Effects) {
         self.roster.version += 1;
         let query = ElementBuilder::new("query", ns::ROSTER).attr("ver", self.roster.version.to_string());
         let query = match self.roster.get(jid).filter(|_| !is_removed) {
@@ -195,7 +189,7 @@ impl User {
             None => query.open("item", ns::ROSTER).attr("jid", jid.as_str()).attr("subscription", "remove"),
         };
         let query = query.build();
-        self.push_to_components(&query, effects);
+        self.tell(now, Fact::RosterChanged(&query), effects);
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get_mut(index).filter(|r| r.is_interested) else { continue };
             let mut push = Stanza::iq(IqType::Set, &resource.next_iq_id());

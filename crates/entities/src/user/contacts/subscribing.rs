@@ -5,6 +5,7 @@ use super::rfc_6121_subscription::{Notify, Subscription, SubscriptionType};
 use super::roster::Item;
 use crate::Responsible;
 use crate::user::User;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Now};
 use stentor_xmpp::{BareJid, Condition, Kind, PresenceType, Stanza, StanzaError};
 
@@ -63,7 +64,7 @@ impl User {
         if change.route {
             self.send_subscription(now, stanza, effects);
         }
-        self.move_to(item, change.subscription, change.push, effects);
+        self.move_to(now, item, change.subscription, change.push, effects);
         if change.notify == Some(Notify::Available) && !self.keeps_sent() {
             self.show_to(&contact, true, effects);
         }
@@ -113,19 +114,19 @@ impl User {
             self.show_to(&contact, false, effects);
         }
         if let Some(reply) = change.reply {
-            self.tell(now, &contact, reply, effects);
+            self.write_to(now, &contact, reply, effects);
         }
         match (change.deliver, kind) {
             (true, SubscriptionType::Subscribe) => {
                 self.reply_to_available(&stanza, effects);
-                self.wake_for(now.unix, &stanza, effects);
+                self.tell(now, Fact::Passed(&stanza), effects);
             }
             // For clients, nothing ends as long as the contact is in a group with the user.
             (true, SubscriptionType::Unsubscribe | SubscriptionType::Unsubscribed) if is_shared => {}
             (true, _) => self.reply_to_interested(&stanza, effects),
             (false, _) => {}
         }
-        self.move_to(item, change.subscription, change.push, effects);
+        self.move_to(now, item, change.subscription, change.push, effects);
         if change.notify == Some(Notify::Available) && !self.keeps_sent() {
             self.show_to(&contact, true, effects);
         }
@@ -133,14 +134,14 @@ impl User {
             self.subscribe_back(now, &contact, effects);
         }
         if kind == SubscriptionType::Subscribed && change.deliver {
-            // XEP-0163 4.3.4: new subscribers get the last items too.
-            self.sees_contact(&contact, effects);
+            self.tell(now, Fact::Subscribed(&contact), effects);
         }
     }
 
     /// Gives the user's own item of a contact another subscription.
     pub(crate) fn move_to(
         &mut self,
+        now: Now,
         mut item: Item,
         next: Subscription,
         is_pushed: bool,
@@ -155,10 +156,10 @@ impl User {
         }
         if item.is_empty() && self.roster.shares(&item.jid).is_empty() {
             if self.roster.get(&item.jid).is_some() {
-                self.forget_item(&item.jid, effects);
+                self.forget_item(now, &item.jid, effects);
             }
         } else if !is_same || is_pushed || self.roster.get(&item.jid).is_none() {
-            self.change_item(item, is_pushed, effects);
+            self.change_item(now, item, is_pushed, effects);
         }
     }
 
@@ -170,12 +171,12 @@ impl User {
             self.show_to(contact, false, effects);
         }
         for kind in subscription.removal() {
-            self.tell(now, contact, kind, effects);
+            self.write_to(now, contact, kind, effects);
         }
     }
 
     /// Sends a contact a request or an answer in the user's name.
-    pub(super) fn tell(
+    pub(super) fn write_to(
         &mut self,
         now: Now,
         contact: &BareJid,
@@ -213,7 +214,7 @@ impl User {
             // A single server has records only of clients that are seen elsewhere. This contact may be the first one.
             (0..self.resources.len()).for_each(|index| self.record_online(now, index, false, effects));
             self.show_to(&to.to_bare(), true, effects);
-            self.welcome_contact(now, &to.to_bare(), effects);
+            self.tell(now, Fact::Approved(&to.to_bare()), effects);
         }
     }
 

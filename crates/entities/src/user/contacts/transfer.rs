@@ -5,6 +5,7 @@ use super::roster::Item;
 use crate::protocol;
 use crate::transfer::{Taken, invalid_address, stored_text};
 use crate::user::User;
+use stentor_engine::{Effects, Now, Record};
 use stentor_engine::{Effects, Record};
 use stentor_transfer::{Contact, Piece};
 use stentor_xmpp::{BareJid, Kind, PresenceType, Stanza};
@@ -27,7 +28,7 @@ pub(crate) fn exported_contact(record: &Record) -> Option<Vec<(u64, Piece)>> {
 
 impl User {
     /// Stores an imported contact.
-    pub(crate) fn import_contact(&mut self, contact: &Contact, effects: &mut Effects) -> Taken {
+    pub(crate) fn import_contact(&mut self, now: Now, contact: &Contact, effects: &mut Effects) -> Taken {
         let mut item = Item::new(BareJid::parse(&contact.jid).map_err(invalid_address)?);
         if item.jid == self.jid {
             return Err("an account is not its own contact here".to_owned());
@@ -39,12 +40,12 @@ impl User {
         item.set_groups(
             contact.groups.iter().filter(|group| !group.is_empty()).map(|group| (**group).into()).collect(),
         );
-        self.change_item(item, false, effects);
+        self.change_item(now, item, false, effects);
         Ok(())
     }
 
     /// Stores an imported request. Contacts are imported before requests.
-    pub(crate) fn import_request(&mut self, jid: &str, xml: &str, effects: &mut Effects) -> Taken {
+    pub(crate) fn import_request(&mut self, now: Now, jid: &str, xml: &str, effects: &mut Effects) -> Taken {
         let jid = BareJid::parse(jid).map_err(invalid_address)?;
         let is_request =
             |it: &Stanza| it.kind() == Kind::Presence && it.presence_type() == PresenceType::Subscribe;
@@ -63,7 +64,7 @@ impl User {
             Subscription::from_stored(before.attribute(), before.asks(), before.approved, true)
                 .unwrap_or(before);
         item.set_request(Some(stored_text(&request).into()));
-        self.change_item(item, false, effects);
+        self.change_item(now, item, false, effects);
         Ok(())
     }
 }

@@ -7,14 +7,14 @@
 
 use super::authors::named_author;
 use super::rfc_6121_presence::bare_presence;
-use crate::limit;
 use crate::protocol::{Internal, accounts::Hidden};
-use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Passing};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::sessions::{Pending, Source};
+use crate::user::{Fact, User};
+use crate::{limit, stored};
 use core::ops::Bound;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -117,7 +117,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
                 return Err(Condition::BadRequest.into());
             }
             let answer = user.block(items, effects)?;
-            user.report_blocked(request, effects);
+            user.tell(request.now, Fact::Blocked(request), effects);
             Ok(answer)
         }
         ("unblock", IqType::Set) => {

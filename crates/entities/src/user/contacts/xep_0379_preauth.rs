@@ -3,13 +3,12 @@
 
 use super::rfc_6121_subscription::SubscriptionType;
 use crate::chores::{Invitations, Invited, invitation_id};
-use crate::limit;
 use crate::seldom::{Empty, Seldom};
-use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
@@ -136,8 +135,8 @@ impl User {
         let item = self.roster.own(contact);
         let change = item.subscription.outbound(SubscriptionType::Subscribe);
         if change.route {
-            self.tell(now, contact, SubscriptionType::Subscribe, effects);
+            self.write_to(now, contact, SubscriptionType::Subscribe, effects);
         }
-        self.move_to(item, change.subscription, change.push, effects);
+        self.move_to(now, item, change.subscription, change.push, effects);
     }
 }

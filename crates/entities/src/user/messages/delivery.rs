@@ -13,12 +13,11 @@ use super::inbox::{TAKEN_MAX, is_of_device};
 use super::xep_0359_stanza_ids;
 use crate::mail::entry::Entry;
 use crate::stanza::xep_0203_delay;
-use crate::user::Due;
-use crate::user::User;
+use crate::user::Fact;
 use crate::user::feature::Passing;
 use crate::user::sessions::{Reading, Resource, Source};
 use crate::user::timer::Timer;
-use crate::webhooks::Kind;
+use crate::user::{Due, Fact, User};
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use stentor_engine::{Effects, LogId, LogRow, Now, Query, ToSession};
@@ -73,11 +72,10 @@ impl User {
             self.copy_entry(passing, id, &stamped, effects);
         }
         self.settle_one(id);
-        self.wake_for(entry.at, &entry.stanza, effects);
-        self.announce_stored(now, id, &entry, effects);
+        self.tell(now, Fact::Stored(id, &entry), effects);
         if is_absent {
             let archived = Some(id).filter(|_| entry.is_archived);
-            self.announce_message(now, Kind::MessageOffline, &entry.stanza, archived, effects);
+            self.tell(now, Fact::Missed(&entry.stanza, archived), effects);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Received messages that are not settled: the log entries with `way='in'`.
 
+use super::absence::Absence;
 use super::overflow::is_marker;
 use super::rfc_6121_delivery::Delivery;
 use super::xep_0359_stanza_ids::Whispered;
@@ -7,7 +8,6 @@ use crate::mail::entry::{Entry, For, Way};
 use crate::mail::{Mark, Settled};
 use crate::stored;
 use crate::user::User;
-use crate::user::webhooks::Absence;
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,9 @@
 //! Messages for the user: the inbox, delivery to clients, carbons, and the archive (MAM).
 
+mod absence;
 mod copies;
 mod delivery;
+mod durable;
 mod inbox;
 mod overflow;
 mod rfc_6121_delivery;
@@ -15,7 +17,7 @@ mod xep_0359_stanza_ids;
 mod xep_0441_preferences;
 
 pub(crate) use copies::Missed;
-pub(crate) use inbox::{Inbox, TAKEN, Waiting};
+pub(crate) use inbox::{Inbox, TAKEN};
 pub(crate) use overflow::is_marker;
 pub(crate) use rfc_6121_delivery::{Addressed, Available, Delivery, of_message};
 pub(crate) use stranded::Stranded;

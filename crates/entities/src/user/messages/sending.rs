@@ -8,6 +8,7 @@ use crate::submission::Submission;
 use crate::user::User;
 use crate::user::feature::Passing;
 use crate::user::iq::Origin;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Key, Now, Reply};
 use stentor_xmpp::{Condition, MessageType, Stanza, StanzaError};
 
@@ -52,6 +53,7 @@ impl User {
             if decision.is_copied && target != self.key {
                 self.copy_passing(Passing::Sent, &stanza, effects);
             }
+            self.tell(now, Fact::Sent { message: &stanza, id: None, is_archived: false }, effects);
             effects.send(target, Event::Relay(stanza));
             return Ok(());
         }
@@ -65,8 +67,11 @@ impl User {
         let counted = client.and_then(|index| self.resources.get_mut(index)?.logged());
         let letter = Letter { stanza: stanza.clone(), counted, mark, is_archived: decision.is_archived };
         let id = self.mail.send(now, target, letter, effects);
-        let archived = Some(id).filter(|_| decision.is_archived);
-        self.announce_message(now, crate::webhooks::Kind::MessageSent, &stanza, archived, effects);
+        self.tell(
+            now,
+            Fact::Sent { message: &stanza, id: Some(id), is_archived: decision.is_archived },
+            effects,
+        );
         if decision.is_copied && self.resources.len() > usize::from(client.is_some()) {
             let stamped = self.stamped(id, &stanza, decision.is_archived);
             self.copy_entry(Passing::Sent, id, &stamped, effects);

@@ -10,6 +10,7 @@ use crate::user::contacts::bare_presence;
 use crate::user::received::Step;
 use crate::user::sessions::Resource;
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Key, Now};
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
@@ -128,8 +129,7 @@ impl User {
         if message.has_child("delay", ns::DELAY) && !self.is_of_blocked(message) {
             let mut live = plain(message);
             live.remove(|child| child.is("delay", ns::DELAY));
-            self.wake_for(now.unix, &live, effects);
-            self.announce_unstored(now, &live, effects);
+            self.tell_passed(now, &live, effects);
         }
     }
 
@@ -149,7 +149,7 @@ impl User {
         match (signal, resource.map(|resource| resource.address_in(room).is_some())) {
             // The error removes the client from the room.
             (Signal::Said { .. }, None) => {
-                self.announce_for_lost_client(now, stanza, room, effects);
+                self.tell(now, Fact::Undeliverable { message: stanza, room }, effects);
                 self.pass_to_client(now, stanza, effects);
             }
             // The client entered before a restart, with a version of the server that had no stays.

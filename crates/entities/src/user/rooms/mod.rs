@@ -1,10 +1,9 @@
-//! The user's side of rooms (MUC): memberships, stays, missed messages, and rooms of other servers.
+//! The user's side of rooms (MUC): stays, missed messages, and rooms of other servers.
 
 mod asks;
 mod catch_up;
 mod journal;
 mod list_pacing;
-mod memberships;
 mod stays;
 mod xep_0410_remote_rooms;
 
@@ -13,7 +12,6 @@ use super::timer::Timer;
 use crate::seldom::Seldom;
 use asks::Asks;
 use list_pacing::Pings;
-use memberships::{Memberships, ROOMS};
 use xep_0410_remote_rooms::Seats;
 
 pub(crate) use journal::JOURNAL;
@@ -21,14 +19,12 @@ pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 
 /// The user's part in XEP-0045. The rest is in [`crate::room`].
 pub(crate) const MUC: Feature = Feature {
-    records: &[(ROOMS, |user, record| user.rooms.memberships = Memberships::recover(record))],
     on_timer: |user, _, timer, _| {
         if timer == Timer::RoomCatchUp {
             user.rooms.asks.tick();
         }
     },
     is_idle: |user| user.rooms.asks.is_empty(),
-    on_removed: super::User::leave_rooms,
     ..Feature::named("XEP-0045", "Multi-User Chat", "1.35.5")
 };
 
@@ -37,8 +33,6 @@ pub(crate) const MUC: Feature = Feature {
 pub(crate) struct Rooms {
     /// Messages of rooms of other servers that clients have not acknowledged.
     journals: Seldom<journal::Journals>,
-    /// Rooms of this server to which the account belongs.
-    memberships: Memberships,
     /// Clients in rooms of other servers.
     seats: Seldom<Seats>,
     /// Questions to rooms about the stays of clients.

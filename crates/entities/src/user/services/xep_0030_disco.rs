@@ -4,7 +4,6 @@
 
 use super::xep_0050_commands as commands;
 use crate::user::User;
-use crate::user::components::Place;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
 use crate::xep_0115_caps::{Form, Identity, Info, server_node};
@@ -19,9 +18,9 @@ pub(crate) const FEATURE: Feature = Feature {
     account_features: &[ns::DISCO_INFO, ns::DISCO_ITEMS],
     requests: &[
         (Asked::OwnAccount, ns::DISCO_INFO, User::account_info),
-        (Asked::OwnAccount, ns::DISCO_ITEMS, |user, request, _| user.account_items(request)),
+        (Asked::OwnAccount, ns::DISCO_ITEMS, no_items),
         (Asked::Account, ns::DISCO_INFO, User::account_info),
-        (Asked::Account, ns::DISCO_ITEMS, |user, request, _| user.account_items(request)),
+        (Asked::Account, ns::DISCO_ITEMS, no_items),
         (Asked::Server, ns::DISCO_INFO, User::server_info),
         (Asked::Server, ns::DISCO_ITEMS, |user, request, effects| user.server_items(request, effects)),
     ],
@@ -31,10 +30,7 @@ pub(crate) const FEATURE: Feature = Feature {
 impl User {
     /// The identity and features of the account. A stranger gets the same answer as for an account that does not
     /// exist (XEP-0030 8).
-    fn account_info(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        if let Some(node) = request.payload.attribute("node") {
-            return self.node_info(request, node);
-        }
+    fn account_info(&mut self, request: &Request<'_>, _: &mut Effects) -> Answer {
         // XEP-0175 3: everybody may know that a guest is one.
         let is_guest = self.account.is_some() && stentor_xmpp::is_guest(&self.jid);
         if !is_guest {
@@ -51,17 +47,7 @@ impl User {
         let identities = identities.map(|(category, kind)| Identity { category, kind, lang: "", name: "" });
         let identities = identities.collect();
         let features = of_host.iter().flat_map(|feature| feature.account_features).copied().collect();
-        let info = info(request, Info { identities, features, forms: Vec::new() }, None)?;
-        self.ask_components(request, Place::Account, info, effects)
-    }
-
-    /// An account's nodes, or the items of one of them. 8: a stranger gets none, whether or not the account exists.
-    fn account_items(&self, request: &Request<'_>) -> Answer {
-        if self.check_trusted(request).is_err() {
-            only_get(request)?;
-            return Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()));
-        }
-        self.disco_items(request)
+        info(request, Info { identities, features, forms: Vec::new() }, None)
     }
 
     /// The services of the host to which the request was sent.
@@ -92,8 +78,7 @@ impl User {
         // The stream features have no hash if the features of components belong to the answer.
         let has_hash = self.hosts.delegations_of(request.to_domain).next().is_none();
         let node = has_hash.then(|| server_node(host));
-        let info = info(request, server_info(host, is_delegated), node)?;
-        self.ask_components(request, Place::Server, info, effects)
+        info(request, server_info(host, is_delegated), node)
     }
 
     /// Only the account itself and people who see its presence may ask. Others get the same error as for an account
@@ -162,4 +147,10 @@ fn items(request: &Request<'_>) -> Answer {
         None => Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build())),
         Some(_) => Err(Condition::ItemNotFound.into()),
     }
+}
+
+/// 8: a stranger gets no items of an account, whether or not it exists.
+fn no_items(_: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
+    only_get(request)?;
+    Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))
 }

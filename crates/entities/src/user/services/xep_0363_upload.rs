@@ -136,7 +136,7 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
         Some(resource) => resource.attachment << 32 | (resource.handled & u64::from(u32::MAX)),
         // The request comes from a component, for itself or in a user's name (XEP-0356). Bridges upload pictures in
         // this way.
-        None => user.components.next_number(),
+        None => user.waiting.next_number(),
     };
     let slot =
         Slot { account: request.from.to_bare().as_str().to_owned(), bytes, given: request.now.unix, number };

@@ -2,6 +2,7 @@
 
 use super::resource::Resource;
 use crate::user::User;
+use crate::user::{Fact, User};
 use core::net::IpAddr;
 use stentor_engine::{Effects, Now, SessionKey, ToSession};
 use stentor_xmpp::{Condition, StanzaError, StreamCondition};
@@ -53,7 +54,7 @@ impl User {
         // Most users have one or two resources. By default, the list would reserve room for four, of 200 bytes each.
         self.resources.reserve_exact(1);
         self.resources.push(resource);
-        self.note_awake(jid.resource(), effects);
+        self.tell(now, Fact::ClientAwake(jid.resource()), effects);
         effects.session(session, ToSession::Bound { attachment, jid });
     }
 

@@ -8,6 +8,7 @@ use crate::user::contacts::GIVEN_LATELY;
 use crate::user::load::{Over, put_stream};
 use crate::user::messages::Stranded;
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use core::net::IpAddr;
 use stentor_engine::{
     Effects, FromSession, MemberId, Now, Planted, Resumed, SessionKey, StreamId, ToSession,
@@ -54,7 +55,7 @@ impl User {
             }
             FromSession::Acknowledged { attachment, h } => {
                 let Some(index) = self.attached(session, attachment, effects) else { return };
-                self.acknowledged(index, h, effects);
+                self.acknowledged(now, index, h, effects);
             }
             FromSession::Flushed { attachment, outbound } => {
                 let Some(index) = self.attached(session, attachment, effects) else { return };
@@ -134,7 +135,7 @@ impl User {
             taken,
         };
         self.note_superseded(now, index, attachment, effects);
-        self.note_awake(resumed.jid.resource(), effects);
+        self.tell(now, Fact::ClientAwake(resumed.jid.resource()), effects);
         effects.session(session, ToSession::Resumed(resumed));
         self.read_on(index, effects);
     }
@@ -221,14 +222,14 @@ impl User {
     }
 
     /// The client has handled all stanzas up to `h` (XEP-0198 4).
-    fn acknowledged(&mut self, index: usize, h: Counter, effects: &mut Effects) {
+    fn acknowledged(&mut self, now: Now, index: usize, h: Counter, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         match resource.acknowledged(h) {
             Ok(settled) => {
                 let name = resource.jid.clone();
                 self.settle_sources(settled);
                 self.note_read(index);
-                self.note_awake(name.resource(), effects);
+                self.tell(now, Fact::ClientAwake(name.resource()), effects);
                 self.read_on(index, effects);
             }
             Err(error) => {
@@ -255,10 +256,7 @@ impl User {
         self.strangers.retain(|stranger| *stranger != session);
         let index = self.resources.iter().position(|resource| resource.session == Some(session));
         let Some(index) = index else { return };
-        self.stops_asking(index, !resumable, effects);
-        if resumable {
-            self.announce_lost_in_rooms(now, index, effects);
-        }
+        self.tell(now, Fact::ClientDetached { client: index, is_closed: !resumable }, effects);
         if !resumable && self.resources.get(index).is_some_and(|it| it.is_unheard && it.management.is_none())
         {
             // A client that only listens has closed its stream, so its connection worked.
@@ -336,7 +334,7 @@ impl User {
         self.becomes_unavailable(now, index, None, effects);
         let resource = self.resources.swap_remove(index);
         if resource.session.is_some() || error.is_some() {
-            self.forget_reminder(resource.name(), effects);
+            self.tell(now, Fact::ClientEnded(resource.name()), effects);
         }
         if let (Some(session), Some(error)) = (resource.session, error) {
             effects.session(session, ToSession::End(error));

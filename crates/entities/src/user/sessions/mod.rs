@@ -14,7 +14,7 @@ mod unacknowledged;
 mod xep_0386_bind2;
 
 pub(crate) use reattach::Gathering;
-pub(crate) use resource::{Available, Reading, Resource};
+pub(crate) use resource::{Available, Notes, Reading, Resource};
 pub use restart::RESTING;
 pub(crate) use unacknowledged::{Pending, Source};
 pub(crate) use xep_0386_bind2::begin_session;

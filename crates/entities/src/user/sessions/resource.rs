@@ -3,8 +3,8 @@
 use super::unacknowledged::{Pending, Source};
 use crate::UserLimits;
 use crate::seldom::Seldom;
+use crate::state::States;
 use crate::user::messages::Missed;
-use crate::user::pep::Capabilities;
 use bytes::Bytes;
 use core::net::IpAddr;
 use std::collections::{BTreeSet, VecDeque};
@@ -49,10 +49,7 @@ pub(crate) struct Resource {
     unflushed_bytes: usize,
     pub management: Option<Box<Management>>,
     pub presence: Option<Box<Available>>,
-    /// The nodes in which its client is interested, if they are known.
-    pub capabilities: Option<Box<Capabilities>>,
-    /// True if the client got the last items of nodes since it became available.
-    pub has_last_items: bool,
+    pub notes: Notes,
     /// True if the collection `online` has a record of the client.
     pub is_recorded: bool,
     /// True if the client asked for the roster, and so gets pushes (RFC 6121 2.1.6).
@@ -79,6 +76,14 @@ pub(crate) struct Resource {
     pub switches: Switches,
     /// Its stays in rooms of this server. `None` if it was in no room yet.
     pub heard: Option<Heard>,
+}
+
+/// What listeners remember about a client.
+#[derive(Debug, Default)]
+pub(crate) struct Notes {
+    /// True if it has got what an available client gets once, from this user or the previous one.
+    pub is_greeted: bool,
+    pub states: States,
 }
 
 /// How a resource gets stored messages.
@@ -182,8 +187,7 @@ impl Resource {
             unflushed_bytes: 0,
             management: None,
             presence: None,
-            capabilities: None,
-            has_last_items: false,
+            notes: Notes::default(),
             is_recorded: false,
             is_interested: false,
             directed: None,

@@ -11,6 +11,7 @@ use crate::UserLimits;
 use crate::user::User;
 use crate::user::messages::Stranded;
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{Counter, IqType, Stanza, Unacknowledged};
 
@@ -73,6 +74,10 @@ fn percent(stanzas: usize, bytes: usize, limits: &UserLimits) -> usize {
 }
 
 impl User {
+    fn can_wake(&self, name: &str) -> bool {
+        self.wakeable().iter().any(|it| it.client == name && !it.is_off)
+    }
+
     /// Seconds for which the stream of this resource waits. `max` is its time without push. With push, the client's
     /// wish for less does not count: it would have to be woken that often to stay in its rooms.
     pub(super) fn waiting_seconds(&self, name: &str, max: u32) -> u32 {
@@ -125,7 +130,7 @@ impl User {
         let client = resource.jid.clone();
         Timer::Resumption(attachment).set(self.next_look(left, last_call), effects);
         if left <= last_call {
-            return self.remind(now.unix, client.resource(), effects);
+            return self.tell(now, Fact::ClientExpiring(client.resource()), effects);
         }
         // Others wait no longer for a sleeping client than for any client without a connection.
         self.refuse_requests(index, effects);
@@ -174,7 +179,7 @@ impl User {
             }
             let client = resource.jid.clone();
             if full >= WOKEN_AT {
-                self.remind(now.unix, client.resource(), effects);
+                self.tell(now, Fact::ClientExpiring(client.resource()), effects);
             }
             if full > 100 && self.gathering.is_none() {
                 self.end_resource(now, index, None, effects);

@@ -48,8 +48,7 @@ impl Resource {
     pub(crate) fn restore(&mut self, snapshot: Snapshot) {
         self.since = if snapshot.since == 0 { self.since } else { snapshot.since };
         self.presence = snapshot.presence.and_then(Available::of).map(Box::new);
-        // Its client got them from the previous user.
-        self.has_last_items = self.presence.is_some();
+        self.notes.is_greeted = self.presence.is_some();
         self.is_interested = snapshot.is_interested;
         self.directed = snapshot.directed;
         self.reached = snapshot.reached;

@@ -147,7 +147,7 @@ fn an_entering_client_gets_refused_presence_later() {
     scene.tells_room(R, &format!("<presence type='error' from='{B}' to='{R}/person0007'>{error}</presence>"));
     let next = scene.tells_room(R, &format!("<iq type='error' id='{id}' from='{B}' to='{R}'>{error}</iq>"));
     assert_eq!(next.len(), 0, "the next portion would be refused too");
-    const OWED: u64 = 9;
+    const OWED: u64 = 8;
     assert_eq!(nicks(&scene.room_timer_expires(R, OWED), B), ["person0007"]);
     let rest = scene.tells_room(R, &format!("<iq type='result' id='{id}' from='{B}' to='{R}'/>"));
     assert_eq!(nicks(&rest, B).len(), 52);

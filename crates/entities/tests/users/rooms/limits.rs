@@ -96,7 +96,7 @@ fn errors_name_the_limit() {
 
 #[test]
 fn all_refused_presence_is_repeated_in_portions() {
-    const OWED: u64 = 9;
+    const OWED: u64 = 8;
     let mut scene = room(&[], &[]);
     scene.fills_room(R, 100);
     let error =

@@ -1,0 +1,47 @@
+//! The meaning of the hashes in the presence of clients (XEP-0115), for all accounts of a process.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The names of nodes, sorted.
+pub(crate) type Interests = Arc<[Box<str>]>;
+
+/// Hashes that are remembered, in each of two generations.
+const HASHES_MAX: usize = 1_024;
+
+/// The meaning of hashes, for all users of a process. A few hundred programs have nearly all of them. A lock protects
+/// them. It is held for one look-up, when a client comes online.
+#[derive(Debug, Default)]
+pub(crate) struct KnownHashes(Mutex<Generations>);
+
+/// Hashes that were used lately, and older ones.
+#[derive(Debug, Default)]
+struct Generations {
+    young: BTreeMap<Box<str>, Interests>,
+    old: BTreeMap<Box<str>, Interests>,
+}
+
+impl KnownHashes {
+    pub(crate) fn get(&self, hash: &str) -> Option<Interests> {
+        let mut generations = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(interests) = generations.young.get(hash) {
+            return Some(interests.clone());
+        }
+        let interests = generations.old.remove(hash)?;
+        generations.put(hash, interests.clone());
+        Some(interests)
+    }
+
+    pub(crate) fn put(&self, hash: &str, interests: Interests) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).put(hash, interests);
+    }
+}
+
+impl Generations {
+    fn put(&mut self, hash: &str, interests: Interests) {
+        if self.young.len() >= HASHES_MAX {
+            self.old = std::mem::take(&mut self.young);
+        }
+        self.young.insert(hash.into(), interests);
+    }
+}

@@ -1,0 +1,96 @@
+//! The import and export of an account's nodes, private storage and vCard. Nobody is notified.
+
+use super::Nodes;
+use super::xep_0049_private_storage as private;
+use super::{NODES_MAX, Usage, defaults, rights, xep_0054_vcard as vcard};
+use crate::pubsub::model::item::{self, ITEMS, NODES};
+use crate::pubsub::model::transfer::{exported_item, in_words, read_affiliation};
+use crate::pubsub::model::{Affiliation, Config, Home, NAME_MAX, Node};
+use crate::transfer::{Stage, invalid_address};
+use stentor_transfer::Piece;
+use stentor_xmpp::Jid;
+
+/// The nodes without their items.
+pub(crate) const EXPORTED_NODES: Stage =
+    Stage::Records(NODES, |record| Some(Node::parse(&record.value)?.exported(&record.key)));
+/// The items of all nodes.
+pub(crate) const EXPORTED_ITEMS: Stage = Stage::Records(ITEMS, |record| exported_item(Home::Account, record));
+
+impl Nodes<'_> {
+    /// Stores an imported piece of a node, of private storage, or of the vCard. Returns false for other pieces.
+    pub(crate) fn import_personal(&mut self, piece: &Piece, notes: &mut Vec<String>) -> Result<bool, String> {
+        match piece {
+            Piece::Private(xml) => private::import(xml, &mut self.out)?,
+            Piece::Card(xml) => vcard::import(xml, &mut self.out)?,
+            Piece::CardIsReplaced => vcard::replace(true, &mut self.out),
+            Piece::Settings { node, fields } => {
+                self.imported_node(node)?.config = Config::imported(Home::Account, fields, notes);
+            }
+            Piece::Affiliation { node, jid, affiliation, .. } => {
+                let affiliation = match read_affiliation(jid, affiliation)? {
+                    (who, _) if who == *self.jid() => return Ok(true),
+                    (who, Some(Affiliation::Owner | Affiliation::Publisher)) => {
+                        notes.push(
+                            "only an account itself publishes to its nodes, so this becomes a member"
+                                .to_owned(),
+                        );
+                        (who, Some(Affiliation::Member))
+                    }
+                    other => other,
+                };
+                self.imported_node(node)?
+                    .affiliate(affiliation.0.as_str(), affiliation.1)
+                    .map_err(in_words)?;
+            }
+            Piece::Subscription { is_pending: true, .. } => {
+                return Err("nobody approves subscriptions to the nodes of an account".to_owned());
+            }
+            Piece::Subscription { node, jid, .. } => {
+                let jid = Jid::parse(jid).map_err(invalid_address)?;
+                self.imported_node(node)?.subscribe(jid.as_str()).map_err(in_words)?;
+            }
+            Piece::Item(given) => {
+                let (at, node) = (self.now, self.imported_node(&given.node)?);
+                let (item, expiry) = (node.import_item(at, given)?, node.config.expiry());
+                self.out.put(ITEMS, item::key(&given.node, &given.id), item.to_json());
+                if let Some(expiry) = expiry {
+                    self.expire_at(item.at + expiry);
+                }
+                self.item_changed(&given.node, Some(&item));
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// The node with this name. The pieces of a node follow each other, so another name ends the node before.
+    fn imported_node(&mut self, name: &str) -> Result<&mut Node, String> {
+        if self.imported().node.as_deref().is_none_or(|(last, ..)| last != name) {
+            self.store_imported_node();
+            if !(1..=NAME_MAX).contains(&name.len()) || name.contains(|c| c < ' ') {
+                return Err(format!(
+                    "the name of a node must have 1 to {NAME_MAX} bytes, and no control characters"
+                ));
+            } else if self.usage.nodes >= NODES_MAX {
+                return Err(format!("an account can have {NODES_MAX} nodes"));
+            }
+            self.imported().node = Some(Box::new((name.to_owned(), Node::new(defaults(name)), None)));
+        }
+        let last = self.imported().node.as_deref_mut();
+        last.map(|(_, node, _)| node).ok_or_else(String::new)
+    }
+
+    /// Stores the node to which the last imported piece belonged.
+    pub(crate) fn store_imported_node(&mut self) {
+        let Some((name, node, before)) = self.imported().node.take().map(|it| *it) else {
+            return;
+        };
+        self.put_node(&name, before, &node);
+        if rights::holders(&node).next().is_some() {
+            // The upkeep tells these people's accounts of their rights, once all accounts exist.
+            self.use_nodes(Usage { is_announced: false, ..self.usage });
+        }
+        let bytes = node.bytes;
+        self.imported().node = Some(Box::new((name, node, Some(bytes))));
+    }
+}

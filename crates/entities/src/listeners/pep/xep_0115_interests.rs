@@ -1,0 +1,277 @@
+//! XEP-0115 Entity Capabilities, version 1.6.0, of a user's own clients: the nodes in which each is interested. A
+//! client names them by features that end in `+notify` (XEP-0060 9.2).
+//!
+//! A client is asked once for the meaning of its hash. If the answer matches the hash (5.4), it counts for all
+//! clients with that hash, else only for this one. Not here: hashes other than SHA-1, which are never shared.
+//!
+//! Until a client has answered, its earlier interests hold, and other notifications wait. Then it gets those that it wants,
+//! and the last items of the nodes that it has added. XEP-0163 4.3.4 asks for these only with the first presence. Other
+//! servers also send them later, and clients that load their modules one by one rely on it.
+
+use super::Nodes;
+use crate::hosts::Interests;
+use crate::pubsub::model::event;
+use crate::user::Resource;
+use crate::xep_0115_caps::{Form, Identity, Info, verification_string};
+use std::collections::BTreeSet;
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::{IqType, Jid, Stanza, ns};
+
+/// Bytes of the interests of one client, and what each takes besides its name. This is room for about 250 nodes.
+const INTERESTS_BYTES_MAX: usize = 16 * 1024;
+const INTEREST_BYTES: usize = 32;
+/// Notifications that wait for a client's answer, and their bytes. If there are more, the largest goes, and the client gets
+/// the last items of all its nodes after its answer.
+const HELD_MAX: usize = 256;
+const HELD_BYTES_MAX: usize = 256 * 1024;
+
+/// The known capabilities of a client.
+#[derive(Debug, Default)]
+pub(super) struct Capabilities {
+    /// The hash in the client's presence.
+    hash: Box<str>,
+    /// True if the hash is SHA-1, so that an answer can be checked against it.
+    is_checkable: bool,
+    /// Its interests. While it is asked, these are its earlier ones, if they were known.
+    interests: Option<Interests>,
+    question: Option<Box<Question>>,
+}
+
+/// An open question to a client.
+#[derive(Debug, Default)]
+struct Question {
+    id: Box<str>,
+    /// Notifications that the client may turn out to want, with the names of their nodes.
+    held: Vec<(Box<str>, Stanza)>,
+    has_overflowed: bool,
+}
+
+impl Capabilities {
+    /// True if the client has not answered yet.
+    pub(super) fn is_asked(&self) -> bool {
+        self.question.is_some()
+    }
+
+    /// Keeps a notification that the client did not get, if it has not answered yet.
+    pub(super) fn hold(&mut self, node: &str, stanza: &Stanza) {
+        let Some(question) = &mut self.question else { return };
+        question.held.push((node.into(), stanza.clone()));
+        let sizes = question.held.iter().map(|(_, stanza)| stanza.size());
+        if (sizes.len() > HELD_MAX || sizes.clone().sum::<usize>() > HELD_BYTES_MAX)
+            && let Some((largest, _)) = sizes.enumerate().rev().max_by_key(|(_, size)| *size)
+        {
+            question.held.remove(largest);
+            question.has_overflowed = true;
+        }
+    }
+}
+
+/// What is known of a client, if anything is.
+pub(super) fn capabilities(client: &Resource) -> Option<&Capabilities> {
+    client.notes.states.get()
+}
+
+impl Nodes<'_> {
+    pub(super) fn capabilities(&mut self, index: usize) -> Option<&mut Capabilities> {
+        self.notes(index)?.states.get_mut()
+    }
+
+    /// Finds out in which nodes the client at `index` is interested, if its presence has a hash that was not seen
+    /// before.
+    pub(super) fn learn_interests(&mut self, index: usize) -> Option<()> {
+        let resource = self.clients().get(index)?;
+        let caps = resource.presence.as_ref().and_then(|presence| presence.stanza.child("c", ns::CAPS));
+        let Some((hash, node)) =
+            caps.as_ref().and_then(|c| Some((c.attribute("ver")?, c.attribute("node")?)))
+        else {
+            let notes = self.notes(index)?;
+            notes.is_greeted = false;
+            notes.states.remove::<Capabilities>();
+            return None;
+        };
+        if let Some(same) = capabilities(resource).filter(|known| *known.hash == *hash) {
+            // The client may have been unavailable meanwhile.
+            let interests =
+                same.interests.clone().filter(|_| !same.is_asked() && !resource.notes.is_greeted)?;
+            return self.adopt_interests(index, interests);
+        }
+        let (client, is_checkable) =
+            (resource.jid.to_jid(), caps.as_ref().and_then(|c| c.attribute("hash")) == Some("sha-1"));
+        let capabilities: &mut Capabilities = self.notes(index)?.states.entry();
+        (capabilities.hash, capabilities.is_checkable) = (hash.into(), is_checkable);
+        if let Some(known) = self.hosts().known_hashes.get(hash).filter(|_| is_checkable) {
+            return self.adopt_interests(index, known);
+        }
+        let id = self.next_iq_id(index)?;
+        // 6.2, example 5.
+        let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", format!("{node}#{hash}"));
+        let mut request = Stanza::iq(IqType::Get, &id);
+        request.push(&query.build());
+        request.set_from(Some(self.jid().to_jid()));
+        request.set_to(Some(client));
+        self.deliver(index, &request);
+        self.capabilities(index)?.question.get_or_insert_default().id = id.into();
+        Some(())
+    }
+
+    /// The interests of a client are known now. It gets what it has missed.
+    fn adopt_interests(&mut self, index: usize, interests: Interests) -> Option<()> {
+        let capabilities = self.capabilities(index)?;
+        let before = capabilities.interests.replace(interests.clone());
+        let Question { held, has_overflowed, .. } = *capabilities.question.take().unwrap_or_default();
+        let client = self.clients().get(index).filter(|it| it.presence.is_some())?.jid.to_jid();
+        let needs_all = !std::mem::replace(&mut self.notes(index)?.is_greeted, true) || has_overflowed;
+        let mut had = Vec::new();
+        for (node, mut stanza) in held.into_iter().filter(|(node, _)| wants(&interests, node)) {
+            stanza.set_to(Some(client.clone()));
+            self.deliver(index, &stanza);
+            let has_item =
+                stanza.child("event", ns::PUBSUB_EVENT).is_some_and(|event| event::has_item(&event));
+            had.extend(
+                stanza.from().map(Jid::to_bare).filter(|_| has_item && !has_overflowed).zip(Some(node)),
+            );
+        }
+        // Without earlier interests, the client has got its last items from the previous user.
+        let is_new = |node: &&str| needs_all || before.as_ref().is_some_and(|before| !wants(before, node));
+        let added: Vec<&str> = interests.iter().map(AsRef::as_ref).filter(is_new).collect();
+        self.ask_all_for_last_items(index, &added, &had);
+        Some(())
+    }
+
+    /// Handles a client's answer to a request of the server.
+    pub(super) fn client_answered(&mut self, index: usize, answer: &Stanza) -> Option<()> {
+        let resource = self.clients().get(index)?;
+        let known = capabilities(resource)
+            .filter(|it| it.question.as_ref().is_some_and(|it| answer.id() == Some(&it.id)))?;
+        let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
+        let (interests, is_whole) = info.as_ref().map_or((Interests::default(), true), interests_of);
+        if !is_whole {
+            let text = format!(
+                "The client {} asks for notifications of too many nodes. Only {INTERESTS_BYTES_MAX} bytes of names count.",
+                resource.jid
+            );
+            self.tell_of_limit(&text);
+        } else if known.is_checkable && info.as_ref().and_then(hash_of).as_deref() == Some(&known.hash) {
+            self.hosts().known_hashes.put(&known.hash, interests.clone());
+        }
+        self.adopt_interests(index, interests)
+    }
+
+    /// The nodes in which the client is interested, if they are known. If this user has not asked since it was
+    /// loaded, it asks.
+    pub(super) fn interests(&mut self, index: usize) -> Option<Interests> {
+        if self.capabilities(index).is_none() {
+            self.learn_interests(index);
+        }
+        self.capabilities(index)?.interests.clone()
+    }
+}
+
+/// True if the node is among these interests.
+pub(super) fn wants(interests: &Interests, node: &str) -> bool {
+    interests.binary_search_by(|interest| (**interest).cmp(node)).is_ok()
+}
+
+/// The nodes with a feature that ends in `+notify`, and whether there was room for all of them.
+pub(super) fn interests_of(info: &Element) -> (Interests, bool) {
+    let features = info.children().filter(|child| child.is("feature", ns::DISCO_INFO));
+    let nodes = features.filter_map(|feature| feature.attribute("var")?.strip_suffix("+notify"));
+    let mut bytes = 0;
+    let fits = |node: &&str| {
+        bytes += node.len() + INTEREST_BYTES;
+        bytes <= INTERESTS_BYTES_MAX
+    };
+    let nodes: BTreeSet<&str> = nodes.filter(|node| !node.is_empty()).take_while(fits).collect();
+    (nodes.into_iter().map(Into::into).collect(), bytes <= INTERESTS_BYTES_MAX)
+}
+
+/// The hash of an answer; `None` if the answer is ill-formed (5.4, 3).
+pub(super) fn hash_of(info: &Element) -> Option<String> {
+    let mut read = Info::default();
+    let texts: Vec<_> =
+        info.children().filter(|child| child.is("x", ns::DATA_FORMS)).map(form_texts).collect();
+    for child in info.children() {
+        let attribute = |name| child.attribute(name).unwrap_or_default();
+        match child.name() {
+            "identity" => {
+                let lang = child.attribute_in(ns::XML, "lang").unwrap_or_default();
+                let (category, kind, name) = (attribute("category"), attribute("type"), attribute("name"));
+                let identity = Identity { category, kind, lang, name };
+                if read.identities.contains(&identity) {
+                    return None;
+                }
+                read.identities.push(identity);
+            }
+            "feature" if !read.features.insert(attribute("var")) => return None,
+            _ => {}
+        }
+    }
+    for (form_type, fields) in texts.iter().flatten() {
+        if read.forms.iter().any(|form| form.form_type == form_type) {
+            return None;
+        }
+        let fields =
+            fields.iter().map(|(name, values)| (name.as_str(), values.iter().map(String::as_str).collect()));
+        read.forms.push(Form { form_type, fields: fields.collect() });
+    }
+    Some(verification_string(read))
+}
+
+type Texts = (String, Vec<(String, Vec<String>)>);
+
+/// The `FORM_TYPE` of a form, and its other fields. `None` if the form has no hidden `FORM_TYPE`. A form without one
+/// is ignored (5.4, 3.6).
+fn form_texts(form: Node<'_>) -> Option<Texts> {
+    let values =
+        |field: Node<'_>| field.children().filter(|value| value.name() == "value").map(Node::text).collect();
+    let fields = || form.children().filter(|field| field.name() == "field");
+    let is_form_type = |field: &Node<'_>| field.attribute("var") == Some("FORM_TYPE");
+    let form_type =
+        fields().find(|field| is_form_type(field) && field.attribute("type") == Some("hidden"))?;
+    let form_type = Vec::into_iter(values(form_type)).next()?;
+    let others = fields().filter(|field| !is_form_type(field));
+    Some((
+        form_type,
+        others.map(|field| (field.attribute("var").unwrap_or_default().to_owned(), values(field))).collect(),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INFO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'>\
+        <identity xml:lang='en' category='client' name='Psi 0.11' type='pc'/>\
+        <identity xml:lang='el' category='client' name='Ψ 0.11' type='pc'/>\
+        <feature var='http://jabber.org/protocol/caps'/>\
+        <feature var='http://jabber.org/protocol/disco#info'/>\
+        <feature var='http://jabber.org/protocol/disco#items'/>\
+        <feature var='http://jabber.org/protocol/muc'/>\
+        <x xmlns='jabber:x:data' type='result'>\
+        <field var='FORM_TYPE' type='hidden'><value>urn:xmpp:dataforms:softwareinfo</value></field>\
+        <field var='ip_version' type='text-multi'><value>ipv4</value><value>ipv6</value></field>\
+        <field var='os'><value>Mac</value></field><field var='os_version'><value>10.5.1</value></field>\
+        <field var='software'><value>Psi</value></field>\
+        <field var='software_version'><value>0.11</value></field></x></query>";
+
+    /// 5.3 and 5.4.
+    #[test]
+    fn capabilities_hash_matches_the_specification() {
+        let hash = |xml: &str| hash_of(&Element::parse(xml, "").unwrap());
+        assert_eq!(hash(INFO).as_deref(), Some("q07IKJEyjvHSyhy//CH0CxmKi8w="));
+        let twice = INFO.replace("<x ", "<feature var='http://jabber.org/protocol/muc'/><x ");
+        assert_eq!(hash(&twice), None);
+    }
+
+    #[test]
+    fn remembered_hashes_are_limited() {
+        let known = KnownHashes::default();
+        known.put("first", [Box::from("node")].into());
+        for number in 0..10 * HASHES_MAX {
+            assert!(known.get("first").is_some(), "what is used stays");
+            known.put(&number.to_string(), Interests::default());
+        }
+        let generations = known.0.lock().unwrap();
+        assert!(generations.young.len() + generations.old.len() <= 2 * HASHES_MAX);
+    }
+}

@@ -1,0 +1,302 @@
+//! XEP-0292 vCard4 Over XMPP, version 0.12.0: an account has one card. Clients read and write it in two forms: as an
+//! item of a node, or as vcard-temp (XEP-0054). Each form is made from the one that was written last (section 6). It keeps
+//! what only this form can express, so a client of the other kind deletes nothing that it cannot show.
+//!
+//! Not here: pictures, which are in nodes of their own (XEP-0084). Sounds, keys and logos are not converted.
+
+use super::publish::Publication;
+use super::{Nodes, xep_0054_vcard as old};
+use crate::listeners::pep;
+use crate::pubsub::model::item;
+use crate::user::ask;
+use crate::user::{Answer, Feature, Reply, Request, ask};
+use stentor_engine::{Query, Rows};
+use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xmpp::ns::{PUBSUB, VCARD};
+
+/// The specification.
+pub(super) const FEATURE: Feature = Feature::named("XEP-0292", "vCard4 Over XMPP", "0.12.0");
+
+/// The node with the card.
+pub(super) const NODE: &str = "urn:xmpp:vcard4";
+/// The id of the item that is made from the old form.
+const ID: &str = "current";
+const VCARD4: &str = "urn:ietf:params:xml:ns:vcard-4.0";
+
+/// An element of both forms.
+struct Row {
+    /// Its name in vcard-temp, and in vCard4.
+    names: (&'static str, &'static str),
+    /// Its values: their names in both forms, and the beginning of a URI in vCard4. In vcard-temp, a value without a
+    /// name is the text of the element itself.
+    values: &'static [(&'static str, &'static str, &'static str)],
+    /// True if it can have a kind, such as `home`.
+    has_types: bool,
+}
+
+const fn row(
+    old: &'static str,
+    new: &'static str,
+    values: &'static [(&'static str, &'static str, &'static str)],
+) -> Row {
+    Row { names: (old, new), values, has_types: false }
+}
+
+/// The first row with a name counts.
+const ROWS: &[Row] = &[
+    row("FN", "fn", &[("", "text", "")]),
+    row(
+        "N",
+        "n",
+        &[
+            ("FAMILY", "surname", ""),
+            ("GIVEN", "given", ""),
+            ("MIDDLE", "additional", ""),
+            ("PREFIX", "prefix", ""),
+            ("SUFFIX", "suffix", ""),
+        ],
+    ),
+    row("NICKNAME", "nickname", &[("", "text", "")]),
+    row("BDAY", "bday", &[("", "date", "")]),
+    Row {
+        names: ("ADR", "adr"),
+        values: &[
+            ("POBOX", "pobox", ""),
+            ("EXTADD", "ext", ""),
+            ("STREET", "street", ""),
+            ("LOCALITY", "locality", ""),
+            ("REGION", "region", ""),
+            ("PCODE", "code", ""),
+            ("CTRY", "country", ""),
+        ],
+        has_types: true,
+    },
+    Row { names: ("TEL", "tel"), values: &[("NUMBER", "uri", "tel:")], has_types: true },
+    Row { names: ("EMAIL", "email"), values: &[("USERID", "text", "")], has_types: true },
+    row("JABBERID", "impp", &[("", "uri", "xmpp:")]),
+    row("TZ", "tz", &[("", "text", "")]),
+    row("TITLE", "title", &[("", "text", "")]),
+    row("ROLE", "role", &[("", "text", "")]),
+    row("ORG", "org", &[("ORGNAME", "text", "")]),
+    row("URL", "url", &[("", "uri", "")]),
+    row("DESC", "note", &[("", "text", "")]),
+    row("NOTE", "note", &[("", "text", "")]),
+];
+
+/// The kinds of addresses and numbers in vcard-temp. vCard4 has the same names in small letters.
+const TYPES: &[&str] = &["HOME", "WORK", "TEXT", "VOICE", "FAX", "CELL", "VIDEO", "PAGER"];
+
+/// Asks for the last item of the node, if `node` has one.
+pub(super) fn query_last(node: Option<&crate::pubsub::model::Node>) -> Vec<Query> {
+    node.filter(|node| node.count > 0).map(|node| item::query_all(NODE, node.count)).into_iter().collect()
+}
+
+/// The answer to [`query_last`].
+pub(super) fn read_last(rows: Vec<Rows>) -> Option<Element> {
+    item::read_all(NODE, rows.into_iter().next()).pop()?.1.payload()
+}
+
+/// The item with a card that a client wrote in the old form. `before` is the last item.
+pub(crate) fn publication(card: &Element, before: Option<&Element>) -> Publication {
+    let xml = item::text_of(to_new(card, before).root());
+    Publication { node: NODE.into(), id: Some(ID.into()), xml, options: None }
+}
+
+/// Answers a request for the items of the node. A card that was written in the old form can be read by everybody. So if
+/// there is no node, or the sender may not read it, the item is made from that.
+pub(crate) fn items(verb: Node<'_>) -> Answer {
+    let verb = verb.to_element();
+    let next = move |account: &mut Nodes<'_>, request: &Request<'_>, rows: Vec<Rows>| {
+        let is_readable =
+            pep::read(rows.first()).is_some_and(|node| account.admits(&node, request.from).is_ok());
+        let card = old::read(rows.get(1)).filter(|_| !is_readable && !old::is_replaced(rows.get(2)));
+        let mut ids = verb.children().filter_map(|item| item.attribute("id")).peekable();
+        match card {
+            Some(card) if ids.peek().is_none() || ids.any(|id| id == ID) => {
+                let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", NODE);
+                Ok(Reply::With(
+                    list.open("item", PUBSUB).attr("id", ID).child(to_new(&card, None).root()).build(),
+                ))
+            }
+            _ => pep::read::items(verb.root()),
+        }
+    };
+    let [card, is_replaced] = old::queries();
+    ask(vec![pep::query(NODE), card, is_replaced], next)
+}
+
+/// The card as vCard4. What only `before` can express stays: the card as it was stored in the new form.
+fn to_new(card: &Element, before: Option<&Element>) -> Element {
+    let mut all = merged(card, before, of_new, of_old);
+    if all.iter().all(|element| element.root().name() != "fn") {
+        // RFC 6350 6.2.1: every card has this.
+        all.insert(0, ElementBuilder::new("fn", VCARD4).open("text", VCARD4).close().build());
+    }
+    card_of("vcard", VCARD4, &all)
+}
+
+/// The card as vcard-temp. What only `before` can express stays: the card as it was stored in the old form.
+pub(super) fn to_old(card: &Element, before: Option<&Element>) -> Element {
+    card_of("vCard", VCARD, &merged(card, before, of_old, of_new))
+}
+
+fn card_of(name: &str, namespace: &str, elements: &[Element]) -> Element {
+    let card = ElementBuilder::new(name, namespace);
+    elements.iter().map(Element::root).fold(card, ElementBuilder::child).build()
+}
+
+/// Converts the elements of a card that was written in another form than `before`. An element of `before` stays if the
+/// other form has nothing for it, or still has the same. Only new and changed elements are converted.
+fn merged(
+    card: &Element,
+    before: Option<&Element>,
+    convert: fn(Node<'_>) -> Option<Element>,
+    back: fn(Node<'_>) -> Option<Element>,
+) -> Vec<Element> {
+    let mut written: Vec<Node<'_>> = card.children().collect();
+    let mut all = Vec::new();
+    for old in before.into_iter().flat_map(Element::children) {
+        let shown = back(old).map(|shown| item::text_of(shown.root()));
+        // Written elements are compared as the conversion would write them. So other spaces are no difference.
+        let same = |other: &Node<'_>| {
+            let again = convert(*other).and_then(|other| back(other.root()));
+            again.map(|again| item::text_of(again.root())) == shown
+        };
+        match shown.as_ref().map(|_| written.iter().position(same)) {
+            None => all.push(old.to_element()),
+            Some(Some(place)) => {
+                written.remove(place);
+                all.push(old.to_element());
+            }
+            Some(None) => {}
+        }
+    }
+    all.extend(written.into_iter().filter_map(convert));
+    all
+}
+
+/// An element of vcard-temp as vCard4. `None` if vCard4 has nothing for it here.
+fn of_new(old: Node<'_>) -> Option<Element> {
+    let row = ROWS.iter().find(|row| row.names.0 == old.name())?;
+    let text = |name: &str| match name {
+        "" => Some(old.text()),
+        name => old.child(name, VCARD).map(Node::text),
+    };
+    let values = row.values.iter().filter_map(|(name, new, start)| Some((new, start, text(name)?)));
+    let mut values = values.filter(|(.., text)| !text.trim().is_empty()).peekable();
+    values.peek()?;
+    let mut new = ElementBuilder::new(row.names.1, VCARD4);
+    let types: Vec<&&str> = TYPES.iter().filter(|name| old.child(name, VCARD).is_some()).collect();
+    let is_preferred = old.child("PREF", VCARD).is_some();
+    if row.has_types && (is_preferred || !types.is_empty()) {
+        new = new.open("parameters", VCARD4);
+        if !types.is_empty() {
+            let list = new.open("type", VCARD4);
+            let add = |list: ElementBuilder, name: &&str| {
+                list.open("text", VCARD4).text(&name.to_lowercase()).close()
+            };
+            new = types.into_iter().fold(list, add).close();
+        }
+        if is_preferred {
+            new = new.open("pref", VCARD4).open("integer", VCARD4).text("1").close().close();
+        }
+        new = new.close();
+    }
+    for (name, start, text) in values {
+        new = new.open(name, VCARD4).text(&format!("{start}{}", text.trim())).close();
+    }
+    Some(new.build())
+}
+
+/// An element of vCard4 as vcard-temp. `None` if vcard-temp has nothing for it.
+fn of_old(new: Node<'_>) -> Option<Element> {
+    let row = ROWS.iter().find(|row| row.names.1 == new.name())?;
+    let is_only = row.values.len() == 1;
+    // A single value can have several types: a birthday is a date or a text.
+    let text = |name: &str| {
+        let mut values = new.children().filter(|child| child.name() != "parameters");
+        values.find(|child| is_only || child.name() == name).map(Node::text)
+    };
+    let values = row.values.iter().filter_map(|(old, name, start)| {
+        let text = text(name)?;
+        match text.strip_prefix(start) {
+            Some(rest) => Some((old, rest.to_owned())),
+            // A phone number can be a text. An address of another network is no JID.
+            None => (*start == "tel:").then_some((old, text)),
+        }
+    });
+    let mut values = values.filter(|(_, text)| !text.trim().is_empty()).peekable();
+    values.peek()?;
+    let mut old = ElementBuilder::new(row.names.0, VCARD);
+    if let Some(parameters) = new.child("parameters", VCARD4).filter(|_| row.has_types) {
+        let types = parameters.child("type", VCARD4);
+        let types: Vec<String> = types.iter().flat_map(|types| types.children()).map(Node::text).collect();
+        let known = TYPES.iter().filter(|name| types.iter().any(|kind| kind.eq_ignore_ascii_case(name)));
+        old = known.fold(old, |old, name| old.open(name, VCARD).close());
+        if parameters.child("pref", VCARD4).is_some() {
+            old = old.open("PREF", VCARD).close();
+        }
+    }
+    for (name, text) in values {
+        old = match *name {
+            "" => old.text(&text),
+            name => old.open(name, VCARD).text(&text).close(),
+        };
+    }
+    Some(old.build())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Section 6, with the elements of the specification's example in section 3.1.
+    #[test]
+    fn both_forms_say_the_same() {
+        let check = |old: &str, new: &str| {
+            let old = Element::parse(&format!("<vCard xmlns='{VCARD}'><FN>P</FN>{old}</vCard>"), "").unwrap();
+            let new = format!("<vcard xmlns='{VCARD4}'><fn><text>P</text></fn>{new}</vcard>");
+            let new = Element::parse(&new, "").unwrap();
+            let text = |card: &Element| item::text_of(card.root());
+            assert_eq!(text(&to_new(&old, None)), text(&new));
+            assert_eq!(text(&to_old(&new, None)), text(&old));
+        };
+        check("", "");
+        check(
+            "<N><FAMILY>Saint-Andre</FAMILY><GIVEN>Peter</GIVEN></N><NICKNAME>stpeter</NICKNAME>",
+            "<n><surname>Saint-Andre</surname><given>Peter</given></n><nickname><text>stpeter</text></nickname>",
+        );
+        check("<BDAY>1966-08-06</BDAY>", "<bday><date>1966-08-06</date></bday>");
+        check(
+            "<ADR><WORK/><PREF/><LOCALITY>Denver</LOCALITY><CTRY>USA</CTRY></ADR>",
+            "<adr><parameters><type><text>work</text></type><pref><integer>1</integer></pref></parameters>\
+             <locality>Denver</locality><country>USA</country></adr>",
+        );
+        check(
+            "<TEL><HOME/><VOICE/><NUMBER>+1-303-555-1212</NUMBER></TEL>",
+            "<tel><parameters><type><text>home</text><text>voice</text></type></parameters>\
+             <uri>tel:+1-303-555-1212</uri></tel>",
+        );
+        check(
+            "<EMAIL><USERID>stpeter@jabber.org</USERID></EMAIL><JABBERID>stpeter@jabber.org</JABBERID>",
+            "<email><text>stpeter@jabber.org</text></email><impp><uri>xmpp:stpeter@jabber.org</uri></impp>",
+        );
+        check(
+            "<ORG><ORGNAME>XSF</ORGNAME></ORG><URL>https://stpeter.im/</URL><DESC>a &lt; b</DESC>",
+            "<org><text>XSF</text></org><url><uri>https://stpeter.im/</uri></url><note><text>a &lt; b</text></note>",
+        );
+    }
+
+    #[test]
+    fn unknown_elements_are_left_out() {
+        let old = |new: &str| {
+            let new = format!("<vcard xmlns='{VCARD4}'>{new}</vcard>");
+            item::text_of(to_old(&Element::parse(&new, "").unwrap(), None).root())
+        };
+        assert_eq!(
+            &*old("<impp><uri>sip:a@b.c</uri></impp><sound/><n/><fn><text/></fn>"),
+            "<vCard xmlns='vcard-temp'/>"
+        );
+        assert!(old("<tel><text>112</text></tel>").contains("<NUMBER>112</NUMBER>"));
+    }
+}

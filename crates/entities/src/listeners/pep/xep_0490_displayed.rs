@@ -1,0 +1,35 @@
+//! XEP-0490 Message Displayed Synchronization, version 1.0.1: the last message that a person has read in each chat,
+//! for all of the person's clients. Each chat is an item of a private node. This module handles the short way to
+//! publish one, together with a message (3.5).
+
+use super::Nodes;
+use crate::user::{Asked, Feature};
+use crate::user::{Asked, Feature, Origin};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::ns::{DISPLAYED, PUBSUB};
+use stentor_xmpp::{IqType, Stanza};
+
+/// The specification.
+pub(super) const FEATURE: Feature = Feature {
+    account_features: &["urn:xmpp:mds:server-assist:0"],
+    namespaces: &[PUBSUB],
+    ..Feature::named("XEP-0490", "Message Displayed Synchronization", "1.0.1")
+};
+
+impl Nodes<'_> {
+    /// Removes the mark from a message of one of the user's clients, and publishes it. The recipient of the message
+    /// does not matter.
+    pub(crate) fn take_displayed(&mut self, message: &mut Stanza) {
+        let Some(displayed) = message.child("displayed", DISPLAYED) else { return };
+        message.remove(|child| child.is("displayed", DISPLAYED));
+        let Some(chat) = message.to() else { return };
+        let publish = ElementBuilder::new("pubsub", PUBSUB).open("publish", PUBSUB).attr("node", DISPLAYED);
+        let item = publish.open("item", PUBSUB).attr("id", chat.as_str()).child(displayed.root());
+        let mut request = Stanza::iq(IqType::Set, "displayed");
+        request.push(&item.build());
+        // The account sends the request to itself, so no client gets the answer.
+        request.set_from(Some(self.jid().to_jid()));
+        request.set_to(Some(self.jid().to_jid()));
+        self.serve(Origin::Server, Asked::OwnAccount, &request);
+    }
+}

@@ -1,0 +1,201 @@
+//! Publishes notifications to push services, and repeats them until a service accepts (XEP-0357 7).
+//!
+//! Services answer with permanent errors also while Apple or Google is unreachable. So each error is followed by
+//! further tries, and only refusals over hours turn a registration off. Even then it is tried once a day (7.1).
+
+use super::Waking;
+use super::xep_0357_push::Registration;
+use crate::stanza::notable::Notable;
+use crate::stanza::xep_0004_forms::{self as forms, Field};
+use serde::{Deserialize, Serialize};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, ErrorType, IqType, Jid, Stanza, StanzaError, ns};
+
+/// The prefix of the ids of publications.
+const ID: &str = "push-";
+/// Milliseconds after an error until the second try. The time doubles with each try. Without an answer, it is twice
+/// as long.
+const AGAIN_AFTER: u64 = 30_000;
+/// Tries for one notification. They take one or two hours. The next message starts again.
+const TRIES_MAX: u8 = 8;
+/// Permanent refusals in a row that turn a registration off, and the milliseconds that they must span.
+const REFUSALS_MAX: (u8, u64) = (3, 6 * 3_600_000);
+/// Milliseconds after its last refusal until a registration that is off is tried again.
+const OFF_FOR: u64 = 24 * 3_600_000;
+
+/// A notification that the service has not accepted yet.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Owed {
+    /// `None` if there is nothing to show, and the client only has to connect.
+    reason: Option<Notable>,
+    /// How often it was published.
+    tries: u8,
+    /// The number of the timer for the next try. `None` after the user was loaded.
+    #[serde(skip)]
+    pub timer: Option<u32>,
+}
+
+impl Owed {
+    /// A notification that was not published yet.
+    pub(super) fn new(reason: Option<Notable>) -> Self {
+        Self { reason, tries: 0, timer: None }
+    }
+
+    /// Milliseconds between an error and the next try.
+    fn pause(self) -> u64 {
+        AGAIN_AFTER << self.tries.clamp(1, TRIES_MAX).saturating_sub(1)
+    }
+}
+
+impl Waking<'_> {
+    /// Publishes a notification for the client with this registration.
+    pub(super) fn publish_push(&mut self, at: u64, number: u8, mut owed: Owed) {
+        let Some(client) = self.client(number) else { return };
+        owed.tries += 1;
+        client.owed = Some(owed);
+        if owed.reason.is_some() {
+            (client.woken, client.awaited) = (Some(at), None);
+        }
+        let mut publication = Stanza::iq(IqType::Set, &format!("{ID}{number}"));
+        publication.push(&client.publication(owed.reason));
+        publication.set_to(Jid::parse(&client.service).ok());
+        publication.set_from(Some(self.jid().to_jid()));
+        self.push_later(number, 2 * owed.pause());
+        self.record_pushes();
+        if let Some(to) = publication.to().filter(|to| self.hosts().entity_of(to).is_some()) {
+            self.send_copy(&publication, to.clone());
+        } else if let Some(answer) = publication.error_reply(Condition::RemoteServerNotFound.into()) {
+            self.push_answered(at, &answer);
+        }
+    }
+
+    /// Sets the timer for the next try of the notification that is owed to this client.
+    pub(super) fn push_later(&mut self, number: u8, after: u64) {
+        let timer = self.timers.wrapping_add(1);
+        self.timers = timer;
+        if let Some(owed) = self.client(number).and_then(|client| client.owed.as_mut()) {
+            owed.timer = Some(timer);
+            self.out.set_timer(after, super::AGAIN + u64::from(timer));
+        }
+    }
+
+    /// The timer with this number has run out. Publishes its notification, if that is still owed.
+    pub(super) fn push_again(&mut self, at: u64, timer: u32) {
+        let is_due = |client: &&Registration| client.owed.is_some_and(|owed| owed.timer == Some(timer));
+        let Some(number) = self.clients.iter().find(is_due).map(|client| client.number) else { return };
+        let (push, resources, out) = self.split();
+        let Some(client) = push.client(number) else { return };
+        let Some(mut owed) = client.owed.take() else { return };
+        let is_connected = resources.iter().any(|it| it.name() == &*client.resource && it.session.is_some());
+        if owed.reason.is_none() && is_connected {
+            return self.record_pushes();
+        }
+        if owed.tries >= TRIES_MAX {
+            let service = &client.service;
+            out.limit_reached(format!(
+                "The push service {service} has not accepted a notification in {TRIES_MAX} tries."
+            ));
+            return self.record_pushes();
+        }
+        if owed.reason == Some(Notable::Call) {
+            // The caller has given up by now.
+            owed.reason = Some(Notable::Message);
+        }
+        self.publish_push(at, number, owed);
+    }
+
+    /// Handles a service's answer to a publication (7.1).
+    pub(crate) fn push_answered(&mut self, at: u64, stanza: &Stanza) {
+        let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse().ok());
+        let Some(client) = number.and_then(|number| self.client(number)) else { return };
+        if stanza.from().is_none_or(|from| from.as_str() != &*client.service) {
+            return;
+        }
+        if stanza.iq_type() == IqType::Result {
+            client.accepted(at);
+        } else {
+            let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
+            client.refused(at, &error.unwrap_or_else(|| Condition::UndefinedCondition.into()));
+        }
+        if let (number, Some(owed)) = (client.number, client.owed) {
+            self.push_later(number, owed.pause());
+        }
+        self.record_pushes();
+    }
+}
+
+/// True if the refusal of a service is permanent. An unreachable service is not a permanent refusal.
+fn is_for_good(error: &StanzaError) -> bool {
+    use Condition::{
+        InternalServerError, RecipientUnavailable, RemoteServerNotFound, RemoteServerTimeout,
+        ResourceConstraint, ServiceUnavailable, UndefinedCondition,
+    };
+    let is_passing = matches!(
+        error.condition,
+        InternalServerError
+            | RecipientUnavailable
+            | RemoteServerNotFound
+            | RemoteServerTimeout
+            | ResourceConstraint
+            | ServiceUnavailable
+            | UndefinedCondition
+    );
+    error.kind != ErrorType::Wait && !is_passing
+}
+
+impl Registration {
+    /// True if notifications may be published to its service.
+    pub(super) fn is_usable(&self, at: u64) -> bool {
+        !self.is_off || self.answer.as_ref().is_none_or(|(answered, _)| answered.abs_diff(at) >= OFF_FOR)
+    }
+
+    fn accepted(&mut self, at: u64) {
+        self.answer = Some((at, None));
+        (self.owed, self.refusals, self.refused_since, self.is_off) = (None, 0, None, false);
+    }
+
+    fn refused(&mut self, at: u64, error: &StanzaError) {
+        self.answer = Some((at, Some(error.condition.name().into())));
+        // The client was not woken, so the next message tries again.
+        self.woken = None;
+        if is_for_good(error) {
+            self.refusals = self.refusals.saturating_add(1);
+            let since = *self.refused_since.get_or_insert(at);
+            self.is_off |= self.refusals >= REFUSALS_MAX.0 && at.saturating_sub(since) >= REFUSALS_MAX.1;
+        }
+        if self.is_off {
+            self.owed = None;
+        }
+    }
+
+    /// 7: the notification has neither the sender nor the content.
+    fn publication(&self, reason: Option<Notable>) -> Element {
+        let publish = ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB);
+        let publish = publish.attr("node", &*self.node).open("item", ns::PUBSUB);
+        let mut publish = publish.open("notification", ns::PUSH);
+        if let Some(reason) = reason {
+            publish = publish.child(summary(reason).root());
+        }
+        let publish = publish.close().close().close();
+        let options = self.options.as_ref().and_then(|options| Element::parse(options, "").ok());
+        match options {
+            Some(options) => {
+                publish.open("publish-options", ns::PUBSUB).child(options.root()).close().build()
+            }
+            None => publish.build(),
+        }
+    }
+}
+
+/// The reason as text, since the push services of apps decide by a text whether to show anything.
+fn summary(reason: Notable) -> Element {
+    let text = match reason {
+        Notable::Call => "Incoming call",
+        Notable::Message => "New message",
+        Notable::Contact => "New contact request",
+    };
+    let count = if reason == Notable::Contact { "pending-subscription-count" } else { "message-count" };
+    let fields = [(count, "1"), ("last-message-body", text)];
+    let fields = fields.map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
+    forms::write("form", "urn:xmpp:push:summary", fields)
+}

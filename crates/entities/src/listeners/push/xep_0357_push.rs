@@ -1,0 +1,271 @@
+//! XEP-0357 Push Notifications, version 0.4.1: a client names a service that can wake it. The server publishes there
+//! when something arrives that a person wants to see. The account stores one registration for each client.
+//! [`super::schedule`] decides when to wake a client, and [`crate::stanza::notable`] for which stanzas. [`super::publish`]
+//! speaks with the service.
+//!
+//! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
+
+use super::Waking;
+use super::publish::Owed;
+use super::schedule::Awaited;
+use super::{Push, Waking};
+use crate::pubsub::model::item::text_of;
+use crate::stored;
+use crate::transfer::{Taken, invalid_address};
+use crate::user::Resource;
+use crate::user::collection::STATE;
+use crate::user::{Answer, Feature, Reply, Request, Resource};
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Now, Record};
+use stentor_transfer::Piece;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
+
+/// The specification.
+pub(super) const FEATURE: Feature = Feature {
+    account_features: &[ns::PUSH],
+    namespaces: &[ns::PUSH],
+    ..Feature::named("XEP-0357", "Push Notifications", "0.4.1")
+};
+
+/// The name of the record of all registrations, in the collection `state`.
+pub(super) const PUSHES: &str = "push";
+/// Registrations of one account. When there are more, the oldest is removed, first of those that are off.
+const CLIENTS_MAX: usize = 20;
+/// Bytes of the options that a service wants with each publication.
+const OPTIONS_BYTES_MAX: usize = 4 * 1024;
+/// Bytes of the name of a service's node.
+const NODE_BYTES_MAX: usize = 1_024;
+
+/// A client that can be woken.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Registration {
+    /// Distinguishes it from the account's other registrations.
+    pub number: u8,
+    pub service: Box<str>,
+    pub node: Box<str>,
+    /// The resource of the client.
+    pub resource: Box<str>,
+    /// The options that the service wants with each publication, as a form.
+    pub options: Option<Box<str>>,
+    /// When it was made. All times here are in milliseconds since 1970 UTC.
+    pub since: u64,
+    /// When the client was woken. `None` if it has come back since.
+    pub woken: Option<u64>,
+    /// Permanent refusals of the service in a row.
+    pub refusals: u8,
+    /// When the first of them came.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_since: Option<u64>,
+    /// True if the service has refused for hours. Then it is only tried once a day, and for calls.
+    pub is_off: bool,
+    /// When the service last answered, and the error condition, if it was an error.
+    pub answer: Option<(u64, Option<Box<str>>)>,
+    /// The notification that the service has not accepted yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owed: Option<Owed>,
+    /// True if the client's stream is in rooms.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_rooms: bool,
+    /// When the client was reminded of its rooms. `None` if it has come back since.
+    #[serde(skip)]
+    pub reminded: Option<u64>,
+    /// Messages that the client was sent and has not acknowledged.
+    #[serde(skip)]
+    pub awaited: Option<Awaited>,
+}
+
+impl Registration {
+    fn new(
+        now: Now,
+        service: Box<str>,
+        node: Box<str>,
+        resource: Box<str>,
+        options: Option<Box<str>>,
+    ) -> Self {
+        Self {
+            number: 0,
+            service,
+            node,
+            resource,
+            options,
+            since: now.unix,
+            woken: None,
+            refusals: 0,
+            is_off: false,
+            answer: None,
+            refused_since: None,
+            owed: None,
+            is_in_rooms: false,
+            reminded: None,
+            awaited: None,
+        }
+    }
+}
+
+/// The registrations in a record, if it is this feature's.
+pub(crate) fn exported(record: &Record) -> Vec<Piece> {
+    let clients = if &*record.key == PUSHES { Push::recover(&record.value).clients } else { Vec::new() };
+    let piece = |Registration { service, node, resource, options, .. }| Piece::Push {
+        service: service.into(),
+        node: node.into(),
+        resource: Some(resource.into()),
+        options: options.map(Into::into),
+    };
+    clients.into_iter().map(piece).collect()
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    v: u8,
+    clients: Vec<Registration>,
+}
+
+/// Handles `<enable/>` and `<disable/>`.
+pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer {
+    let payload = &request.payload;
+    let service = payload.attribute("jid").and_then(|jid| Jid::parse(jid).ok());
+    let service = service.ok_or(Condition::JidMalformed)?;
+    let node = payload.attribute("node");
+    match (payload.name(), request.kind) {
+        ("enable", IqType::Set) => {
+            let resource = request
+                .origin
+                .client()
+                .and_then(|it| account.clients().get(it))
+                .ok_or(Condition::NotAllowed)?
+                .name()
+                .into();
+            let options = payload.child("x", ns::DATA_FORMS).map(text_of);
+            let node = node.unwrap_or_default();
+            let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
+                || node.len() > NODE_BYTES_MAX;
+            if is_too_long {
+                let text = format!(
+                    "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
+                );
+                return Err(StanzaError::new(Condition::NotAcceptable).with_text(text));
+            }
+            if service == account.jid().to_jid() {
+                return Err(Condition::NotAcceptable.into());
+            }
+            let (service, node) = (service.as_str().into(), node.into());
+            let displaced =
+                account.register(Registration::new(request.now, service, node, resource, options));
+            if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
+                let text = format!(
+                    "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
+                    displaced.resource
+                );
+                account.tell_of_limit(&text);
+            }
+        }
+        // 6: for one node, or for all nodes of the service.
+        ("disable", IqType::Set) => account.clients.retain(|client| {
+            *client.service != *service.as_str() || node.is_some_and(|node| *client.node != *node)
+        }),
+        _ => return Err(Condition::BadRequest.into()),
+    }
+    account.record_pushes();
+    Ok(Reply::Done)
+}
+
+impl Push {
+    /// Restores the registrations from their record.
+    pub(super) fn recover(value: &[u8]) -> Self {
+        let stored = stored::read::<Stored>(value);
+        Self { clients: stored.map(|stored| stored.clients).unwrap_or_default(), ..Self::default() }
+    }
+
+    /// 5: the last request for a node counts. A client has one registration with a service, even if the node changes.
+    /// Returns the registration that had to make room.
+    fn register(&mut self, new: Registration) -> Option<Registration> {
+        self.clients.retain(|old| {
+            old.service != new.service || (old.node != new.node && old.resource != new.resource)
+        });
+        let displaced = (self.clients.len() >= CLIENTS_MAX)
+            .then(|| self.clients.remove(self.clients.iter().position(|client| client.is_off).unwrap_or(0)));
+        let is_free = |number: &u8| self.clients.iter().all(|client| client.number != *number);
+        let number = (0..=u8::MAX).find(is_free).unwrap_or_default();
+        self.clients.push(Registration { number, ..new });
+        displaced
+    }
+
+    /// The registration with this number.
+    pub(super) fn client(&mut self, number: u8) -> Option<&mut Registration> {
+        self.clients.iter_mut().find(|client| client.number == number)
+    }
+
+    /// A report for operators.
+    pub(super) fn report(&self, resources: &[Resource]) -> Element {
+        let mut list = ElementBuilder::new("clients", ns::PUSH);
+        for client in &self.clients {
+            let resource = resources.iter().find(|resource| resource.name() == &*client.resource);
+            let state = match resource {
+                Some(resource) if resource.session.is_some() => "connected",
+                Some(_) => "resumable",
+                None => "away",
+            };
+            let mut item = list.open("client", ns::PUSH);
+            item = item.attr("service", &*client.service).attr("resource", &*client.resource);
+            item = item.attr("state", state).attr("since", client.since.to_string());
+            if let Some(woken) = client.woken {
+                item = item.attr("woken", woken.to_string());
+            }
+            if let Some((at, error)) = &client.answer {
+                item = item.attr("answered", at.to_string());
+                item = error.iter().fold(item, |item, error| item.attr("error", &**error));
+            }
+            if client.is_off {
+                item = item.attr("off", "true");
+            }
+            list = item.close();
+        }
+        list.build()
+    }
+}
+
+impl Waking<'_> {
+    /// Stores an imported registration. Without a resource it counts as that of a client which is away, until the
+    /// client registers the same node again.
+    pub(crate) fn import_push(&mut self, piece: &Piece) -> Taken {
+        let Piece::Push { service, node, resource, options } = piece else { return Ok(()) };
+        let service = Jid::parse(service).map_err(invalid_address)?;
+        let options = options
+            .as_deref()
+            .map(|xml| Element::parse(xml, ""))
+            .transpose()
+            .map_err(|_| "its XML is invalid")?;
+        let options = options.map(|options| text_of(options.root()));
+        if self.clients.len() >= CLIENTS_MAX {
+            return Err(format!("an account can have {CLIENTS_MAX} push registrations"));
+        } else if node.len() > NODE_BYTES_MAX
+            || options.as_ref().is_some_and(|it| it.len() > OPTIONS_BYTES_MAX)
+        {
+            return Err(format!(
+                "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
+            ));
+        }
+        let resource = resource.clone().unwrap_or_else(|| format!("imported-{}", self.clients.len() + 1));
+        let new =
+            Registration::new(self.now, service.as_str().into(), (**node).into(), resource.into(), options);
+        self.register(new);
+        self.record_pushes();
+        Ok(())
+    }
+
+    /// Removes the registrations of the resources with such names.
+    pub(crate) fn stop_pushes(&mut self, is_meant: impl Fn(&str) -> bool) {
+        self.clients.retain(|client| !is_meant(&client.resource));
+        self.record_pushes();
+    }
+
+    /// Stores all registrations.
+    pub(super) fn record_pushes(&mut self) {
+        if self.clients.is_empty() {
+            return self.out.delete(STATE, PUSHES);
+        }
+        let stored = Stored { v: 1, clients: self.clients.clone() };
+        self.out.put(STATE, PUSHES, serde_json::to_vec(&stored).unwrap_or_default());
+    }
+}

@@ -1,0 +1,168 @@
+//! XEP-0377 Blocking Command Reports, version 0.4.1: a user blocks an address, and reports it to the operator. The
+//! server logs and counts each report, and the host keeps it in a list. If the host has an XMPP address as its contact
+//! for abuse, that address gets a message with what the user wrote in the report.
+//!
+//! The reported messages themselves stay in the user's archive. The operator gets their times, by which he can find
+//! them there. Not here: forwarding reports to other servers and third parties.
+
+use super::Reporting;
+use crate::chores::cut;
+use crate::chores::reports::Report;
+use crate::mail::time_of;
+use crate::stanza::xep_0203_delay::timestamp;
+use crate::user::Feature;
+use crate::user::{Fact, Feature, Request};
+use stentor_engine::{AbuseReason, AbuseReport};
+use stentor_engine::{AbuseReason, AbuseReport, Key};
+use stentor_xml::{ElementBuilder, Node};
+use stentor_xmpp::{Jid, MessageType, Stanza, ns};
+
+/// The specification.
+pub(super) const FEATURE: Feature = Feature {
+    server_features: &[ns::REPORTING],
+    ..Feature::named("XEP-0377", "Blocking Command Reports", "0.4.1")
+};
+
+/// Reports in one request. Further addresses are blocked, but not reported. Clients report one address at a time.
+const REPORTS_MAX: usize = 10;
+/// Messages that the operator finds in one report. More are only counted.
+const MESSAGES_MAX: usize = 20;
+/// Bytes of the user's comment, and of a short text such as the id of a message. A note takes the place of the rest.
+const COMMENT_BYTES_MAX: usize = 2_000;
+const WORD_BYTES_MAX: usize = 128;
+
+impl Reporting<'_> {
+    /// Reports the addresses of a blocking request that have a `<report/>`. A mistake in a report never prevents the
+    /// blocking.
+    pub(super) fn report_blocked(&mut self, request: &Request<'_>) {
+        let items = request.payload.children().filter(|item| item.is("item", ns::BLOCKING));
+        let mut reports = items.filter_map(|item| {
+            let reported = Jid::parse(item.attribute("jid")?).ok()?;
+            Some((reported, item.child("report", ns::REPORTING)?))
+        });
+        for (reported, report) in reports.by_ref().take(REPORTS_MAX) {
+            let read = self.read_report(&reported, report);
+            for contact in self.abuse_contacts() {
+                self.write_to_operator(contact, &written(&read));
+            }
+            self.file_report(&read);
+            self.tell(Fact::Reported(&read));
+            let reason = match report.attribute("reason") {
+                Some(ns::REPORTING_SPAM) => AbuseReason::Spam,
+                Some(ns::REPORTING_ABUSE) => AbuseReason::Abuse,
+                _ => AbuseReason::Other,
+            };
+            let (reporter, messages) = (self.jid().clone(), ids(report).count());
+            self.out.report(AbuseReport { reporter, reported, reason, messages });
+        }
+        if reports.next().is_some() {
+            let text = format!("All addresses are blocked, but only the first {REPORTS_MAX} were reported.");
+            self.tell_of_limit(&text);
+        }
+    }
+
+    /// The XMPP addresses among the host's contacts for abuse (XEP-0157).
+    fn abuse_contacts(&self) -> Vec<Jid> {
+        let contacts = self.hosts().get(self.jid().domain()).into_iter().flat_map(|host| &host.contacts);
+        let abuse = contacts.filter(|(field, _)| field == "abuse-addresses");
+        abuse.flat_map(|(_, addresses)| addresses).filter_map(|address| jid_of(address)).collect()
+    }
+
+    /// The content of a `<report/>`.
+    fn read_report(&self, reported: &Jid, report: Node<'_>) -> Report {
+        let reason = match report.attribute("reason") {
+            Some(ns::REPORTING_SPAM) => "spam".to_owned(),
+            Some(ns::REPORTING_ABUSE) => "abuse".to_owned(),
+            reason => cut(reason.unwrap_or("none"), WORD_BYTES_MAX),
+        };
+        let comments = report.children().filter(|child| child.is("text", ns::REPORTING));
+        let comments: Vec<String> = comments.map(|text| text.text().trim().to_owned()).collect();
+        let messages = ids(report).take(MESSAGES_MAX).map(|id| match self.ids().parse(id) {
+            Some(id) => timestamp(time_of(id)),
+            None => cut(id, WORD_BYTES_MAX),
+        });
+        Report {
+            v: 1,
+            at: self.now.unix,
+            reporter: self.jid().to_string(),
+            reported: reported.to_string(),
+            reason,
+            comment: cut(&comments.join("\n"), COMMENT_BYTES_MAX),
+            messages: messages.collect(),
+            more: ids(report).count().saturating_sub(MESSAGES_MAX) as u64,
+        }
+    }
+
+    /// Sends a text to the operator in the server's name. If too many of the user's messages are under way, the report
+    /// is only in the log.
+    fn write_to_operator(&mut self, to: Jid, text: &str) {
+        let Some(target) = self.hosts().entity_of(&to) else { return };
+        let mut message = Stanza::message(MessageType::Chat);
+        message.set_from(Some(self.jid().to_domain().to_jid()));
+        message.set_to(Some(to));
+        message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
+        if !self.standing().keeps || target == Key::User(self.jid().clone()) {
+            self.out.relay(target, message);
+        } else if !self.mail().is_full(&self.hosts().limits, &target) {
+            self.post([(target, message)]);
+        }
+    }
+}
+
+/// The ids of the reported messages.
+fn ids(report: Node<'_>) -> impl Iterator<Item = &str> {
+    report
+        .children()
+        .filter(|child| child.is("stanza-id", ns::STANZA_IDS))
+        .filter_map(|id| id.attribute("id"))
+}
+
+/// A report as text.
+fn written(report: &Report) -> String {
+    let Report { reporter, reported, reason, comment, messages, more, .. } = report;
+    let mut written = format!("{reporter} blocked and reported {reported}.\nReason: {reason}");
+    if !comment.is_empty() {
+        written.push_str("\nComment: ");
+        written.push_str(comment);
+    }
+    if !messages.is_empty() {
+        written.push_str("\nMessages: ");
+        written.push_str(&messages.join(", "));
+    }
+    if *more == 0 { written } else { format!("{written}, and {more} more") }
+}
+
+/// The account in an address such as `xmpp:abuse@example.org`. `None` for other addresses, and for those that ask for
+/// more than a message, such as `xmpp:room@rooms.example.org?join`. RFC 5122 2.2: bytes can be percent-encoded.
+fn jid_of(uri: &str) -> Option<Jid> {
+    let uri = uri.strip_prefix("xmpp:")?;
+    let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
+    if !query.is_empty() && !query.starts_with("message") {
+        return None;
+    }
+    // The decoder would keep a `%` that lacks its digits.
+    let has_digits = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !path.split('%').skip(1).all(has_digits) {
+        return None;
+    }
+    Jid::parse(&percent_encoding::percent_decode_str(path).decode_utf8().ok()?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_of_contacts() {
+        let check = |uri: &str, expected: Option<&str>| {
+            assert_eq!(jid_of(uri).as_ref().map(Jid::as_str), expected, "{uri}");
+        };
+        check("xmpp:abuse@a.example", Some("abuse@a.example"));
+        check("xmpp:abuse@a.example?message;subject=Spam", Some("abuse@a.example"));
+        check("xmpp:hilfe%c3%bc@a.example", Some("hilfeü@a.example"));
+        check("xmpp:help@rooms.a.example?join", None);
+        check("xmpp:%zz@a.example", None);
+        check("xmpp:%e", None);
+        check("mailto:abuse@a.example", None);
+    }
+}

@@ -1,0 +1,8 @@
+//! The events of accounts and rooms for [webhooks](crate::webhooks).
+
+mod account;
+mod missed_in_rooms;
+mod room;
+
+pub(crate) use account::OfAccount;
+pub(crate) use room::OfRoom;

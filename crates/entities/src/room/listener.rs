@@ -1,0 +1,156 @@
+//! What a listener of rooms is, the facts that a room tells, and how it calls all listeners.
+
+use super::requests::Answer;
+use super::{InRoom, Room};
+use crate::listeners::each_of_room as each;
+use crate::state::timer_of;
+use crate::transfer::{Stage, Taken};
+use crate::user::Recover;
+use std::any::TypeId;
+use stentor_engine::{Effects, Now, Record};
+use stentor_transfer::Piece;
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaError};
+
+/// Something that has happened in a room.
+#[derive(Clone, Copy)]
+pub(crate) enum Fact<'a> {
+    /// The room was loaded, with its occupants.
+    Loaded,
+    /// Others may enter from now on.
+    Opened,
+    /// A room that was open has ended.
+    Ended,
+    /// The room is open with this configuration, or does not exist any more.
+    Changed,
+    /// This client has entered, and has got the subject.
+    Entered(&'a FullJid),
+    /// A message that people read was stored and sent. It has this id, if it is archived.
+    Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
+    /// A message of an occupant or a backend was handled.
+    Said(&'a Stanza),
+    /// An event was handled.
+    EventEnds,
+}
+
+/// A feature of rooms. A value of the type is its state for one room.
+pub(crate) trait Listener: Default + Send + 'static {
+    /// The names of its records in the collection `room`, which arrive with the room.
+    const RECORDS: &[(&str, Recover<Self>)] = &[];
+    /// Its own collections, for an export.
+    const EXPORTED: &[Stage] = &[];
+    /// True if its state stays when the room's data is erased.
+    const OUTLIVES_ROOM: bool = false;
+
+    /// Something has happened.
+    fn hear(_: &mut InRoom<'_, Self>, _: Fact<'_>) {}
+
+    /// May take an IQ before the room reads it, also if the room does not exist.
+    fn take(_: &mut InRoom<'_, Self>, _: &Stanza) -> bool {
+        false
+    }
+
+    /// May answer a request with this sender and payload, which the room does not know.
+    fn answer(
+        _: &mut InRoom<'_, Self>,
+        _: &Stanza,
+        _: &Jid,
+        _: &Element,
+    ) -> Option<Result<Answer, StanzaError>> {
+        None
+    }
+
+    /// A field of the room's information for this viewer: its name and its values.
+    fn describe(_: &InRoom<'_, Self>, _: &Jid) -> Option<(&'static str, Vec<String>)> {
+        None
+    }
+
+    /// Its timer with this number has run out.
+    fn go_on(_: &mut InRoom<'_, Self>, _timer: u64) {}
+
+    /// May store an imported piece.
+    fn import(_: &mut InRoom<'_, Self>, _: &Piece) -> Option<Taken> {
+        None
+    }
+
+    /// True if it decides who belongs to the room. Then the room needs no owner.
+    fn governs(&self) -> bool {
+        false
+    }
+}
+
+/// The place of a listener in the list, from 1.
+pub(super) fn place_of<Meant: Listener>() -> u64 {
+    let mut place = 0;
+    each!(L => {
+        place += 1;
+        if TypeId::of::<L>() == TypeId::of::<Meant>() {
+            return place;
+        }
+    });
+    place
+}
+
+impl Room {
+    /// Tells all listeners a fact.
+    pub(super) fn tell(&mut self, now: Now, fact: Fact<'_>, effects: &mut Effects) {
+        each!(L => L::hear(&mut InRoom::new(self, now, effects), fact));
+    }
+
+    pub(super) fn offer_to_listeners(&mut self, now: Now, iq: &Stanza, effects: &mut Effects) -> bool {
+        let mut is_taken = false;
+        each!(L => is_taken = is_taken || L::take(&mut InRoom::new(self, now, effects), iq));
+        is_taken
+    }
+
+    pub(super) fn ask_listeners(
+        &mut self,
+        now: Now,
+        (stanza, from, payload): (&Stanza, &Jid, &Element),
+        effects: &mut Effects,
+    ) -> Option<Result<Answer, StanzaError>> {
+        let mut answer = None;
+        each!(L => answer = answer.or_else(|| L::answer(&mut InRoom::new(self, now, effects), stanza, from, payload)));
+        answer
+    }
+
+    pub(super) fn described(
+        &mut self,
+        now: Now,
+        viewer: &Jid,
+        effects: &mut Effects,
+    ) -> Vec<(&'static str, Vec<String>)> {
+        let mut fields = Vec::new();
+        each!(L => fields.extend(L::describe(&InRoom::new(self, now, effects), viewer)));
+        fields
+    }
+
+    /// A timer has run out that is not the core's.
+    pub(super) fn wake_listener(&mut self, now: Now, token: u64, effects: &mut Effects) {
+        let (place, timer) = timer_of(token);
+        each!(L => if place == place_of::<L>() { L::go_on(&mut InRoom::new(self, now, effects), timer) });
+    }
+
+    pub(super) fn recover_listeners(&mut self, record: &Record) {
+        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| *name == &*record.key) {
+            recover(self.listeners.entry(), &record.value);
+        });
+    }
+
+    /// The room's data was erased.
+    pub(super) fn reset_listeners(&mut self) {
+        each!(L => if !L::OUTLIVES_ROOM { self.listeners.remove::<L>() });
+    }
+
+    pub(super) fn import_by_listener(&mut self, now: Now, piece: &Piece, effects: &mut Effects) -> Taken {
+        let mut taken = None;
+        each!(L => taken = taken.or_else(|| L::import(&mut InRoom::new(self, now, effects), piece)));
+        taken.unwrap_or_else(|| Err("a room has no such data".to_owned()))
+    }
+
+    pub(super) fn is_governed(&self) -> bool {
+        let mut is_governed = false;
+        each!(L => is_governed |= self.listeners.get().is_some_and(L::governs));
+        is_governed
+    }
+}

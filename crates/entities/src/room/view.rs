@@ -1,0 +1,158 @@
+//! A room as one listener sees it, and what the listener can let it do.
+
+use super::lifecycle::{Config, Stage};
+use super::listener::{Listener, place_of};
+use super::occupants::Occupants;
+use super::rights::{Affiliated, Affiliation, Affiliations};
+use super::{Due, Room};
+use crate::Hosts;
+use crate::state::{Out, READS_MAX};
+use crate::webhooks::Change;
+use std::cell::OnceCell;
+use std::ops::{Deref, DerefMut};
+use stentor_engine::{Effects, Key, Now, Query, Rows};
+use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaError};
+
+/// A room during one event. It dereferences to the listener's state, which takes no memory before its first change.
+pub(crate) struct InRoom<'a, L> {
+    pub now: Now,
+    pub out: Out<'a>,
+    room: &'a mut Room,
+    unchanged: OnceCell<L>,
+}
+
+/// Continues a listener's work with the store's answers.
+pub(super) type Then = Box<dyn FnOnce(&mut Room, Now, Vec<Rows>, &mut Effects) + Send>;
+
+impl<L: Listener> Deref for InRoom<'_, L> {
+    type Target = L;
+
+    fn deref(&self) -> &L {
+        self.room.listeners.get().unwrap_or_else(|| self.unchanged.get_or_init(L::default))
+    }
+}
+
+impl<L: Listener> DerefMut for InRoom<'_, L> {
+    fn deref_mut(&mut self) -> &mut L {
+        self.room.listeners.entry()
+    }
+}
+
+impl<'a, L: Listener> InRoom<'a, L> {
+    pub(super) fn new(room: &'a mut Room, now: Now, effects: &'a mut Effects) -> Self {
+        Self { now, out: Out { effects, place: place_of::<L>() }, room, unchanged: OnceCell::new() }
+    }
+
+    pub(crate) fn jid(&self) -> &BareJid {
+        &self.room.jid
+    }
+
+    pub(crate) fn hosts(&self) -> &Hosts {
+        &self.room.hosts
+    }
+
+    pub(crate) fn stage(&self) -> &Stage {
+        &self.room.stage
+    }
+
+    pub(crate) fn config(&self) -> &Config {
+        &self.room.config
+    }
+
+    pub(crate) fn occupants(&self) -> &Occupants {
+        &self.room.occupants
+    }
+
+    pub(crate) fn affiliations(&self) -> &Affiliations {
+        &self.room.affiliations
+    }
+
+    /// The affiliation of a person, or of that person's domain.
+    pub(crate) fn affiliation_of(&self, who: &Jid) -> Affiliation {
+        self.room.affiliation_of(who)
+    }
+
+    /// True if this person may read the room's messages.
+    pub(crate) fn is_readable_by(&self, who: &Jid) -> bool {
+        self.room.is_readable_by(who)
+    }
+
+    pub(crate) fn is_imported(&self) -> bool {
+        self.room.imported.is_some()
+    }
+
+    /// True if the outbox has no room for a message to this entity.
+    pub(crate) fn is_mail_full(&self, to: &Key) -> bool {
+        self.room.mail.is_full(&self.room.hosts.limits, to)
+    }
+
+    /// Asks the store, and goes on with its answers. Returns false if too many such questions wait.
+    pub(crate) fn read(
+        &mut self,
+        queries: Vec<Query>,
+        then: impl FnOnce(&mut InRoom<'_, L>, Vec<Rows>) + Send + 'static,
+    ) -> bool {
+        let (place, questions) = (self.out.place, &mut self.room.questions);
+        questions.count(|due| matches!(due, Due::Listener(of, _) if *of == place)) < READS_MAX && {
+            let then: Then =
+                Box::new(|room, now, rows, effects| then(&mut InRoom::new(room, now, effects), rows));
+            questions.ask(Due::Listener(place, then), queries, self.out.effects);
+            true
+        }
+    }
+
+    /// Sends a stanza that must not be lost.
+    pub(crate) fn post(&mut self, to: Key, stanza: Stanza) {
+        self.room.mail.post(self.now, to, stanza, self.out.effects);
+    }
+
+    /// Sends an event to each webhook that wants it.
+    pub(crate) fn announce(&mut self, change: Change<'_>) {
+        self.room.mail.announce(self.now, &self.room.hosts, change, self.out.effects);
+    }
+
+    /// Sends a stanza to its address. It may be lost.
+    pub(crate) fn route(&mut self, stanza: Stanza) {
+        self.room.hosts.send(stanza, self.out.effects);
+    }
+
+    /// Sends a stanza to one client, or to all in the room.
+    pub(crate) fn send_to(&mut self, stanza: &Stanza, client: Option<&FullJid>) {
+        match client {
+            Some(client) => self.room.send_to(stanza, client, self.out.effects),
+            None => self.room.send_to_all(stanza, self.out.effects),
+        }
+    }
+
+    /// Tells the occupants to read the room's information again.
+    pub(crate) fn tell_of_change(&mut self) {
+        self.room.tell_all(Config::CHANGED, self.out.effects);
+    }
+
+    /// Changes the configuration. A room that does not exist is created with it, and has no owner.
+    pub(crate) fn configure(&mut self, change: impl FnOnce(&mut Config)) {
+        let (room, effects) = (&mut *self.room, &mut *self.out.effects);
+        if room.stage.exists() {
+            let mut config = room.config.clone();
+            change(&mut config);
+            return room.apply(self.now, config, effects);
+        }
+        room.found(self.now, None, effects);
+        change(&mut room.config);
+        room.put_config(effects);
+        room.unlock(self.now, effects);
+    }
+
+    /// Makes somebody a member who has no affiliation. Nobody is invited.
+    pub(crate) fn add_member(&mut self, person: &BareJid) -> Result<(), StanzaError> {
+        self.room.affiliations.check_room_for(person)?;
+        self.room.set_affiliation(self.now, person, Affiliated::new(Affiliation::Member), self.out.effects);
+        self.room.tell_occupants(person, Affiliation::Member, self.out.effects);
+        Ok(())
+    }
+
+    /// Ends somebody's affiliation.
+    pub(crate) fn remove_member(&mut self, person: &BareJid) {
+        self.room.affiliate(self.now, person, Affiliated::new(Affiliation::None), None, self.out.effects);
+    }
+}

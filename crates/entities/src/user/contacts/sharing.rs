@@ -1,0 +1,107 @@
+//! Contacts that the server puts on a roster, such as the members of a group.
+
+use super::presence_resync::THERE;
+use super::rfc_6121_presence::bare_presence;
+use super::roster::Share;
+use crate::pubsub::model::item::NODES;
+use crate::user::{Fact, User};
+use std::collections::BTreeMap;
+use stentor_engine::{Effects, Now};
+use stentor_xmpp::{BareJid, Jid, PresenceType};
+
+/// The id of the probe by which an account says that the recipient was put on its roster.
+pub(super) const GROUPED: &str = "grouped";
+
+/// The contacts that one source gives to an account.
+pub(crate) struct Sharing<'a> {
+    pub id: &'a str,
+    /// The roster's group in which they stand.
+    pub label: &'a str,
+    /// Their localparts and names.
+    pub contacts: &'a [(String, Option<String>)],
+}
+
+impl User {
+    /// Makes the roster have exactly these contacts of the group. Returns the number of those for which it has no room.
+    pub(crate) fn share_contacts(&mut self, now: Now, sharing: Sharing<'_>, effects: &mut Effects) -> usize {
+        let (Sharing { id, label, contacts }, version) = (sharing, self.roster.version);
+        let mut wanted: BTreeMap<&str, Option<&str>> =
+            contacts.iter().map(|(local, name)| (local.as_str(), name.as_deref())).collect();
+        let share =
+            |name: Option<&str>| Share { id: id.into(), label: label.into(), name: name.map(Into::into) };
+        let mut changes = Vec::new();
+        for item in self.roster.iter() {
+            let Some(given) = item.shares().iter().find(|share| *share.id == *id) else { continue };
+            match item.jid.local().and_then(|local| wanted.remove(local)) {
+                Some(name) if (&*given.label, given.name.as_deref()) == (label, name) => {}
+                name => changes.push((item.jid.clone(), name.map(share))),
+            }
+        }
+        for (contact, share) in changes {
+            self.share_contact(now, &contact, id, share, effects);
+        }
+        let (mut room, mut missing) =
+            (self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible()), 0);
+        for (local, name) in wanted {
+            let Ok(contact) = BareJid::new(Some(local), self.jid.domain()) else { continue };
+            let needed = usize::from(self.roster.get(&contact).is_none_or(|item| !item.is_visible()));
+            if needed > room {
+                missing += 1;
+                continue;
+            }
+            room -= needed;
+            self.share_contact(now, &contact, id, Some(share(name)), effects);
+        }
+        if self.roster.version != version {
+            self.put_roster_version(effects);
+        }
+        missing
+    }
+
+    /// Sets what one group gives to the item of a contact, and lets presence follow.
+    fn share_contact(
+        &mut self,
+        now: Now,
+        contact: &BareJid,
+        id: &str,
+        share: Option<Share>,
+        effects: &mut Effects,
+    ) {
+        let (own, before) = (self.roster.own(contact), self.roster.shares(contact));
+        let mut shares: Vec<Share> =
+            before.iter().filter(|other| *other.id != *id).cloned().chain(share).collect();
+        shares.sort_by(|one, other| one.id.cmp(&other.id));
+        let (state, was_shared, is_shared) = (own.subscription.state, !before.is_empty(), !shares.is_empty());
+        self.replace_item(now, own.with_shares(shares), effects);
+        if was_shared && !is_shared && !state.is_from() {
+            self.show_to(contact, false, effects);
+        }
+        if is_shared && !was_shared && !(state.is_from() && state.is_to()) {
+            self.tell(now, Fact::Subscribed(contact), effects);
+            if self.is_available() || self.has_records_in(NODES) {
+                self.probe(contact, GROUPED, effects);
+            }
+        }
+    }
+
+    fn is_available(&self) -> bool {
+        self.resources.iter().any(|resource| resource.presence.is_some())
+    }
+
+    fn probe(&self, contact: &BareJid, id: &str, effects: &mut Effects) {
+        let mut probe = bare_presence(PresenceType::Probe, self.jid.to_jid());
+        probe.set_id(Some(id));
+        self.send_copy(&probe, contact.to_jid(), effects);
+    }
+
+    /// Handles a probe with the id [`GROUPED`]. Two members get their updates one after the other. The probe of the first
+    /// is ignored, and that of the second starts the exchange. So no client gets presence before the roster push.
+    pub(super) fn greet_member(&mut self, now: Now, from: &Jid, effects: &mut Effects) {
+        let contact = from.to_bare();
+        if self.is_available() && !self.roster.shares(&contact).is_empty() {
+            self.show_to(&contact, true, effects);
+            self.probe(&contact, THERE, effects);
+            self.tell(now, Fact::Subscribed(&contact), effects);
+        }
+    }
+}

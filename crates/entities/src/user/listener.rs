@@ -1,0 +1,200 @@
+//! What a listener of accounts is, and how an account calls all of them.
+
+use super::fact::{Fact, Gate};
+use super::feature::{Asked, Feature};
+use super::iq::{Answer, Request};
+use super::received::{Received, Step};
+use super::{Account, User};
+use crate::Hosts;
+use crate::listeners::each_of_account as each;
+use crate::state::timer_of;
+use crate::transfer::{Stage, Taken};
+use std::any::TypeId;
+use stentor_engine::{Collection, Effects, Now, Record};
+use stentor_transfer::Piece;
+use stentor_xmpp::Stanza;
+
+/// A feature of accounts. A value of the type is its state for one account.
+pub(crate) trait Listener: Default + Send + 'static {
+    /// Its specifications, for service discovery and the manual.
+    const FEATURES: &[Feature] = &[];
+    /// The names of its records in the collection `state`, which arrive with the account.
+    const RECORDS: &[(&str, Recover<Self>)] = &[];
+    /// Its own collections, for an export.
+    const EXPORTED: &[Stage] = &[];
+    /// True if its state stays when the account's data is erased.
+    const OUTLIVES_ACCOUNT: bool = false;
+
+    /// Something has happened.
+    fn hear(_: &mut Account<'_, Self>, _: Fact<'_>) {}
+
+    /// May take or refuse a received stanza. The first listener that does so counts.
+    fn judge(_: &mut Account<'_, Self>, _: Gate, _: &Stanza) -> Step {
+        Step::Continue
+    }
+
+    /// May change what a client sends: a message, available presence, or an IQ to another entity.
+    fn amend(_: &mut Account<'_, Self>, _client: usize, _: &mut Stanza) {}
+
+    /// May answer a request, in place of later listeners and the core.
+    fn answer(_: &mut Account<'_, Self>, _: Asked, _: &Request<'_>) -> Option<Answer> {
+        None
+    }
+
+    /// Its timer with this number has run out.
+    fn go_on(_: &mut Account<'_, Self>, _timer: u64) {}
+
+    /// May store an imported piece. The notes are for the operator.
+    fn import(_: &mut Account<'_, Self>, _: &Piece, _notes: &mut Vec<String>) -> Option<Taken> {
+        None
+    }
+
+    /// The pieces in a record of `state`, if that is one of its own.
+    fn export(_: &Record) -> Vec<Piece> {
+        Vec::new()
+    }
+
+    /// True if it wants [`Fact::Missed`] from the accounts of this domain. That costs a watch of their messages.
+    fn minds_absence(_: &Hosts, _domain: &str) -> bool {
+        false
+    }
+
+    /// The clients that it can wake.
+    fn wakeable(&self) -> Vec<Wakeable<'_>> {
+        Vec::new()
+    }
+
+    /// True if it has records in this collection, which others may then read.
+    fn stores(&self, _: Collection) -> bool {
+        false
+    }
+
+    /// True if nothing would be lost with its state. Only then may the account be unloaded.
+    fn is_idle(&self) -> bool {
+        true
+    }
+}
+
+/// Restores a listener's state from the value of a record.
+pub(crate) type Recover<L> = fn(&mut L, &[u8]);
+
+/// A client that a service can wake.
+pub(crate) struct Wakeable<'a> {
+    pub client: &'a str,
+    pub service: &'a str,
+    /// True if the service has refused for so long that the stream does not wait for the client.
+    pub is_off: bool,
+    /// When it was woken, in milliseconds since 1970 UTC. `None` if it has come back since.
+    pub woken: Option<u64>,
+    /// The condition, if the service's last answer was an error.
+    pub trouble: Option<&'a str>,
+}
+
+/// The place of a listener in the list, from 1.
+pub(super) fn place_of<Meant: Listener>() -> u64 {
+    let mut place = 0;
+    each!(L => {
+        place += 1;
+        if TypeId::of::<L>() == TypeId::of::<Meant>() {
+            return place;
+        }
+    });
+    place
+}
+
+/// The specifications of all listeners.
+pub(crate) fn features() -> Vec<&'static Feature> {
+    let mut all = Vec::new();
+    each!(L => all.extend(L::FEATURES));
+    all
+}
+
+impl User {
+    /// Tells all listeners a fact.
+    pub(crate) fn tell(&mut self, now: Now, fact: Fact<'_>, effects: &mut Effects) {
+        each!(L => L::hear(&mut Account::new(self, now, effects), fact));
+    }
+
+    /// Lets the listeners judge a stanza, until one decides.
+    pub(super) fn judge(&mut self, gate: Gate, received: Received<'_>, effects: &mut Effects) -> Step {
+        each!(L => if let done @ Step::Done(_) = L::judge(&mut Account::new(self, received.now, effects), gate, received.stanza) {
+            return done;
+        });
+        Step::Continue
+    }
+
+    pub(super) fn amend(&mut self, now: Now, client: usize, stanza: &mut Stanza, effects: &mut Effects) {
+        each!(L => L::amend(&mut Account::new(self, now, effects), client, stanza));
+    }
+
+    /// The answer of the first listener behind this place that has one. Nobody listens at a domain that is not served.
+    pub(super) fn ask_listeners(
+        &mut self,
+        behind: u64,
+        asked: Asked,
+        request: &Request<'_>,
+        effects: &mut Effects,
+    ) -> Option<Answer> {
+        self.host.as_ref()?;
+        each!(L => if place_of::<L>() > behind
+            && let Some(answer) = L::answer(&mut Account::new(self, request.now, effects), asked, request)
+        {
+            return Some(answer);
+        });
+        None
+    }
+
+    /// A timer has run out that is not the core's.
+    pub(super) fn wake_listener(&mut self, now: Now, token: u64, effects: &mut Effects) {
+        let (place, timer) = timer_of(token);
+        each!(L => if place == place_of::<L>() { L::go_on(&mut Account::new(self, now, effects), timer) });
+    }
+
+    pub(super) fn recover_listeners(&mut self, record: &Record) {
+        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| *name == &*record.key) {
+            recover(self.listeners.entry(), &record.value);
+        });
+    }
+
+    /// The account's data was erased.
+    pub(super) fn reset_listeners(&mut self) {
+        each!(L => if !L::OUTLIVES_ACCOUNT { self.listeners.remove::<L>() });
+    }
+
+    pub(super) fn import_by_listener(
+        &mut self,
+        now: Now,
+        piece: &Piece,
+        notes: &mut Vec<String>,
+        effects: &mut Effects,
+    ) -> Taken {
+        each!(L => if let Some(taken) = L::import(&mut Account::new(self, now, effects), piece, notes) {
+            return taken;
+        });
+        Err("an account has no such data".to_owned())
+    }
+
+    pub(super) fn is_absence_minded(&self) -> bool {
+        let mut is_minded = false;
+        each!(L => is_minded |= L::minds_absence(&self.hosts, self.jid.domain()));
+        is_minded
+    }
+
+    pub(crate) fn wakeable(&self) -> Vec<Wakeable<'_>> {
+        let mut all = Vec::new();
+        each!(L => all.extend(self.listeners.get().into_iter().flat_map(L::wakeable)));
+        all
+    }
+
+    pub(super) fn has_records_in(&self, collection: Collection) -> bool {
+        let mut has = false;
+        each!(L => has |= self.listeners.get().is_some_and(|it| L::stores(it, collection)));
+        has
+    }
+
+    pub(super) fn are_listeners_idle(&self) -> bool {
+        let mut are_idle = true;
+        each!(L => are_idle &= self.listeners.get().is_none_or(L::is_idle));
+        are_idle
+    }
+}
