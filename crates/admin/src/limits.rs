@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use stentor_engine::Backoff;
+
 /// Connections at the same time. People or scripts start commands, so there are only a few. More wait in the
 /// listener's backlog.
 pub const CONTROL_CONNECTIONS_MAX: usize = 16;
@@ -196,8 +198,8 @@ pub const ERASED_PAGE: u32 = 128;
 /// Entities of a removed domain that erase themselves at the same time.
 pub const ERASING_MAX: usize = 32;
 
-/// The first pause in which such an entity sends its mail. It doubles with each attempt.
-pub const ERASING_PAUSE: Duration = Duration::from_millis(10);
+/// The pauses in which such an entity sends its mail.
+pub const ERASING_PAUSES: Backoff = Backoff::from_millis(10, 1_280);
 
 /// Attempts for an entity in one pass. They take up to 2.5 seconds.
 pub const ERASING_ATTEMPTS_MAX: u32 = 8;

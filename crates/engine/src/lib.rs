@@ -8,6 +8,7 @@
 //! Neither implements any of it again.
 
 mod attachment;
+mod backoff;
 mod effects;
 mod entity;
 mod event;
@@ -28,6 +29,7 @@ mod storage;
 mod table;
 
 pub use attachment::{Asking, Attachment};
+pub use backoff::Backoff;
 pub use effects::{AbuseReason, AbuseReport, Effects, Flaw, Password, Sent, Unreadable};
 pub use entity::{Entity, Now, Retirement};
 pub use event::{

@@ -1,6 +1,7 @@
 //! The limits of the store in MongoDB.
 
 use std::time::Duration;
+use stentor_engine::Backoff;
 
 /// The size of a value in bytes. A document has at most 16 MiB, with its key.
 pub const VALUE_BYTES_MAX: usize = 15 * 1024 * 1024;
@@ -41,8 +42,8 @@ pub(crate) const FENCE_PATIENCE: Duration = Duration::from_millis(250);
 pub(crate) const KILL_TIME_MAX: Duration = Duration::from_secs(1);
 /// How often a server reads which slots are on which shard, and how long it waits for that.
 pub(crate) const PLACEMENT_TIMES: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(2));
-/// The first and the longest pause between attempts.
-pub(crate) const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+/// The pauses between attempts.
+pub(crate) const PAUSES: Backoff = Backoff::from_millis(5, 500);
 /// The time after which a call that keeps failing is logged as an outage. A request to the register gives up before, and
 /// the cluster's thread logs that.
 pub(crate) const OUTAGE_TIME_MIN: Duration = REGISTER_TIME_MAX;

@@ -1,7 +1,7 @@
 //! Why a call to the database failed, and the pauses before it is repeated.
 
 use crate::connection::Connection;
-use crate::limits::{OUTAGE_TIME_MIN, PAUSE};
+use crate::limits::{OUTAGE_TIME_MIN, PAUSES};
 use mongodb::bson::Document;
 use mongodb::error::{Error, ErrorKind};
 use std::time::{Duration, Instant};
@@ -91,14 +91,14 @@ impl From<Trouble> for Fault {
 /// The pauses between attempts. Each is twice as long as the last one.
 pub(crate) struct Pause<'a> {
     connection: &'a Connection,
-    next: Duration,
+    count: u32,
     began: Instant,
     time: Duration,
 }
 
 impl<'a> Pause<'a> {
     pub(crate) fn new(connection: &'a Connection, time: Duration) -> Self {
-        Self { connection, next: PAUSE.0, began: Instant::now(), time }
+        Self { connection, count: 0, began: Instant::now(), time }
     }
 
     /// Waits for the next attempt. Returns the trouble at once if it is final, or if the time is over.
@@ -110,14 +110,15 @@ impl<'a> Pause<'a> {
             Trouble::Final(_) => true,
         };
         self.connection.routers.suspect();
-        if is_final || self.began.elapsed() + self.next > self.time {
+        let pause = PAUSES.pause(self.count);
+        if is_final || self.began.elapsed() + pause > self.time {
             return Err(trouble);
         }
         if self.began.elapsed() >= OUTAGE_TIME_MIN {
             self.connection.outage.failed(&trouble, self.began);
         }
-        std::thread::sleep(self.next);
-        self.next = (self.next * 2).min(PAUSE.1);
+        std::thread::sleep(pause);
+        self.count += 1;
         Ok(())
     }
 

@@ -98,15 +98,15 @@ pub(super) async fn authorize<F: Future<Output = Result<(), ControlError>>>(
     // The order is invalid with the first name that fails. So only the authorizations tell which others are good.
     let (mut refused, mut authorizations) = (Refused::new(), order.authorizations());
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
-        let (mut pause, longest) = ACME_POLL_PAUSES;
+        let mut polls = 0;
         if let Some(error) = errors.remove(&authorization.identifier().to_string())
             && authorization.refresh().await?.status == AuthorizationStatus::Pending
         {
             return Err(error.into());
         }
         while authorization.status == AuthorizationStatus::Pending {
-            sleep(pause).await;
-            pause = longest.min(pause * 2);
+            sleep(ACME_POLL_PAUSES.pause(polls)).await;
+            polls += 1;
             authorization.refresh().await?;
         }
         refused.extend(refusal(&authorization));
@@ -149,7 +149,7 @@ fn refusal(state: &AuthorizationState) -> Option<(String, String)> {
 
 /// Has the certificate of an authorized order issued, for a new ECDSA P-256 key. Returns the chain and the key in PEM.
 pub(super) async fn issue(mut order: Order) -> Result<(String, Zeroizing<String>), Failure> {
-    let policy = RetryPolicy::new().initial_delay(ACME_POLL_PAUSES.0).timeout(ORDER_TIME);
+    let policy = RetryPolicy::new().initial_delay(ACME_POLL_PAUSES.pause(0)).timeout(ORDER_TIME);
     order.poll_ready(&policy).await?;
     let key = Zeroizing::new(order.finalize().await?);
     Ok((order.poll_certificate(&policy).await?, key))

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use stentor_engine::Backoff;
+
 /// Bytes of a stored certificate and its issuers, in DER. Those of public authorities have 2 to 6 KB.
 pub(crate) const CHAIN_BYTES_MAX: usize = 24 << 10;
 
@@ -53,9 +55,8 @@ pub(crate) const RETRY_AFTER_MAX: u64 = 7 * 24 * 3_600;
 /// The same for the other domains.
 pub(crate) const AUTHORITY_PAUSE_MAX: u64 = 900;
 
-/// The first and the longest pause between two questions for the state of an order.
-pub(crate) const ACME_POLL_PAUSES: (Duration, Duration) =
-    (Duration::from_millis(250), Duration::from_secs(4));
+/// The pauses between questions for the state of an order.
+pub(crate) const ACME_POLL_PAUSES: Backoff = Backoff::from_millis(250, 4_000);
 
 /// Bytes of an authority's answer. The largest is a chain of certificates.
 pub(crate) const ACME_ANSWER_BYTES_MAX: usize = 1 << 20;

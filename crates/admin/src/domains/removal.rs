@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::Keeper;
 use super::catalog::{page, read};
 use crate::certificates;
-use crate::limits::{ERASED_PAGE, ERASING_ATTEMPTS_MAX, ERASING_MAX, ERASING_PAUSE};
+use crate::limits::{ERASED_PAGE, ERASING_ATTEMPTS_MAX, ERASING_MAX, ERASING_PAUSES};
 use crate::{ControlError, ControlErrorKind};
 
 impl Keeper {
@@ -139,7 +139,7 @@ async fn repeat(administration: &Administration, key: &Key, request: Command) ->
     for attempt in 0..ERASING_ATTEMPTS_MAX {
         match administration.ask(key.clone(), request.clone()).await {
             Some(Reply::Done) => return true,
-            Some(Reply::Exists) => sleep(ERASING_PAUSE * (1 << attempt)).await,
+            Some(Reply::Exists) => sleep(ERASING_PAUSES.pause(attempt)).await,
             _ => {
                 tracing::debug!(entity = %key.jid(), "an entity of a removed domain could not be erased");
                 break;

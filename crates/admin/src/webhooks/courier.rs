@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Webhooks;
 use super::endpoint::Failure;
-use super::limits::{BATCH_BYTES_MAX, FIGURES_REFRESH, OWNER_CHECK, PAUSE_MAX, PAUSE_MIN, QUEUE_ANSWER_TIME};
+use super::limits::{BATCH_BYTES_MAX, FIGURES_REFRESH, OWNER_CHECK, PAUSES, QUEUE_ANSWER_TIME};
 use crate::Context;
 
 /// See the module.
@@ -135,8 +135,7 @@ impl Courier {
 
 /// The pause after so many failures. `random` takes up to a quarter off, so that the queues do not return together.
 fn pause(failures: u32, random: u32) -> Duration {
-    let whole = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(PAUSE_MAX);
-    whole.mul_f64(1.0 - f64::from(random) / f64::from(u32::MAX) / 4.0)
+    PAUSES.pause(failures.saturating_sub(1)).mul_f64(1.0 - f64::from(random) / f64::from(u32::MAX) / 4.0)
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use stentor_engine::Backoff;
+
 /// The stored size of the events in one request. With its envelope, a body stays below the 100 kB that many web
 /// frameworks accept.
 pub(super) const BATCH_BYTES_MAX: u64 = 80 * 1024;
@@ -9,11 +11,8 @@ pub(super) const BATCH_BYTES_MAX: u64 = 80 * 1024;
 /// The body of an answer. It is only read so that the connection can be used again.
 pub(super) const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// The pause after the first failure. It doubles with each further one.
-pub(super) const PAUSE_MIN: Duration = Duration::from_millis(500);
-
-/// The longest such pause. A receiver that returns waits no longer for its events.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The pauses after failures. A receiver that returns waits no longer for its events than the longest.
+pub(super) const PAUSES: Backoff = Backoff::from_millis(500, 30_000);
 
 /// The longest pause that a receiver can ask for with `Retry-After`.
 pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);

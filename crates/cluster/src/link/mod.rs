@@ -22,7 +22,7 @@ use bytes::{Bytes, BytesMut};
 use incoming::{Incoming, Next};
 use outgoing::Outgoing;
 use std::collections::VecDeque;
-use stentor_engine::Planted;
+use stentor_engine::{Backoff, Planted};
 
 pub use budget::LinkBudget;
 pub use incoming::{Arrived, Weight};
@@ -409,7 +409,7 @@ impl Link {
 
     /// The pause before the next attempt. It grows with each failure, and differs between pairs of members.
     fn backoff(&self) -> u64 {
-        let pause = BACKOFF_MS.saturating_mul(1 << self.attempts.min(16)).min(BACKOFF_MAX_MS);
+        let pause = Backoff::from_millis(BACKOFF_MS, BACKOFF_MAX_MS).pause(self.attempts).as_millis() as u64;
         let seed = self.settings.me.0 ^ self.settings.peer.0.rotate_left(32) ^ u64::from(self.attempts);
         pause + seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) % (pause / 4 + 1)
     }

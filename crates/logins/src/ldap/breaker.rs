@@ -2,16 +2,17 @@
 
 use std::time::{Duration, Instant};
 
-use super::limits::{PAUSE_MAX, PAUSE_MIN};
+use super::limits::PAUSES;
 
-/// See the module. It is closed while the server works.
+/// The circuit breaker of one server. It is closed while the server works.
 #[derive(Debug, Default)]
 pub(super) struct Breaker(Option<Open>);
 
 #[derive(Debug)]
 struct Open {
     reason: String,
-    pause: Duration,
+    /// The questions after a pause that have failed.
+    probes: u32,
     until: Instant,
     /// True once a question was let through after the pause.
     is_probed: bool,
@@ -35,12 +36,8 @@ impl Breaker {
 
     /// Returns true if the server worked until now. Questions that fail together make the pause no longer.
     pub(super) fn failed(&mut self, now: Instant, reason: String) -> bool {
-        let pause = match &self.0 {
-            Some(open) if open.is_probed => (open.pause * 2).min(PAUSE_MAX),
-            Some(open) => open.pause,
-            None => PAUSE_MIN,
-        };
-        self.0.replace(Open { reason, pause, until: now + pause, is_probed: false }).is_none()
+        let probes = self.0.as_ref().map_or(0, |open| open.probes + u32::from(open.is_probed));
+        self.0.replace(Open { reason, probes, until: now + PAUSES.pause(probes), is_probed: false }).is_none()
     }
 
     /// Returns true if the server had failed before.
@@ -59,13 +56,13 @@ mod tests {
         assert!(breaker.failed(start, "down".to_owned()) && !breaker.failed(start, "down".to_owned()));
         for second in 0..100 {
             let now = start + Duration::from_secs(second);
-            if breaker.pass(now, PAUSE_MAX).is_ok() {
-                assert_eq!(breaker.pass(now, PAUSE_MAX), Err("down".to_owned()));
+            if breaker.pass(now, Duration::from_secs(30)).is_ok() {
+                assert_eq!(breaker.pass(now, Duration::from_secs(30)), Err("down".to_owned()));
                 breaker.failed(now, "down".to_owned());
                 probes.push(second);
             }
         }
         assert_eq!(probes, [1, 3, 7, 15, 31, 61, 91]);
-        assert!(breaker.succeeded() && breaker.pass(start, PAUSE_MAX).is_ok());
+        assert!(breaker.succeeded() && breaker.pass(start, Duration::from_secs(30)).is_ok());
     }
 }

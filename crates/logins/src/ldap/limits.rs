@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use stentor_engine::Backoff;
+
 /// Entries that one page of a search asks for. OpenLDAP allows 500 by default, and Active Directory 1,000.
 pub(super) const PAGE_ENTRIES: i32 = 500;
 
@@ -23,8 +25,5 @@ pub(super) const LOOKUPS_MAX: usize = 200_000;
 /// How long an unused connection may be used again. Firewalls drop quiet connections without telling either side.
 pub(super) const IDLE_TIME: Duration = Duration::from_secs(30);
 
-/// How long logins skip a server after its first failure. The pause doubles with each further failure.
-pub(super) const PAUSE_MIN: Duration = Duration::from_secs(1);
-
-/// The longest such pause. After it, one login tries the server, and may have to wait for its time limit.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// How long logins skip a server after each failure. Then one login tries it, and may have to wait for its time limit.
+pub(super) const PAUSES: Backoff = Backoff::from_millis(1_000, 30_000);

@@ -12,6 +12,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use stentor_engine::Backoff;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{JoinHandle, yield_now};
 use tokio::time::timeout;
@@ -22,8 +23,8 @@ use tokio_postgres::{AsyncMessage, Client, Error, Statement};
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a member may pause in the middle of a change. This is less than the duration of a lease.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(2);
-/// The first and the longest pause between attempts.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+/// The pauses between attempts.
+const PAUSES: Backoff = Backoff::from_millis(20, 1_000);
 /// How long to wait until the server has learned that a connection is given up.
 const GOODBYE_TIME_MAX: Duration = Duration::from_millis(200);
 /// Failures in a row that make an outage. Single ones are normal under load.
@@ -230,13 +231,13 @@ impl Session {
 
 /// The pauses between attempts. Each is twice as long as the last one.
 pub(super) struct Pause {
-    next: Duration,
+    count: u32,
     end: Instant,
 }
 
 impl Pause {
     pub(super) fn until(time: Duration) -> Self {
-        Self { next: PAUSE.0, end: Instant::now() + time }
+        Self { count: 0, end: Instant::now() + time }
     }
 
     /// Waits for the next attempt. Returns false at once if the time is over.
@@ -245,11 +246,12 @@ impl Pause {
         reason = "the thread is there to wait for the database; no arbiter's is"
     )]
     pub(super) fn wait(&mut self) -> bool {
-        if Instant::now() + self.next > self.end {
+        let pause = PAUSES.pause(self.count);
+        if Instant::now() + pause > self.end {
             return false;
         }
-        std::thread::sleep(self.next);
-        self.next = (self.next * 2).min(PAUSE.1);
+        std::thread::sleep(pause);
+        self.count += 1;
         true
     }
 }

@@ -5,6 +5,7 @@
 //! - while the waiting brings no further sets. Then the writers wait for their own results, as an import does.
 
 use std::time::{Duration, Instant};
+use stentor_engine::Backoff;
 
 /// Sets with which a batch is large enough. The cost of the commit itself is then a small part.
 const ENOUGH: usize = 32;
@@ -16,8 +17,8 @@ const STEADY_SETS: usize = 12;
 /// Waits in a row whose second half brought no set, after which the waiting is suspended. Near the least
 /// steady traffic, most waits are such.
 const FRUITLESS_MAX: u32 = 16;
-/// The first and the longest suspension. Each is twice as long as the last one, until a wait brings a set again.
-const SUSPENSION: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
+/// The suspensions. Each is twice as long as the last one, until a wait brings a set again.
+const SUSPENSIONS: Backoff = Backoff::from_millis(1_000, 16_000);
 
 /// See the module.
 #[derive(Debug)]
@@ -29,14 +30,20 @@ pub(super) struct Gathering {
     since: Option<Instant>,
     fruitless: u32,
     suspended_until: Instant,
-    suspension: Duration,
+    suspensions: u32,
 }
 
 impl Gathering {
     /// An interval of zero turns the waiting off.
     pub(super) fn new(interval: Duration, now: Instant) -> Self {
-        let (window, suspension) = ((now, 0, 0), SUSPENSION.0);
-        Self { interval, window, since: None, fruitless: 0, suspended_until: now, suspension }
+        Self {
+            interval,
+            window: (now, 0, 0),
+            since: None,
+            fruitless: 0,
+            suspended_until: now,
+            suspensions: 0,
+        }
     }
 
     /// Counts new sets.
@@ -63,13 +70,13 @@ impl Gathering {
     pub(super) fn began(&mut self, now: Instant, joined: impl FnOnce() -> Option<Instant>) {
         let Some(since) = self.since.take().filter(|since| *since < now) else { return };
         if joined().is_some_and(|joined| joined >= since + (now - since) / 2) {
-            (self.fruitless, self.suspension) = (0, SUSPENSION.0);
+            (self.fruitless, self.suspensions) = (0, 0);
             return;
         }
         self.fruitless += 1;
         if self.fruitless == FRUITLESS_MAX {
-            self.suspended_until = now + self.suspension;
-            (self.fruitless, self.suspension) = (0, (self.suspension * 2).min(SUSPENSION.1));
+            self.suspended_until = now + SUSPENSIONS.pause(self.suspensions);
+            (self.fruitless, self.suspensions) = (0, self.suspensions + 1);
         }
     }
 }

@@ -21,7 +21,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It reads files, whatever their content.
     ("files", &[]),
     ("outbound", &["files"]),
-    ("logins", &["files", "outbound", "xmpp"]),
+    ("logins", &["engine", "files", "outbound", "xmpp"]),
     ("store", &["engine", "files", "xmpp"]),
     ("mongodb", &["engine", "store"]),
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
