@@ -1,21 +1,22 @@
 //! The running server, as operations see it.
 
+use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
-use stentor_config::{Config, HostConfig};
-use stentor_entities::{Host, Hosts};
+use stentor_config::Config;
+use stentor_jobs::Access;
 use stentor_net::Services;
 use stentor_net::federation::Federation;
-use stentor_runtime::Administration;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
 use crate::certificates::Keystore;
 use crate::domains::Keeper;
+use crate::inputs::Domain;
 use crate::operations::server::ReloadReport;
-use crate::{Answer, ControlError};
+use crate::{Answer, Caller, ControlError};
 
 /// The phases in the life of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ pub trait Process: Send + Sync {
 #[derive(Clone)]
 pub struct Context {
     /// Asks entities, and reads the store.
-    pub administration: Administration,
+    pub access: Access,
     /// What the connections of clients use: certificates, credentials, limits.
     pub services: Arc<Services>,
     /// `None` if the server does not connect to others.
@@ -79,11 +80,6 @@ impl Context {
         self.process.config()
     }
 
-    /// The table of domains, with the settings of the entities.
-    pub fn hosts(&self) -> Arc<Hosts> {
-        self.administration.hosts()
-    }
-
     /// The domain of the first host in the configuration.
     pub fn first_host(&self) -> String {
         self.config().hosts.first().map(|host| host.domain.clone()).unwrap_or_default()
@@ -114,47 +110,28 @@ impl Context {
         self.federation.as_deref().ok_or_else(|| ControlError::not_configured(message))
     }
 
-    /// Refuses a request about a domain that is not served.
-    ///
-    /// # Errors
-    /// It is not.
-    pub fn expect_served(&self, domain: &str) -> Answer<()> {
-        if self.hosts().get(domain).is_some() {
-            return Ok(());
-        }
-        let message =
-            format!("{domain} is not served here; `stentor domain list` shows the domains that are");
-        Err(ControlError::not_found(message))
-    }
-
-    /// Refuses to create something at a served domain whose host is not open.
-    ///
-    /// # Errors
-    /// It is not.
-    pub fn expect_open(&self, domain: &str) -> Answer<()> {
-        let hosts = self.hosts();
-        hosts
-            .domains
-            .find(domain)
-            .map_or(Ok(()), |served| crate::operations::domains::expect_open(served.host))
+    /// The only host that an operation may visit: the one that it names, or the caller's. `None` for all.
+    pub(crate) fn scope(&self, host: Option<&Domain>, caller: &Caller) -> Answer<Option<String>> {
+        let host = host.map(|host| host.0.clone()).or_else(|| caller.domain.clone());
+        host.iter().try_for_each(|host| self.expect_served(host))?;
+        Ok(host)
     }
 
     /// Milliseconds since 1970 UTC.
     pub fn now() -> u64 {
-        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+        Access::now()
     }
 
     /// Such a time in the format of RFC 3339, to the second.
     pub fn timestamp(milliseconds: u64) -> String {
-        let time = jiff::Timestamp::from_second((milliseconds / 1_000) as i64);
-        time.map(|time| time.to_string()).unwrap_or_default()
+        Access::timestamp(milliseconds)
     }
+}
 
-    /// All settings of a host: its own section, or its profile.
-    pub fn host_settings(config: &Config, host: &Host) -> Option<HostConfig> {
-        match host.profile_name() {
-            Some(name) => Some(config.profile(name)?.host(&host.domain)),
-            None => config.hosts.iter().find(|listed| *listed.domain == *host.domain).cloned(),
-        }
+impl Deref for Context {
+    type Target = Access;
+
+    fn deref(&self) -> &Access {
+        &self.access
     }
 }

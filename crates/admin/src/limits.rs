@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use stentor_engine::Backoff;
+pub use stentor_jobs::limits::{
+    CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_PAUSE, DOMAINS_AT_ONCE_MAX, WALK_ATTEMPTS_MAX, WALK_PAGE,
+    WALK_RETRY_PAUSE,
+};
 
 /// Connections at the same time. People or scripts start commands, so there are only a few. More wait in the
 /// listener's backlog.
@@ -24,17 +27,8 @@ pub const PROGRESS_PAUSE: Duration = Duration::from_secs(2);
 /// The longest reply is a page of sessions.
 pub const CONTROL_REPLY_BYTES_MAX: usize = 4 << 20;
 
-/// Entries of one page of a list.
-pub const CONTROL_PAGE_ENTRIES_MAX: usize = 500;
-
-/// Bytes of a group's id, of its name, and of the name of a member.
-pub const GROUP_NAME_BYTES_MAX: usize = 256;
-/// Bytes of one change of a group. It has to fit a frame between members.
-pub const GROUP_CHANGE_BYTES_MAX: usize = 2 << 20;
 /// Groups of one invitation.
 pub const GROUPS_OF_INVITATION_MAX: usize = 50;
-/// New members of a group whose accounts are read at a time.
-pub const GROUP_ACCOUNTS_READ_AT_ONCE: usize = 32;
 
 /// Bytes of messages at which a page of an archive ends. One stanza has at most 256 KiB, unless `stanza_bytes_max` is
 /// greater.
@@ -51,27 +45,6 @@ pub const CONTROL_SHORT: Duration = Duration::from_secs(30);
 
 /// The time limit for a request whose work grows with the store, or that waits for sessions to end.
 pub const CONTROL_LONG: Duration = Duration::from_secs(4 * 3_600);
-
-/// Logins that wait for one provider, or are being checked. Further ones are told to try again.
-pub const PROVIDER_QUESTIONS_MAX: usize = 4_096;
-
-/// While a provider is down, the token of a device works if that has logged in within this time.
-pub const TRUSTED_IN_OUTAGE: Duration = Duration::from_secs(24 * 3_600);
-
-/// Bytes of a provider's id for a person.
-pub const PERSON_ID_BYTES_MAX: usize = 1_024;
-
-/// Loaded accounts that are listed at once for a round of such checks.
-pub const RECHECK_PAGE: usize = 2_000;
-
-/// Accounts of one provider that are checked again at the same time.
-pub const RECHECKED_AT_ONCE: usize = 16;
-
-/// Calls in a row without an answer, after which such a round gives up.
-pub const RECHECK_FAILURES_MAX: usize = 32;
-
-/// If a service says no to at least so many people in a round, and yes to none, nobody is disabled.
-pub const ALL_DISABLED_MIN: usize = 10;
 
 /// How long the reader of a backup may read nothing. With sled, all writes wait meanwhile.
 pub const BACKUP_STALL: Duration = Duration::from_secs(60);
@@ -95,18 +68,6 @@ pub const PEER_CONNECT_CHECK: Duration = Duration::from_millis(200);
 /// The time limit for such a connection. An attempt ends after a minute in any case.
 pub const PEER_CONNECT_TIME: Duration = Duration::from_secs(65);
 
-/// Accounts or rooms that a walk through all has under way at a time.
-pub const WALK_PAGE: usize = 100;
-
-/// Attempts at one step of a walk. With their pauses, they last longer than a takeover.
-pub const WALK_ATTEMPTS_MAX: u32 = 20;
-
-/// The pause between them, and the longest rest between two pages.
-pub const WALK_RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// Accounts and rooms that may fail before a walk gives up.
-pub const WALK_FAILURES_MAX: u64 = 100;
-
 /// The size of an announcement.
 pub const ANNOUNCEMENT_BYTES_MAX: usize = 8_000;
 
@@ -115,9 +76,6 @@ pub const ANNOUNCEMENT_PAUSE: Duration = Duration::from_micros(500);
 
 /// Messages of a spammer whose retraction one room announces.
 pub const RETRACTIONS_MAX: u64 = 100;
-
-/// The size of the banned addresses of one host, or of the whole server. Each change stores and sends all of them.
-pub const RULES_BYTES_MAX: usize = 100_000;
 
 /// Reports in a page. One can have some kilobytes.
 pub const REPORTS_PAGE: u16 = 100;
@@ -131,19 +89,7 @@ pub const CREATED_AT_ONCE: usize = 4;
 /// Bad rows of such a table that are named.
 pub const BAD_ROWS_MAX: usize = 1_000;
 
-/// Stored domains of one server. Each takes some hundred bytes of every member's memory.
-pub const STORED_DOMAINS_MAX: usize = 1_000_000;
-
-/// Domains in one request, and in one change of the catalog. A domain has at most 1,023 bytes.
-pub const DOMAINS_AT_ONCE_MAX: usize = 50;
-
 const _: () = assert!(DOMAINS_AT_ONCE_MAX * 1_100 < INPUT_BYTES_MAX);
-
-/// Records of the catalog of domains that are read at once.
-pub const CATALOG_PAGE: u32 = 1_000;
-
-/// The same for its changes.
-pub const CATALOG_CHANGES_PAGE: u32 = 20;
 
 /// The time limit for all members to learn of a new format level. It is longer than the others need to remove a dead
 /// member.
@@ -151,16 +97,6 @@ pub const LEVEL_CHANGE_TIME: Duration = Duration::from_secs(12);
 
 /// The least time between two questions for the format level, to the store or to a member.
 pub const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// The time limit for storing a change of domains, and again for all members to learn of it. It is longer than the
-/// others need to remove a dead member.
-pub const DOMAIN_CHANGE_TIME: Duration = Duration::from_secs(12);
-
-/// The pause before such a change is tried again, or a member is asked again.
-pub const DOMAIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-/// The pause before a member continues a change of domains that had to wait.
-pub const DOMAIN_WORK_PAUSE: Duration = Duration::from_secs(5);
 
 /// How long a login to the console lasts: a working day.
 pub const LOGIN_TIME: Duration = Duration::from_secs(12 * 3_600);
@@ -191,18 +127,6 @@ pub const FREE_BYTES_ENOUGH: u64 = 20_000_000_000;
 
 /// The store needs attention if one commit in 100 takes longer. The alert for Prometheus has the same bound.
 pub const COMMIT_SECONDS_MAX: f64 = 0.5;
-
-/// Accounts, rooms, nodes or records of a removed domain that are listed at once.
-pub const ERASED_PAGE: u32 = 128;
-
-/// Entities of a removed domain that erase themselves at the same time.
-pub const ERASING_MAX: usize = 32;
-
-/// The pauses in which such an entity sends its mail.
-pub const ERASING_PAUSES: Backoff = Backoff::from_millis(10, 1_280);
-
-/// Attempts for an entity in one pass. They take up to 2.5 seconds.
-pub const ERASING_ATTEMPTS_MAX: u32 = 8;
 
 /// The format level from which the audit log is stored.
 pub const AUDIT_LEVEL: u16 = 2;

@@ -7,7 +7,7 @@ use stentor_runtime::cluster::ClusterHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::limits::{LEVEL_CHANGE_TIME, LEVEL_RETRY_PAUSE};
-use crate::members::level_question;
+use crate::members::Question;
 
 /// Follows the store's level until it is the newest. The routing table gets a new version when the level rises.
 pub async fn follow(administration: Administration, cluster: Option<ClusterHandle>) {
@@ -42,7 +42,8 @@ async fn ask_members(administration: &Administration, cluster: &ClusterHandle) -
     // A member that is not in this table reads the level after it has joined.
     let table = cluster.fresh_table().await.ok_or("the store")?;
     let others = || table.members().iter().filter(|(_, member)| *member.info.name != *cluster.name());
-    let answers = administration.ask_each(others().map(|(id, _)| (*id, level_question())).collect()).await;
+    let answers =
+        administration.ask_each(others().map(|(id, _)| (*id, Question::Level.encode())).collect()).await;
     let has_it = |answer: &Bytes| {
         serde_json::from_slice(answer).is_ok_and(|it: FormatLevel| it >= FormatLevel::NEWEST)
     };

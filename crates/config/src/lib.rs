@@ -330,6 +330,14 @@ impl Config {
         list
     }
 
+    /// All settings of a host: its own section, or its profile.
+    pub fn settings_of(&self, host: &stentor_entities::Host) -> Option<HostConfig> {
+        match host.profile_name() {
+            Some(name) => Some(self.profile(name)?.host(&host.domain)),
+            None => self.hosts.iter().find(|listed| *listed.domain == *host.domain).cloned(),
+        }
+    }
+
     /// The settings of all hosts and profiles.
     fn host_settings(&mut self) -> impl Iterator<Item = &mut HostConfig> {
         self.hosts.iter_mut().chain(self.profiles.iter_mut().map(|profile| &mut profile.settings))

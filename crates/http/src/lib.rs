@@ -21,8 +21,8 @@ pub use challenges::Challenges;
 pub use metrics::{Kind, Metric};
 pub use public::{
     AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Domains,
-    Guest, GuestError, InCharge, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, ResetLink,
-    Resets, Share, Shares, Site, UploadPlace, UploadSettings, Visit, check_bucket,
+    Guest, GuestError, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, ResetLink, Resets,
+    Share, Shares, Site, UploadPlace, UploadSettings, Visit, check_bucket,
 };
 pub use public::{Files, FilesError, Holding, Ranking, UploadedFile};
 pub use server::HttpServer;

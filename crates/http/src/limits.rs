@@ -40,12 +40,6 @@ pub const FORM_BYTES_MAX: usize = 32 * 1024;
 /// The longest time from the head of a request to the end of its form.
 pub const FORM_TIME: Duration = Duration::from_secs(15);
 
-/// How often expired files are removed.
-pub const CLEANING_PAUSE: Duration = Duration::from_secs(3_600);
-
-/// The same after a failure. Members also tell each other this often how much they have stored.
-pub const CLEANING_PAUSE_SHORT: Duration = Duration::from_secs(300);
-
 /// After a count of all files, the next one waits an hour for each so many files. The next limit is the longest wait.
 pub const CENSUS_FILES_AN_HOUR: u64 = 1_000;
 

@@ -30,7 +30,6 @@ mod questions;
 mod rarely;
 mod relayed;
 mod removals;
-mod retention;
 mod router;
 mod settings;
 mod socket;

@@ -35,13 +35,6 @@ pub const WAKING_MAX: usize = 64;
 pub const WAKE_AGAIN: Duration = Duration::from_secs(5);
 /// See [`WAKE_AGAIN`].
 pub const WAKE_ATTEMPTS_MAX: u32 = 5;
-/// The time between two searches for owners of old messages. With nothing due, a search reads no row.
-pub const RETENTION_PAUSE: Duration = Duration::from_secs(3_600);
-/// Accounts and rooms that remove old messages at the same time. The next limit is the pause after each. So a member
-/// visits up to 17 million a day, and keeps at most 12,000 loaded for it.
-pub const EXPIRING_MAX: usize = 8;
-/// See [`EXPIRING_MAX`].
-pub const EXPIRING_PAUSE: Duration = Duration::from_millis(40);
 /// How long a command to an entity waits for its answer.
 pub const ASK_TIME: Duration = Duration::from_secs(30);
 /// The shortest time between two log messages about an event that can happen many times a second, such as a

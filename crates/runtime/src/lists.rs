@@ -21,6 +21,16 @@ impl Shared {
 }
 
 impl Administration {
+    /// A page of a list of owners: at most `limit` after `after`.
+    pub async fn marks(&self, list: List, after: Option<Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
+        self.shared.page(list, after, limit).await
+    }
+
+    /// Resolves when this member has loaded the entities of the slots that it has gained. Only one task may wait.
+    pub async fn gained_slots(&self) {
+        self.shared.waking.woken.notified().await;
+    }
+
     /// The accounts of one domain, or of all, in the order of their addresses: at most `limit` after `after`. If there
     /// are fewer, the list is complete.
     ///

@@ -326,7 +326,6 @@ impl Runtime {
         }
         let ours = Slot::all().filter(|slot| shared.table.owner(*slot).member == Some(member));
         preload::wake(&shared, ours);
-        crate::retention::start(&shared);
         Ok(Self { shared })
     }
 

@@ -4,14 +4,14 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use stentor_admin::certificates::{Keystore, Settings};
-use stentor_admin::domains::{Keeper, check_configuration};
 use stentor_admin::operations::server::ReloadReport;
-use stentor_admin::providers::{ProviderTable, Providers};
-use stentor_admin::webhooks::{Endpoints, Webhooks};
 use stentor_admin::{Answer, ControlError, ControlErrorKind, Phase, Process};
 use stentor_config::{Config, Diff, settings_digest};
 use stentor_entities::Hosts;
+use stentor_jobs::certificates::{Keystore, Settings};
+use stentor_jobs::domains::{Keeper, check_configuration};
+use stentor_jobs::providers::{ProviderTable, Providers};
+use stentor_jobs::webhooks::{Endpoints, Webhooks};
 use stentor_net::Services;
 use stentor_net::federation::Federation;
 use stentor_runtime::Derive;

@@ -6,17 +6,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use stentor_admin::certificates::Keystore;
-use stentor_admin::domains::{Keeper, Member};
 use stentor_admin::monitor::Monitor;
-use stentor_admin::providers::{ProviderTable, Providers};
 use stentor_admin::socket::{ControlServer, Desk};
-use stentor_admin::webhooks::{Endpoints, Webhooks};
 use stentor_admin::{Context, Phase, Process, ad_hoc, members};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
 use stentor_entities::Hosts;
+use stentor_jobs::certificates::Keystore;
+use stentor_jobs::domains::{Keeper, Member};
+use stentor_jobs::providers::{ProviderTable, Providers};
+use stentor_jobs::webhooks::{Endpoints, Webhooks};
+use stentor_jobs::{Access, Jobs};
 use stentor_net::federation::Federation;
 use stentor_net::{Addresses, Listener, Services};
 use stentor_runtime::cluster::ClusterHandle;
@@ -84,7 +85,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
     let keystore = Keystore::new(runtime.administration(), keys, key_settings);
     wiring::warn_of_certificates(&config, &keystore);
-    let monitor = Monitor::new();
+    let jobs = Jobs::new(runtime.administration());
+    let monitor = Monitor::new(Arc::clone(&jobs));
     runtime.shared().answer_by(members::answer_members(
         Arc::clone(&keeper),
         Arc::clone(&monitor),
@@ -106,11 +108,15 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
     let _challenges = wiring::answer_challenges(challenge_ports, &keystore)?;
-    accepting.push(tokio::task::spawn_local(Arc::clone(&keystore).run(keeper.applied.subscribe())));
-    accepting.push(tokio::spawn(Arc::clone(&keeper).run()));
     let endpoints = Endpoints::new(&config).map_err(ServeError::Webhook)?;
     let webhooks = Webhooks::new(runtime.administration(), endpoints);
-    accepting.push(tokio::spawn(Arc::clone(&webhooks).run()));
+    accepting.push(tokio::task::spawn_local(jobs.run_all(
+        Arc::clone(&keeper),
+        Arc::clone(&keystore),
+        Arc::clone(&webhooks),
+        Arc::clone(&providers),
+        files.clone().filter(|_| config.has_uploads()),
+    )));
     let connections = Connections {
         webhooks: Arc::clone(&webhooks),
         services: Arc::clone(&services),
@@ -122,7 +128,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         Server::new(config, source, logs, Arc::clone(&keeper), connections, cluster.clone(), sender.clone());
     let server = Arc::new(server);
     let context = Context {
-        administration: runtime.administration(),
+        access: Access { administration: runtime.administration() },
         services: Arc::clone(&services),
         federation: federation.clone(),
         cluster: cluster.clone(),
@@ -137,7 +143,6 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         started: Instant::now(),
     };
     accepting.push(tokio::spawn(Monitor::run(context.clone())));
-    accepting.push(tokio::spawn(Providers::run(context.clone())));
     runtime.shared().on_call(ad_hoc::receiver(&context));
     wiring::accept_admin(admin_ports, &context)?;
     desk.open(context);

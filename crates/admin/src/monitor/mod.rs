@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use stentor_jobs::{Jobs, Status};
 use stentor_runtime::Administration;
 use tokio::sync::Notify;
 
@@ -22,6 +23,7 @@ use crate::limits::{HISTORY_STEP, HISTORY_STEPS};
 /// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
 pub struct Monitor {
     started: Instant,
+    jobs: Arc<Jobs>,
     wanted: Notify,
     state: Mutex<State>,
 }
@@ -47,12 +49,14 @@ pub(crate) struct Report {
     pub samples: Vec<Sample>,
     pub concerns: Vec<Concern>,
     pub unreachable: Vec<UnreachableServer>,
+    #[serde(default)]
+    pub jobs: Vec<Status>,
 }
 
 impl Monitor {
     /// An empty record. [`Self::run`] fills it.
-    pub fn new() -> Arc<Self> {
-        Arc::new(Self { started: Instant::now(), wanted: Notify::new(), state: Mutex::default() })
+    pub fn new(jobs: Arc<Jobs>) -> Arc<Self> {
+        Arc::new(Self { started: Instant::now(), jobs, wanted: Notify::new(), state: Mutex::default() })
     }
 
     /// Begins to record, unless it has begun.
@@ -75,6 +79,7 @@ impl Monitor {
             samples: state.samples.iter().cloned().collect(),
             concerns: state.concerns.clone(),
             unreachable: state.unreachable.clone(),
+            jobs: self.jobs.statuses(),
         }
     }
 

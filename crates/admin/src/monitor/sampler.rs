@@ -63,7 +63,7 @@ impl Counters {
 impl Monitor {
     /// Records from [`Self::begin`] on, until the future is dropped.
     pub async fn run(context: Context) {
-        let Context { monitor, administration, .. } = &context;
+        let (monitor, administration) = (&context.monitor, &context.administration);
         monitor.wanted.notified().await;
         let mut past = VecDeque::from([Counters::of(administration)]);
         for step in 0_usize.. {

@@ -81,7 +81,10 @@ impl Operation for List {
 
     async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
         match (&caller.domain, self.after) {
-            (None, after) => context.keystore.list(&after.unwrap_or_default()).await,
+            (None, after) => {
+                let (entries, has_more) = context.keystore.list(&after.unwrap_or_default()).await?;
+                Ok(Page { entries, has_more })
+            }
             (Some(own), None) => {
                 Ok(Page { entries: vec![context.keystore.show(own).await?], has_more: false })
             }

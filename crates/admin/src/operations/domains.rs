@@ -12,7 +12,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::cli::{Failure, Terminal, table};
-use crate::domains::Addition;
+use crate::domains::{Addition, state_name};
 use crate::inputs::Domain;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_PAUSE, DOMAINS_AT_ONCE_MAX};
 use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target};
@@ -280,30 +280,18 @@ impl Operation for Remove {
 }
 
 fn entry(host: &Host) -> DomainEntry {
-    let (state, step) = match host.state {
-        State::Adding => ("adding", None),
-        State::Open => ("open", None),
-        State::Closed | State::Removed => ("closed", None),
-        State::Removing(RemovalStep::Accounts) => ("removing", Some("accounts")),
-        State::Removing(RemovalStep::Rooms) => ("removing", Some("rooms")),
-        State::Removing(RemovalStep::Nodes) => ("removing", Some("nodes")),
-        State::Removing(RemovalStep::Services) => ("removing", Some("services")),
+    let step = match host.state {
+        State::Removing(RemovalStep::Accounts) => Some("accounts"),
+        State::Removing(RemovalStep::Rooms) => Some("rooms"),
+        State::Removing(RemovalStep::Nodes) => Some("nodes"),
+        State::Removing(RemovalStep::Services) => Some("services"),
+        _ => None,
     };
     DomainEntry {
         domain: host.domain.to_string(),
-        state: state.to_owned(),
+        state: state_name(host.state).to_owned(),
         step: step.map(str::to_owned),
         profile: host.profile_name().map(str::to_owned),
         tenant: host.tenant.as_deref().map(str::to_owned),
     }
-}
-
-/// Refuses a request that creates something in a domain that is not open.
-pub(crate) fn expect_open(host: &Host) -> Result<(), ControlError> {
-    if host.state == State::Open {
-        return Ok(());
-    }
-    let message =
-        format!("{} is not open: `stentor domain list` shows it as {}", host.domain, entry(host).state);
-    Err(ControlError::refused(message))
 }

@@ -44,16 +44,6 @@ impl fmt::Display for FileName {
 
 text_input!(FileName, "upload", "0123456789abcdefghijklmnopqrstuv");
 
-impl From<FilesError> for ControlError {
-    fn from(error: FilesError) -> Self {
-        match error {
-            FilesError::Off => Self::not_configured(error),
-            FilesError::Busy => Self::unavailable(error),
-            FilesError::Storage(_) => Self::fault(error),
-        }
-    }
-}
-
 /// The uploaded files.
 pub(super) fn of(context: &Context) -> Answer<&Files> {
     let message = "this server has no web port, and so no files: web.listen is empty, or could not be opened";

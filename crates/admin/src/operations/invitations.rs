@@ -170,7 +170,7 @@ impl Invite {
         let named = self.host.as_deref().map(String::as_str);
         let of_group = self.groups.first().map(|group| group.domain());
         let wanted = named.or(of_contact).or(of_group).or(caller.domain.as_deref()).unwrap_or(&first);
-        let host = hosts.domains.host(wanted).and_then(|served| Context::host_settings(&config, served.host));
+        let host = hosts.domains.host(wanted).and_then(|served| config.settings_of(served.host));
         let host = host.ok_or_else(|| ControlError::not_found(format!("{wanted} is not served here")))?;
         context.expect_open(wanted)?;
         let is_open = host.registration != Registration::Off;

@@ -6,6 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{MemberId, Slot};
+use stentor_jobs::Status;
 use stentor_runtime::cluster::{Liveness, MemberStatus};
 use tokio::time::timeout;
 
@@ -53,6 +54,9 @@ pub struct MemberOverview {
     pub gone_seconds: Option<u64>,
     /// What needs attention there.
     pub concerns: Vec<Concern>,
+    /// Its background jobs.
+    #[serde(default)]
+    pub jobs: Vec<Status>,
 }
 
 /// The state of a member, as the one that answers sees it.
@@ -178,6 +182,10 @@ impl Operation for Show {
         let mut lines = table(&["MEMBER", "STATE", "SESSIONS", "SLOTS"], &rows);
         for member in &overview.members {
             lines.extend(member.concerns.iter().map(|concern| format!("{}: {}", member.name, concern.text)));
+            let failed = member.jobs.iter().filter_map(|job| Some((&job.name, job.error.as_ref()?)));
+            lines.extend(
+                failed.map(|(job, error)| format!("{}: the job \"{job}\" has failed: {error}", member.name)),
+            );
         }
         let unreachable = overview.unreachable.iter();
         lines.extend(unreachable.map(|server| format!("cannot reach {}: {}", server.domain, server.reason)));
@@ -187,7 +195,6 @@ impl Operation for Show {
 
 impl MemberOverview {
     fn new(name: String, state: MemberState, slots: u64) -> Self {
-        let concerns = Vec::new();
         Self {
             name,
             state,
@@ -196,17 +203,21 @@ impl MemberOverview {
             version: None,
             uptime_seconds: None,
             gone_seconds: None,
-            concerns,
+            concerns: Vec::new(),
+            jobs: Vec::new(),
         }
     }
 
     fn with(self, report: Option<Report>) -> Self {
-        let Some(Report { version, uptime_seconds, sessions, concerns, .. }) = report else { return self };
+        let Some(Report { version, uptime_seconds, sessions, concerns, jobs, .. }) = report else {
+            return self;
+        };
         Self {
             sessions: Some(sessions),
             version: Some(version),
             uptime_seconds: Some(uptime_seconds),
             concerns,
+            jobs,
             ..self
         }
     }
@@ -217,7 +228,7 @@ async fn ask(context: &Context, others: &[&MemberStatus]) -> BTreeMap<u64, Repor
     let start = |member: &&MemberStatus| {
         let (administration, id) = (context.administration.clone(), member.member);
         tokio::spawn(async move {
-            let asked = administration.ask_each(vec![(MemberId(id), members::report_question())]);
+            let asked = administration.ask_each(vec![(MemberId(id), members::Question::Report.encode())]);
             let answer = timeout(REPORT_TIME, asked).await.ok()?.pop()??;
             Some((id, serde_json::from_slice(&answer).ok()?))
         })

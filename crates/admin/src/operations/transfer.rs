@@ -82,8 +82,7 @@ impl Operation for Describe {
     async fn run(self, context: &Context, _: &Caller) -> Answer<DomainFacts> {
         let (hosts, config) = (context.hosts(), context.config());
         let served = hosts.domains.find(&self.domain);
-        let settings =
-            served.as_ref().and_then(|it| Context::host_settings(&config, it.host)).unwrap_or_default();
+        let settings = served.as_ref().and_then(|it| config.settings_of(it.host)).unwrap_or_default();
         let hash = |mechanism: &Mechanism| match mechanism {
             Mechanism::ScramSha512 => Some("SHA-512".to_owned()),
             Mechanism::ScramSha256 => Some("SHA-256".to_owned()),

@@ -196,7 +196,7 @@ fn not_served(config: &Config) -> Result<BTreeMap<String, u64>, Failure> {
         }
         last = page.into_iter().next_back();
     }
-    let stored = actix_rt::System::new().block_on(stentor_admin::domains::read_all(&store));
+    let stored = actix_rt::System::new().block_on(stentor_jobs::domains::read_all(&store));
     for record in stored.map_err(|error| unavailable(&error))?.domains {
         if record.state != stentor_entities::State::Removed {
             domains.remove(&record.domain);

@@ -3,10 +3,10 @@
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use stentor_admin::certificates::Keystore;
 use stentor_config::Config;
 use stentor_http::limits::BACKLOG;
 use stentor_http::{Challenges, HttpServer, Told};
+use stentor_jobs::certificates::Keystore;
 
 use super::error::ServeError;
 use super::ports::is_without_ipv6;

@@ -1,11 +1,11 @@
 //! The format level and the stored domains at the start. The runtime needs them before it loads an entity.
 
 use stentor_admin::ControlErrorKind;
-use stentor_admin::domains::{self, Changes, Member};
-use stentor_admin::limits::DOMAIN_WORK_PAUSE;
 use stentor_config::{Config, settings_digest};
 use stentor_engine::FormatLevel;
 use stentor_entities::Hosts;
+use stentor_jobs::domains::{self, Changes, Member};
+use stentor_jobs::limits::DOMAIN_WORK_PAUSE;
 use stentor_store::Store;
 use stentor_upload::SlotKey;
 use tokio::time::sleep;

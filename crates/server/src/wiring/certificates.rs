@@ -3,9 +3,9 @@
 
 use std::time::SystemTime;
 
-use stentor_admin::certificates::Keystore;
 use stentor_config::{Config, expiry};
 use stentor_http::Metric;
+use stentor_jobs::certificates::Keystore;
 use stentor_net::Certificates;
 
 use super::error::ServeError;

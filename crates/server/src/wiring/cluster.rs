@@ -71,7 +71,7 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
         return Ok(Ground::new(store, secret, None));
     };
     let (database, salt) =
-        blocking(move || stentor_admin::domains::salt(&*database).map(|salt| (database, salt)))
+        blocking(move || stentor_jobs::domains::salt(&*database).map(|salt| (database, salt)))
             .await?
             .map_err(ServeError::Lane)?;
     let mut joining = cluster(config, member)?;

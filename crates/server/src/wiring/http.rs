@@ -5,11 +5,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use stentor_admin::Phase;
-use stentor_admin::certificates::Keystore;
-use stentor_admin::webhooks::Webhooks;
 use stentor_config::Config;
 use stentor_http::limits::BACKLOG;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
+use stentor_jobs::certificates::Keystore;
+use stentor_jobs::webhooks::Webhooks;
 use stentor_net::Services;
 use stentor_net::federation::Federation;
 use stentor_runtime::cluster::{ClusterHandle, ClusterStatus};
@@ -73,7 +73,7 @@ pub(crate) struct Running {
     pub(crate) services: Arc<Services>,
     pub(crate) keystore: Arc<Keystore>,
     pub(crate) webhooks: Arc<Webhooks>,
-    pub(crate) providers: Arc<stentor_admin::providers::Providers>,
+    pub(crate) providers: Arc<stentor_jobs::providers::Providers>,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) federation: Option<Arc<Federation>>,
     pub(crate) cluster: Option<ClusterHandle>,

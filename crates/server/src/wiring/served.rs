@@ -5,7 +5,6 @@ use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use stentor_admin::Context;
 use stentor_config::Config;
 use stentor_entities::{Hosts, RemovalStep, Served, State};
 use stentor_http::{Domain, Domains, Share, Shares};
@@ -127,7 +126,7 @@ impl HostSource for StreamHosts {
         {
             return Some(Arc::clone(&built.host));
         }
-        let host = Arc::new(stream_host(&self.config, &Context::host_settings(&self.config, served.host)?));
+        let host = Arc::new(stream_host(&self.config, &self.config.settings_of(served.host)?));
         let built = Built { profile: profile.map(Into::into), host: Arc::clone(&host) };
         self.built.write().unwrap_or_else(PoisonError::into_inner).insert(domain.into(), built);
         Some(host)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stentor_admin::operations::server::UploadStatus;
 use stentor_config::Config;
-use stentor_http::{InCharge, Kind, Metric, ReadKey, RemovedAccounts, UploadPlace, UploadSettings};
+use stentor_http::{Kind, Metric, ReadKey, RemovedAccounts, UploadPlace, UploadSettings};
 use stentor_runtime::Administration;
 use stentor_upload::SlotKey;
 use stentor_xmpp::BareJid;
@@ -37,15 +37,7 @@ pub(crate) fn settings(
         reserve_bytes: config.web.disk_reserve_bytes,
         space: Arc::clone(&administration.hosts().upload_space),
         removed: removed_accounts(administration.clone()),
-        in_charge: in_charge(administration.clone()),
         read_key: config.s3.credentials_file.is_some().then_some(read_key),
-    }))
-}
-
-fn in_charge(administration: Administration) -> InCharge {
-    InCharge(Arc::new(move || {
-        let administration = administration.clone();
-        Box::pin(async move { administration.is_in_charge_of("uploads").await })
     }))
 }
 
@@ -54,7 +46,7 @@ fn removed_accounts(administration: Administration) -> RemovedAccounts {
         let (administration, account) = (administration.clone(), BareJid::parse(account).ok());
         Box::pin(async move {
             let account = account?;
-            let with_domain = stentor_admin::domains::removed_until(&administration, account.domain()).await;
+            let with_domain = stentor_jobs::domains::removed_until(&administration, account.domain()).await;
             administration.removed_until(account).await.max(with_domain).map(Duration::from_millis)
         })
     }))

@@ -1,10 +1,10 @@
 //! The settings of webhooks for the entities, and their metrics.
 
 use stentor_admin::Context;
-use stentor_admin::webhooks::{Counts, Webhooks};
 use stentor_config::WebhookConfig;
 use stentor_entities::webhooks::Webhook;
 use stentor_http::{Kind, Metric};
+use stentor_jobs::webhooks::{Counts, Webhooks};
 
 /// The part of a webhook's settings that entities need.
 pub(super) fn for_entities(config: &WebhookConfig) -> Webhook {

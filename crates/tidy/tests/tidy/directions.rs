@@ -31,9 +31,16 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It takes the defaults and the types of settings from the crates that use them.
     ("config", &["cluster", "entities", "files", "http", "logins", "net", "store", "xmpp"]),
     (
+        "jobs",
+        &[
+            "auth", "config", "engine", "entities", "files", "http", "logins", "outbound", "runtime",
+            "store", "transfer", "xml", "xmpp",
+        ],
+    ),
+    (
         "admin",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "logins", "net", "outbound", "runtime",
+            "auth", "config", "engine", "entities", "files", "http", "jobs", "logins", "net", "runtime",
             "store", "transfer", "upload", "xml", "xmpp",
         ],
     ),
@@ -43,7 +50,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
         "server",
         &[
             "admin", "auth", "cluster", "config", "console", "engine", "entities", "files", "http", "import",
-            "mongodb", "net", "runtime", "store", "stream", "transfer", "upload", "xml", "xmpp",
+            "jobs", "mongodb", "net", "runtime", "store", "stream", "transfer", "upload", "xml", "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.
@@ -125,6 +132,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
             "admin",
             "cluster-tests",
             "http",
+            "jobs",
             "load",
             "logins",
             "mongodb",

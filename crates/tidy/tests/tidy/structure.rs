@@ -68,7 +68,7 @@ fn pages_for_developers_name_existing_files() {
 fn the_map_has_every_folder() {
     let named = quoted("ARCHITECTURE.md");
     let below = |path: &'static str| {
-        ["crates/entities/src/", "crates/server/src/", "crates/admin/src/"]
+        ["crates/entities/src/", "crates/server/src/", "crates/admin/src/", "crates/jobs/src/"]
             .iter()
             .find_map(|it| path.strip_prefix(it))
     };

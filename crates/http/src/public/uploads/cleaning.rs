@@ -4,7 +4,6 @@
 //! which looks at all files. That corrects the count (`usage.rs`), and finds what a crash has left behind.
 
 use std::collections::{BTreeSet, HashSet};
-use std::time::Instant;
 
 use actix_web::rt::time::sleep;
 use actix_web::web::Data;
@@ -13,30 +12,11 @@ use tokio::sync::mpsc;
 
 use super::usage::Census;
 use super::{File, Refusal, Uploads, hours, now};
-use crate::limits::{CLEANING_PAUSE, CLEANING_PAUSE_SHORT, REFRESH_PAUSE};
+use crate::limits::REFRESH_PAUSE;
 
 const SHARE_IS_USED: &str = "the account's share is used up";
 const IS_TOO_OLD: &str = "it is too old";
 pub(super) const ACCOUNT_IS_REMOVED: &str = "its account was removed";
-
-/// Keeps the count of all files up to date. If this member is in charge, it also deletes old files: at once, and then
-/// after each pause.
-pub(super) async fn clean_regularly(uploads: Data<Uploads>) {
-    let mut cleaned: Option<Instant> = None;
-    loop {
-        match uploads.usage.exchange(&*uploads.storage).await {
-            Ok(used) => used.into_iter().for_each(|used| uploads.space.set_used(used)),
-            // Old files are deleted nevertheless. A full disk may be the reason.
-            Err(error) => failed(error),
-        }
-        if cleaned.is_none_or(|cleaned| cleaned.elapsed() >= CLEANING_PAUSE) && (uploads.in_charge.0)().await
-        {
-            let begun = Instant::now();
-            cleaned = uploads.clean().await.map_err(failed).ok().map(|()| begun);
-        }
-        sleep(CLEANING_PAUSE_SHORT).await;
-    }
-}
 
 fn failed(error: Refusal) {
     tracing::error!(%error, "could not look for old uploads");
@@ -75,7 +55,7 @@ pub(super) async fn watch_space(uploads: Data<Uploads>) {
 
 impl Uploads {
     /// Deletes the files that are due.
-    async fn clean(&self) -> Result<(), Refusal> {
+    pub(super) async fn clean(&self) -> Result<(), Refusal> {
         let is_census_due = self.usage.census().is_none_or(|census| census.is_outdated());
         if is_census_due {
             self.take_census().await?;

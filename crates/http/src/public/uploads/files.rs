@@ -134,6 +134,23 @@ impl Files {
         .await
     }
 
+    /// Notes what this process has stored, and reads what the other members have.
+    pub async fn count(&self) -> Result<(), FilesError> {
+        self.run(|uploads| {
+            Box::pin(async move {
+                let used = uploads.usage.exchange(&*uploads.storage).await?;
+                used.into_iter().for_each(|used| uploads.space.set_used(used));
+                Ok(())
+            })
+        })
+        .await
+    }
+
+    /// Deletes the files that are due. One member does this for all, after [`Self::count`].
+    pub async fn clean(&self) -> Result<(), FilesError> {
+        self.run(|uploads| Box::pin(async move { uploads.clean().await })).await
+    }
+
     /// Runs work on the thread of the files. It ends when this future is dropped.
     async fn run<T: Send + 'static>(
         &self,

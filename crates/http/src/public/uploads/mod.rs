@@ -26,9 +26,7 @@ use tokio::sync::{Mutex, Notify, mpsc};
 
 pub use files::{Files, FilesError, Holding, Ranking};
 pub use s3::BucketError;
-pub use settings::{
-    InCharge, ReadKey, RemovedAccounts, Share, Shares, UploadPlace, UploadSettings, check_bucket,
-};
+pub use settings::{ReadKey, RemovedAccounts, Share, Shares, UploadPlace, UploadSettings, check_bucket};
 pub use signing::{AccessKey, Bucket};
 pub use storage::File;
 pub(super) use storage::Refusal;
@@ -49,7 +47,6 @@ pub(super) struct Uploads {
     storage: Box<dyn Storage>,
     shares: Arc<dyn Shares>,
     removed: RemovedAccounts,
-    in_charge: InCharge,
     space: Arc<Space>,
     usage: Usage,
     /// The bytes that were stored since the last count of all files began.
@@ -80,14 +77,12 @@ impl Uploads {
             storage,
             shares: settings.domains,
             removed: settings.removed,
-            in_charge: settings.in_charge,
             space,
             usage: Usage::new(),
             added: Cell::default(),
             attempts: RefCell::default(),
             arriving: Mutex::default(),
         });
-        spawn(cleaning::clean_regularly(uploads.clone()));
         spawn(cleaning::clean_after_removals(uploads.clone(), removed));
         spawn(cleaning::watch_space(uploads.clone()));
         spawn(files::work(uploads.clone(), jobs));

@@ -29,8 +29,6 @@ pub struct UploadSettings {
     pub space: Arc<Space>,
     /// Finds out which files belong to removed accounts.
     pub removed: RemovedAccounts,
-    /// Finds out whether this member deletes old files for all.
-    pub in_charge: InCharge,
     /// Reads the access key of a bucket again. A temporary key is replaced while the server runs.
     pub read_key: Option<ReadKey>,
 }
@@ -45,16 +43,6 @@ type LookUp = dyn Fn(&str) -> Told<'static, Option<Duration>> + Send + Sync;
 impl fmt::Debug for RemovedAccounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("RemovedAccounts")
-    }
-}
-
-/// Answers true at one member of a cluster. It does no harm if two believe so for a while.
-#[derive(Clone)]
-pub struct InCharge(pub Arc<dyn Fn() -> Told<'static, bool> + Send + Sync>);
-
-impl fmt::Debug for InCharge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("InCharge")
     }
 }
 

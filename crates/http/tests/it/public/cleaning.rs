@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
-use stentor_http::{InCharge, RemovedAccounts, UploadPlace, UploadSettings};
+use actix_web::rt::System;
+use stentor_http::{RemovedAccounts, UploadPlace, UploadSettings};
 
-use super::settings;
 use super::uploads::{HOUR, slot, wait_for, with};
+use super::{Web, settings};
 
 /// The notes of `example.org`, with a folder for each hour.
 const HOURS: &str = "notes/hours/ZXhhbXBsZS5vcmc";
@@ -70,15 +71,10 @@ fn other_members_only_read_the_count() {
         fs::write(path.join("notes/usage").join(note), "").expect("room");
     }
 
-    let asked = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&asked);
-    let in_charge = InCharge(Arc::new(move || {
-        counter.fetch_add(1, Ordering::Relaxed);
-        Box::pin(async { false })
-    }));
-    let other = UploadSettings { in_charge, ..settings(place, Duration::ZERO) };
-    let (space, web) = (Arc::clone(&other.space), with(other));
-    wait_for("it asks whether it is in charge", || asked.load(Ordering::Relaxed) > 0);
+    let other = settings(place, Duration::ZERO);
+    let space = Arc::clone(&other.space);
+    let web = Web::without_cleaning(tempfile::tempdir().expect("a folder"), other);
+    System::new().block_on(web.server.files().count()).expect("the count");
     assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 201 created");
     assert_eq!((space.used(), count(path, "owners/juliet@example.org")), (5 + 3 + 5, 1));
 }

@@ -14,9 +14,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix_web::rt::System;
 use stentor_http::{
-    BoshRequests, Domain, InCharge, PublicServer, RemovedAccounts, Share, Site, UploadPlace, UploadSettings,
-    Visit,
+    BoshRequests, Domain, PublicServer, RemovedAccounts, Share, Site, UploadPlace, UploadSettings, Visit,
 };
 use stentor_upload::SlotKey;
 
@@ -40,7 +40,6 @@ fn settings(place: UploadPlace, keep: Duration) -> UploadSettings {
         reserve_bytes: Some(0),
         space: Arc::default(),
         removed: RemovedAccounts(Arc::new(|_| Box::pin(async { None }))),
-        in_charge: InCharge(Arc::new(|| Box::pin(async { true }))),
         read_key: None,
     }
 }
@@ -80,7 +79,17 @@ impl Web {
         Self::with_uploads(folder, settings(place, Duration::from_secs(3_600)))
     }
 
+    /// A member that is in charge of the files. It cleans them once, beside the test.
     fn with_uploads(folder: tempfile::TempDir, settings: UploadSettings) -> Self {
+        let web = Self::without_cleaning(folder, settings);
+        let files = web.server.files();
+        std::thread::spawn(move || {
+            System::new().block_on(async { (files.count().await, files.clean().await) })
+        });
+        web
+    }
+
+    fn without_cleaning(folder: tempfile::TempDir, settings: UploadSettings) -> Self {
         settings.place.prepare().expect("a folder");
         let site = Site {
             domains: Box::new(TwoDomains),

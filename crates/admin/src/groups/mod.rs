@@ -1,9 +1,0 @@
-//! Groups: people who are on each other's contact lists, and may have a room. The entity of a host's groups decides
-//! each change. Reads go straight to the store.
-
-mod directory;
-mod store;
-mod transfer;
-
-pub use directory::{DirectoryGroup, group_id};
-pub(crate) use store::{check_name, other_source};

@@ -1,0 +1,58 @@
+//! The way of jobs and operations to the entities and the store.
+
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use stentor_entities::{Hosts, State};
+use stentor_runtime::Administration;
+
+use crate::domains::state_name;
+use crate::{Answer, ControlError};
+
+/// Asks entities and reads the store. Its errors are written for operators. A clone is cheap.
+#[derive(Clone)]
+pub struct Access {
+    /// The runtime, whose answers are not interpreted.
+    pub administration: Administration,
+}
+
+impl Access {
+    /// The table of domains, with the settings of the entities.
+    pub fn hosts(&self) -> Arc<Hosts> {
+        self.administration.hosts()
+    }
+
+    /// Refuses a request about a domain that is not served.
+    ///
+    /// # Errors
+    /// It is not.
+    pub fn expect_served(&self, domain: &str) -> Answer<()> {
+        if self.hosts().get(domain).is_some() {
+            return Ok(());
+        }
+        let message =
+            format!("{domain} is not served here; `stentor domain list` shows the domains that are");
+        Err(ControlError::not_found(message))
+    }
+
+    /// Refuses to create something at a served domain whose host is not open.
+    pub fn expect_open(&self, domain: &str) -> Answer<()> {
+        let hosts = self.hosts();
+        let Some(served) = hosts.domains.find(domain).filter(|it| it.host.state != State::Open) else {
+            return Ok(());
+        };
+        let (host, state) = (&served.host.domain, state_name(served.host.state));
+        Err(ControlError::refused(format!("{host} is not open: `stentor domain list` shows it as {state}")))
+    }
+
+    /// Milliseconds since 1970 UTC.
+    pub fn now() -> u64 {
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+    }
+
+    /// Such a time in the format of RFC 3339, to the second.
+    pub fn timestamp(milliseconds: u64) -> String {
+        let time = jiff::Timestamp::from_second((milliseconds / 1_000) as i64);
+        time.map(|time| time.to_string()).unwrap_or_default()
+    }
+}

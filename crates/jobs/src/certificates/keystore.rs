@@ -1,0 +1,273 @@
+//! The stored certificates, as one member has them. It reads a change when the member that made it asks it to. If that
+//! question is lost, the worker finds the change within a minute.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+
+use bytes::Bytes;
+use rustls::sign::CertifiedKey;
+use stentor_config::{Config, read_gossip_keys};
+use stentor_engine::{LogId, Reply};
+use stentor_entities::keystore;
+use stentor_runtime::Administration;
+use tokio::sync::{Mutex, broadcast};
+use tokio::time::{Instant, sleep};
+
+use super::limits::CHANGED_NAMES_MAX;
+use super::record::Record;
+use super::secrets::Secrets;
+use super::table::{Entry, News, Table, news};
+use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE};
+use crate::members::Question;
+use crate::{ControlError, ControlErrorKind};
+
+/// This member's copy of the stored certificates, and the way to change them.
+pub struct Keystore {
+    pub(super) administration: Administration,
+    table: RwLock<Table>,
+    settings: RwLock<Arc<Settings>>,
+    /// When the last successful reading of the log began. Readers take turns.
+    read_at: Mutex<Instant>,
+    /// Tells the worker the name of each record that changes. `None` stands for all records, or for the settings.
+    pub(super) changed: broadcast::Sender<Option<Box<str>>>,
+}
+
+/// A configuration, with the secrets in its file.
+pub struct Settings {
+    pub(super) config: Config,
+    pub(super) secrets: Secrets,
+}
+
+/// The new state of each record that changes. `None` deletes it.
+pub(super) type Writes = BTreeMap<String, Option<Record>>;
+
+impl Settings {
+    /// Reads the secrets, and checks that they can decrypt all keys of the table.
+    ///
+    /// # Errors
+    /// They cannot. The text says what to do.
+    pub fn new(config: &Config, table: &Table) -> Result<Self, String> {
+        let secrets = match &config.tls.secret_file {
+            Some(path) => {
+                Secrets::new(&read_gossip_keys(path).map_err(|why| format!("{} {why}", path.display()))?)
+            }
+            None => Secrets::default(),
+        };
+        let settings = Self { config: config.clone(), secrets };
+        let Some((id, count)) = table.sealed.iter().find(|(id, _)| settings.lacks(id)) else {
+            return Ok(settings);
+        };
+        let lack = match &config.tls.secret_file {
+            Some(path) => format!("{} does not have it", path.display()),
+            None => "tls.secret_file is not set".to_owned(),
+        };
+        Err(format!(
+            "stored keys ({count}) are encrypted with the secret {id}, but {lack}. Use the file of the server that \
+             stored them. If the secret is lost, write lost_secrets = [\"{id}\"] under [tls]"
+        ))
+    }
+
+    /// True if the file does not have this secret, and the operator has not given it up.
+    fn lacks(&self, id: &str) -> bool {
+        !self.secrets.contains(id) && !self.config.tls.lost_secrets.iter().any(|lost| lost == id)
+    }
+}
+
+impl Keystore {
+    /// For a table that was read at the start.
+    pub fn new(administration: Administration, table: Table, settings: Settings) -> Arc<Self> {
+        Arc::new(Self {
+            administration,
+            table: RwLock::new(table),
+            settings: RwLock::new(Arc::new(settings)),
+            read_at: Mutex::new(Instant::now()),
+            changed: broadcast::Sender::new(CHANGED_NAMES_MAX),
+        })
+    }
+
+    /// This member's copy of the records. Changes wait while it is held.
+    pub fn table(&self) -> RwLockReadGuard<'_, Table> {
+        self.table.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn settings(&self) -> Arc<Settings> {
+        Arc::clone(&self.settings.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Applies a reloaded configuration.
+    pub fn reconfigure(&self, settings: Settings) {
+        *self.settings.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(settings);
+    }
+
+    /// Makes the worker look at all domains, once the table of domains has the hosts of a reload.
+    pub fn look_again(&self) {
+        // Without a worker, nobody needs to know.
+        let _ = self.changed.send(None);
+    }
+
+    /// The stored certificate of a host.
+    pub fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        let (name, entry) = self.entry_of(host)?;
+        entry.certified(&name, &self.settings().secrets)
+    }
+
+    /// True if a host shows a stored certificate. No key is decrypted for this.
+    pub fn has_certificate(&self, host: &str) -> bool {
+        self.entry_of(host).is_some()
+    }
+
+    /// The record with a host's certificate: its own, or for a stored domain that of its wildcard.
+    pub(super) fn entry_of(&self, host: &str) -> Option<(String, Arc<Entry>)> {
+        let table = self.table();
+        if table.expiries.is_empty() {
+            return None;
+        }
+        let settings = self.settings();
+        let find = |name: String| {
+            let entry =
+                table.entry(&name).filter(|entry| entry.record.readable(&settings.secrets).is_some())?;
+            Some((name, Arc::clone(entry)))
+        };
+        find(host.to_owned()).or_else(|| {
+            self.administration.hosts().domains.stored_host(host)?;
+            find(format!("*.{}", host.split_once('.')?.1))
+        })
+    }
+
+    /// The key authorization for a token, if an order waits for its challenge. An unknown one may be in the store.
+    pub async fn authorization(&self, token: &str) -> Option<String> {
+        if self.table().authorization(token).is_none() {
+            self.catch_up().await.ok()?;
+        }
+        self.table().authorization(token)
+    }
+
+    /// Applies all changes that the store has now. Callers that wait for their turn share the next reading.
+    pub(super) async fn catch_up(&self) -> Result<(), ControlError> {
+        let asked = Instant::now();
+        let mut read_at = self.read_at.lock().await;
+        if *read_at > asked {
+            return Ok(());
+        }
+        let (begun, store) = (Instant::now(), self.administration.store());
+        loop {
+            let position = self.table().position;
+            match news(store, position).await? {
+                Some(News::Changes(position, records)) => self.apply(position, records),
+                Some(News::Gap) => {
+                    let all = Table::read(store).await?;
+                    *self.table.write().unwrap_or_else(PoisonError::into_inner) = all;
+                    self.look_again();
+                }
+                None => break,
+            }
+        }
+        *read_at = begun;
+        Ok(())
+    }
+
+    fn apply(&self, position: LogId, records: Writes) {
+        let settings = self.settings();
+        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        table.position = position;
+        for (name, record) in records {
+            let id = record.as_ref().and_then(|record| Some(record.key.as_ref()?.by.as_str()));
+            if let Some(id) = id.filter(|id| settings.lacks(id) && !table.sealed.contains_key(*id)) {
+                tracing::error!(
+                    id,
+                    "this member lacks the secret of a stored key; add it to tls.secret_file, and reload"
+                );
+            }
+            table.set(&name, record);
+            let _ = self.changed.send(Some(name.into()));
+        }
+    }
+
+    /// Stores what `plan` makes of the current table. It is called again if another change comes first.
+    pub(super) async fn change(
+        &self,
+        mut plan: impl FnMut(&Table) -> Result<Writes, ControlError>,
+    ) -> Result<(), ControlError> {
+        let end = Instant::now() + DOMAIN_CHANGE_TIME;
+        let mut sent: Option<(LogId, Writes)> = None;
+        while Instant::now() < end {
+            self.catch_up().await?;
+            let command = {
+                let table = self.table();
+                let writes = match sent.take() {
+                    // The answer was lost, if there was none.
+                    Some((_, writes)) if writes.iter().all(|(name, it)| table.get(name) == it.as_ref()) => {
+                        return Ok(());
+                    }
+                    // The last command may still arrive. So this one must be the same.
+                    Some((position, writes)) if position == table.position => writes,
+                    _ => plan(&table)?,
+                };
+                if writes.is_empty() {
+                    return Ok(());
+                }
+                let encode = |record: &Record| serde_json::to_string(record).unwrap_or_default();
+                let encoded =
+                    writes.iter().map(|(name, it)| (name.clone(), it.as_ref().map(encode))).collect();
+                sent = Some((table.position, writes));
+                keystore::command(table.position, &encoded)
+            };
+            match self.administration.ask(keystore::key(), command).await {
+                Some(Reply::Done) => return self.catch_up().await,
+                Some(Reply::Exists) => {}
+                _ => sleep(DOMAIN_RETRY_PAUSE).await,
+            }
+        }
+        let message =
+            "the change was not confirmed in time; `stentor certificate list` shows whether it was made";
+        Err(ControlError::new(ControlErrorKind::TimedOut, message))
+    }
+
+    /// Makes the other members apply the changes that the store has now. Returns the name of each, and the ids of its
+    /// secrets. Those are `None` if it does not answer.
+    pub(super) async fn ask_members(&self) -> Vec<(Box<str>, Option<Vec<String>>)> {
+        let answers = self.administration.ask_members(Question::Certificates.encode()).await.into_iter();
+        answers.map(|(name, answer)| (name, answer.and_then(|it| serde_json::from_slice(&it).ok()))).collect()
+    }
+
+    /// Answers that question of another member. The answer is empty if the store failed.
+    pub async fn answer_member(&self) -> Bytes {
+        if self.catch_up().await.is_err() {
+            return Bytes::new();
+        }
+        serde_json::to_vec(&self.settings().secrets.ids().collect::<Vec<_>>()).unwrap_or_default().into()
+    }
+
+    /// The id of the secret for new keys: the first one that all members have. If a member does not answer, it must
+    /// be in use already. A member that starts checks its secrets by itself.
+    pub(super) async fn common_secret(&self) -> Result<String, ControlError> {
+        let (members, settings) = (self.ask_members().await, self.settings());
+        let table = self.table();
+        let obstacle = |id: &str| {
+            members.iter().find_map(|(name, ids)| match ids {
+                Some(ids) if ids.iter().any(|theirs| theirs == id) => None,
+                Some(_) => Some(format!("the member {name} lacks the secret {id} in its tls.secret_file")),
+                None if table.sealed.contains_key(id) => None,
+                None => Some(format!("the member {name} does not answer, and may lack the secret {id}")),
+            })
+        };
+        if let Some(id) = settings.secrets.ids().find(|id| obstacle(id).is_none()) {
+            return Ok(id.to_owned());
+        }
+        Err(match settings.secrets.ids().find_map(obstacle) {
+            Some(why) => ControlError::new(ControlErrorKind::Unavailable, why),
+            None => ControlError::new(
+                ControlErrorKind::Refused,
+                "a stored key needs a secret: write the output of `stentor cluster key` into a file, name that as \
+                 secret_file under [tls], and reload",
+            ),
+        })
+    }
+}
+
+impl fmt::Debug for Keystore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Keystore")
+    }
+}

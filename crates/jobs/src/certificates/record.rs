@@ -1,0 +1,182 @@
+//! The records of the keystore. That of a certificate is named by its domain, or by a wildcard such as
+//! `*.example.org`. That of an authority is named `acme ` and the URL of its directory. Times are seconds since 1970
+//! UTC.
+
+use std::collections::BTreeMap;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use rustls::crypto::ring;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use stentor_config::{certificate_names, in_order};
+use x509_parser::prelude::{FromDer, X509Certificate};
+use zeroize::Zeroizing;
+
+use super::limits::CHAIN_BYTES_MAX;
+use super::secrets::{Sealed, Secrets};
+
+/// What the keystore has for one name: a domain, a wildcard or an authority.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Record {
+    v: u8,
+    /// The key of the certificate, or the credentials of the account.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) key: Option<Sealed>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) certificate: Option<Certificate>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) order: Order,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) authority: Authority,
+}
+
+impl Default for Record {
+    fn default() -> Self {
+        Self { v: 1, key: None, certificate: None, order: Order::default(), authority: Authority::default() }
+    }
+}
+
+/// A certificate with its issuers.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Certificate {
+    /// The certificates in DER, the domain's own first.
+    pub(super) chain: Vec<Base64>,
+    /// Its names, in ASCII.
+    pub(super) names: Vec<String>,
+    pub(super) expires: u64,
+    /// When ACME replaces it.
+    pub(super) renews: u64,
+    /// The directory of the authority that it was ordered from. `None` if an operator has added it.
+    pub(super) directory: Option<String>,
+}
+
+/// The state of a domain's orders.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Order {
+    /// A random number of the attempt that runs, or that was interrupted. Only that attempt can store its result.
+    pub(super) claim: Option<u64>,
+    /// The key authorizations that members serve for that attempt (RFC 8555 8.1).
+    pub(super) challenges: Vec<String>,
+    /// True if an operator has asked for a new certificate.
+    pub(super) is_asked: bool,
+    /// The attempts since the last success.
+    pub(super) attempts: u32,
+    /// The time of the next one.
+    pub(super) retries: u64,
+    /// The authority has asked not to order before this time.
+    pub(super) limited_until: u64,
+    /// Why the last attempt failed.
+    pub(super) error: Option<String>,
+    /// The names that the certificate lacks, each with the reason.
+    pub(super) missing: BTreeMap<String, String>,
+    /// When those names are tried again, the next time first.
+    pub(super) missing_retries: Vec<u64>,
+}
+
+/// The server's standing with an authority.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Authority {
+    /// The addresses that the account has.
+    pub(super) contact: Vec<String>,
+    /// Each order moves this time on, by its share of an hour. In milliseconds.
+    pub(super) booked_until: u64,
+    /// No order begins before this time, since the authority is overloaded, or a limit was reached.
+    pub(super) paused_until: u64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+pub(super) fn authority_name(directory: &str) -> String {
+    format!("acme {directory}")
+}
+
+pub(super) fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+impl Certificate {
+    /// Reads a chain and its key, both in PEM, and checks that they can be used now. Returns the key in DER.
+    pub(super) fn read(chain: &[u8], key: &[u8], now: u64) -> Result<(Self, Zeroizing<Vec<u8>>), String> {
+        let chain = stentor_files::certificates(chain).map_err(|why| format!("the certificate {why}"))?;
+        let key = stentor_files::private_key(key).map_err(|why| format!("the key {why}"))?;
+        if chain.iter().map(|one| one.len()).sum::<usize>() > CHAIN_BYTES_MAX {
+            return Err(format!("the certificate and its issuers have more than {CHAIN_BYTES_MAX} bytes"));
+        }
+        let (chain, der) = (in_order(chain, &key), Zeroizing::new(key.secret_der().to_vec()));
+        let leaf = chain.first().ok_or("there is no certificate")?;
+        let (_, parsed) =
+            X509Certificate::from_der(leaf).map_err(|_| "the certificate is no X.509 certificate")?;
+        let ends = parsed.validity().not_after;
+        let expires = u64::try_from(ends.timestamp()).ok().filter(|expires| *expires > now);
+        let expires = expires.ok_or_else(|| format!("the certificate expired on {ends}"))?;
+        let mut names = certificate_names(leaf);
+        names.sort();
+        let certificate = Self {
+            chain: chain.iter().map(|one| Base64(Bytes::copy_from_slice(one))).collect(),
+            names,
+            expires,
+            // The last third is left for attempts that fail.
+            renews: expires - (expires - now) / 3,
+            directory: None,
+        };
+        certificate.with_key(&der).map_err(|why| format!("the key does not fit the certificate: {why}"))?;
+        Ok((certificate, der))
+    }
+
+    /// The domain's own certificate.
+    pub(super) fn leaf(&self) -> CertificateDer<'_> {
+        self.chain.first().map_or(&[][..], |leaf| &leaf.0).into()
+    }
+
+    fn with_key(&self, key: &[u8]) -> Result<CertifiedKey, String> {
+        let key = PrivateKeyDer::try_from(key)?.clone_key();
+        let chain = self.chain.iter().map(|one| one.0.to_vec().into()).collect();
+        CertifiedKey::from_der(chain, key, &ring::default_provider()).map_err(|error| error.to_string())
+    }
+}
+
+impl Record {
+    /// A certificate, with no order open.
+    pub(super) fn of(certificate: Certificate, key: Sealed) -> Self {
+        Self { key: Some(key), certificate: Some(certificate), ..Self::default() }
+    }
+
+    pub(super) fn with_key(&self, key: Sealed) -> Self {
+        Self { key: Some(key), ..self.clone() }
+    }
+
+    /// The certificate, if one of the secrets has encrypted its key.
+    pub(super) fn readable(&self, secrets: &Secrets) -> Option<&Certificate> {
+        self.certificate.as_ref().filter(|_| self.key.as_ref().is_some_and(|key| secrets.contains(&key.by)))
+    }
+
+    /// The certificate and the decrypted key of the record `name`.
+    pub(super) fn certified(&self, name: &str, secrets: &Secrets) -> Option<CertifiedKey> {
+        self.certificate.as_ref()?.with_key(&secrets.open(name, self.key.as_ref()?)?).ok()
+    }
+}
+
+/// Bytes that are stored in base64.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Base64(pub(super) Bytes);
+
+impl Serialize for Base64 {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&STANDARD.encode(&self.0))
+    }
+}
+
+impl<'de> Deserialize<'de> for Base64 {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let bytes = STANDARD.decode(String::deserialize(deserializer)?).map_err(de::Error::custom)?;
+        Ok(Self(bytes.into()))
+    }
+}

@@ -1,0 +1,168 @@
+//! Describes the certificates for operators: a list, warnings, and the numbers for metrics.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Keystore;
+use super::changes::prepared;
+use super::limits::{CERTIFICATE_WARNINGS_MAX, CERTIFICATES_PAGE, STORED_CERTIFICATE_WARNING};
+use super::record::{Record, authority_name, now};
+use super::schedule::has_orders;
+use crate::{Answer, ControlError, ControlErrorKind};
+
+/// The certificate of a domain, or of a wildcard.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CertificateEntry {
+    /// The domain, or the wildcard.
+    pub domain: String,
+    /// Where its certificate comes from: `acme`, `added`, `wildcard`, `files` or `none`.
+    pub source: String,
+    /// The names in the stored certificate.
+    pub names: Vec<String>,
+    /// The end of the stored certificate.
+    pub expires: Option<String>,
+    /// The id of the secret that has encrypted its key.
+    pub encrypted_by: Option<String>,
+    /// The state of its orders: `planned`, `running` or `failed`. Null if it gets none.
+    pub order: Option<String>,
+    /// The earliest time of the next order.
+    pub next_order: Option<String>,
+    /// Why the last order failed, or why the stored certificate cannot be used.
+    pub error: Option<String>,
+    /// The names that the authority has refused, each with the reason.
+    pub missing_names: BTreeMap<String, String>,
+}
+
+/// The numbers for metrics.
+pub struct Counts {
+    /// Certificates in the store.
+    pub stored: usize,
+    /// Keys whose secret this member lacks.
+    pub unreadable: usize,
+    /// Domains whose last order has failed.
+    pub failing: usize,
+}
+
+/// A time as in RFC 3339.
+pub(super) fn date(seconds: u64) -> String {
+    let time = i64::try_from(seconds).ok().and_then(|seconds| Timestamp::from_second(seconds).ok());
+    time.unwrap_or(Timestamp::MAX).to_string()
+}
+
+impl Keystore {
+    /// The domains and stored certificates after a name, and whether more follow.
+    pub async fn list(&self, after: &str) -> Answer<(Vec<CertificateEntry>, bool)> {
+        self.catch_up().await?;
+        let (hosts, wanted) = (self.administration.hosts(), CERTIFICATES_PAGE + 1);
+        let listed = hosts.domains.listed().map(|served| served.host).filter(|host| *host.domain > *after);
+        let stored = hosts.domains.stored_after(after).take(wanted).map(|host| &**host);
+        let mut names: BTreeSet<_> = listed.chain(stored).map(|host| host.domain.to_string()).collect();
+        let table = self.table();
+        let records = table.after(after).filter(|(_, record)| record.certificate.is_some());
+        names.extend(records.take(wanted).map(|(name, _)| name.to_owned()));
+        drop(table);
+        let entries = names.iter().take(CERTIFICATES_PAGE).map(|name| self.describe(name)).collect();
+        Ok((entries, names.len() > CERTIFICATES_PAGE))
+    }
+
+    /// The entry of one domain or wildcard.
+    pub async fn show(&self, name: &str) -> Result<CertificateEntry, ControlError> {
+        let name = prepared(name)?;
+        self.catch_up().await?;
+        if self.administration.hosts().domains.host(&name).is_none() && self.table().get(&name).is_none() {
+            return Err(ControlError::new(ControlErrorKind::NotFound, format!("there is no domain {name}")));
+        }
+        Ok(self.describe(&name))
+    }
+
+    fn describe(&self, name: &str) -> CertificateEntry {
+        let (settings, entry) = (self.settings(), self.table().entry(name).cloned());
+        let none = Record::default();
+        let record = entry.as_ref().map_or(&none, |entry| &entry.record);
+        let is_usable = record.readable(&settings.secrets).is_some()
+            && !entry.as_ref().is_some_and(|entry| entry.is_damaged());
+        let has_files = || {
+            let hosts = self.administration.hosts();
+            let host = hosts.domains.host(name).and_then(|it| settings.config.settings_of(it.host));
+            host.is_some_and(|host| host.certificate.exists())
+        };
+        let source = match record.certificate.as_ref().filter(|_| is_usable) {
+            Some(certificate) if certificate.directory.is_some() => "acme",
+            Some(_) => "added",
+            None if self.entry_of(name).is_some_and(|(shown, _)| shown != name) => "wildcard",
+            None if has_files() => "files",
+            None => "none",
+        };
+        let next = self.needs(name).into_iter().map(|(_, at)| at).min();
+        let order = match (record.order.claim, &record.order.error) {
+            (Some(_), _) => "running",
+            (None, Some(_)) => "failed",
+            (None, None) => "planned",
+        };
+        let unusable = record.key.as_ref().filter(|_| !is_usable);
+        let unusable = unusable
+            .map(|key| format!("this member cannot decrypt the stored key, of the secret {}", key.by));
+        CertificateEntry {
+            domain: name.to_owned(),
+            source: source.to_owned(),
+            names: record.certificate.as_ref().map(|it| it.names.clone()).unwrap_or_default(),
+            expires: record.certificate.as_ref().map(|it| date(it.expires)),
+            encrypted_by: record.key.as_ref().map(|key| key.by.clone()),
+            order: next.map(|_| order.to_owned()),
+            next_order: next.filter(|_| record.order.claim.is_none()).map(|at| date(at.max(self.free_at()))),
+            error: record.order.error.clone().filter(|_| next.is_some()).or(unusable),
+            missing_names: record.order.missing.clone(),
+        }
+    }
+
+    /// When the authority can get the next order. It is never in the past.
+    pub(super) fn free_at(&self) -> u64 {
+        let settings = self.settings();
+        let (acme, table) = (&settings.config.acme, self.table());
+        let record = acme.directory.as_ref().and_then(|directory| table.get(&authority_name(directory)));
+        record.map_or(0, |record| record.authority.free_at(acme.orders_per_hour_max)).max(now())
+    }
+
+    /// The first `count` stored certificates to expire, each with the seconds that it has left. Those of closed or
+    /// dropped domains are left out.
+    pub fn expiring(&self, count: usize) -> Vec<(Box<str>, i64)> {
+        let (hosts, settings, table) = (self.administration.hosts(), self.settings(), self.table());
+        let is_used = |name: &str| {
+            table.get(name).is_some_and(|record| record.readable(&settings.secrets).is_some())
+                && hosts.domains.host(name).map_or(name.starts_with("*."), |it| !it.host.state.is_closed())
+        };
+        let used = table.expiries.iter().filter(|(_, name)| is_used(name)).take(count);
+        used.map(|(expires, name)| (name.clone(), expires.cast_signed() - now().cast_signed())).collect()
+    }
+
+    /// Warnings of the stored certificates that expire soon. One whose renewal is not due yet needs none.
+    pub fn warnings(&self) -> Vec<String> {
+        let soon = self
+            .expiring(CERTIFICATE_WARNINGS_MAX)
+            .into_iter()
+            .filter(|(_, left)| *left < STORED_CERTIFICATE_WARNING);
+        let warning = |(name, left): (Box<str>, i64)| {
+            let certificate = self.table().get(&name)?.certificate.clone()?;
+            let verb = if left < 0 { "expired" } else { "expires" };
+            (certificate.renews < now() || self.ordered_names(&name).is_none())
+                .then(|| format!("the stored certificate of {name} {verb} on {}", date(certificate.expires)))
+        };
+        soon.filter_map(warning).collect()
+    }
+
+    /// The numbers for metrics.
+    pub fn counts(&self) -> Counts {
+        let (settings, hosts, table) = (self.settings(), self.administration.hosts(), self.table());
+        let unreadable = table.sealed.iter().filter(|(id, _)| !settings.secrets.contains(id));
+        let is_ordered =
+            |name: &str| hosts.domains.host(name).is_some_and(|it| has_orders(&settings.config, it.host));
+        Counts {
+            stored: table.expiries.len(),
+            unreadable: unreadable.map(|(_, count)| count).sum(),
+            failing: table.failing.iter().filter(|name| is_ordered(name)).count(),
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! A member's copy of the keystore. A handshake cannot wait for the store, so all records are in memory. A key is
+//! decrypted when a handshake first needs it.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::ops::Bound;
+use std::sync::{Arc, OnceLock};
+
+use rustls::sign::CertifiedKey;
+use stentor_engine::{Flaw, LogId, Query, Rows};
+use stentor_entities::keystore::{self, RECORDS};
+use stentor_store::Store;
+
+use super::limits::KEYSTORE_PAGE;
+use super::record::{Base64, Record};
+use super::secrets::Secrets;
+use crate::domains::{page, read};
+use crate::{ControlError, ControlErrorKind};
+
+/// All records of the keystore, at one position of its log.
+#[derive(Default)]
+pub struct Table {
+    /// The last change that it has.
+    pub(super) position: LogId,
+    entries: BTreeMap<Box<str>, Arc<Entry>>,
+    /// The number of keys that each secret has encrypted.
+    pub(super) sealed: BTreeMap<String, usize>,
+    /// The records with a certificate, by its end.
+    pub(super) expiries: BTreeSet<(u64, Box<str>)>,
+    /// The domains whose last order has failed.
+    pub(super) failing: BTreeSet<Box<str>>,
+    /// The domains whose order waits for challenges.
+    challenged: BTreeSet<Box<str>>,
+    /// Certificates share the memory of their issuers.
+    issuers: HashSet<Base64>,
+}
+
+/// A record, and its certificate as TLS needs it.
+pub(super) struct Entry {
+    pub(super) record: Record,
+    certified: OnceLock<Option<Arc<CertifiedKey>>>,
+}
+
+impl Entry {
+    /// `None` without a certificate, or if its key cannot be decrypted.
+    pub(super) fn certified(&self, name: &str, secrets: &Secrets) -> Option<Arc<CertifiedKey>> {
+        self.record.readable(secrets)?;
+        let decrypt = || {
+            let certified = self.record.certified(name, secrets);
+            if certified.is_none() {
+                tracing::error!(domain = name, "the stored key of a certificate is damaged; add or renew it");
+            }
+            certified.map(Arc::new)
+        };
+        self.certified.get_or_init(decrypt).clone()
+    }
+
+    /// True if a handshake has found that the key cannot be used, although this member has its secret.
+    pub(super) fn is_damaged(&self) -> bool {
+        matches!(self.certified.get(), Some(None))
+    }
+}
+
+/// What the store has after a position.
+pub(super) enum News {
+    /// The new position, and the records that have changed. A deleted one is `None`.
+    Changes(LogId, BTreeMap<String, Option<Record>>),
+    /// The log does not reach back so far.
+    Gap,
+}
+
+impl Table {
+    /// Reads all records. Later pages may be newer than the position, so the log must follow.
+    ///
+    /// # Errors
+    /// [`ControlErrorKind::Unavailable`] if the store did not answer. Otherwise a record has a newer version.
+    pub async fn read(store: &Store) -> Result<Self, ControlError> {
+        let rows = read(store, keystore::key(), vec![Query::Tail]).await?;
+        let [Rows::Tail(position)] = rows[..] else { return Err(unavailable()) };
+        let mut table = Self { position, ..Self::default() };
+        let (mut after, mut has_more) = (None, position > LogId(0));
+        while has_more {
+            let page = page(store, keystore::key(), RECORDS, after, KEYSTORE_PAGE).await?;
+            for stored in &page {
+                table.set(&stored.key, decode(stored)?);
+            }
+            (after, has_more) =
+                (page.last().map(|last| last.key.clone()), page.len() == KEYSTORE_PAGE as usize);
+        }
+        Ok(table)
+    }
+
+    pub(super) fn entry(&self, name: &str) -> Option<&Arc<Entry>> {
+        self.entries.get(name)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&Record> {
+        self.entries.get(name).map(|entry| &entry.record)
+    }
+
+    /// The records whose names follow this one.
+    pub(super) fn after<'a>(&'a self, name: &str) -> impl Iterator<Item = (&'a str, &'a Record)> + use<'a> {
+        let entries = self.entries.range::<str, _>((Bound::Excluded(name), Bound::Unbounded));
+        entries.map(|(name, entry)| (&**name, &entry.record))
+    }
+
+    /// The key authorization for the token of an open challenge.
+    pub(super) fn authorization(&self, token: &str) -> Option<String> {
+        let mut open =
+            self.challenged.iter().filter_map(|name| self.get(name)).flat_map(|it| &it.order.challenges);
+        open.find(|it| it.strip_prefix(token).is_some_and(|rest| rest.starts_with('.'))).cloned()
+    }
+
+    /// Replaces or deletes a record.
+    pub(super) fn set(&mut self, name: &str, record: Option<Record>) {
+        if let Some(before) = self.entries.remove(name) {
+            if let Some(key) = &before.record.key
+                && let Some(count) = self.sealed.remove(&key.by).filter(|count| *count > 1)
+            {
+                self.sealed.insert(key.by.clone(), count - 1);
+            }
+            if let Some(certificate) = &before.record.certificate {
+                self.expiries.remove(&(certificate.expires, name.into()));
+            }
+            self.failing.remove(name);
+            self.challenged.remove(name);
+        }
+        let Some(mut record) = record else { return };
+        if let Some(key) = &record.key {
+            *self.sealed.entry(key.by.clone()).or_default() += 1;
+        }
+        if let Some(certificate) = &mut record.certificate {
+            self.expiries.insert((certificate.expires, name.into()));
+            for issuer in certificate.chain.iter_mut().skip(1) {
+                match self.issuers.get(issuer) {
+                    Some(known) => issuer.clone_from(known),
+                    None => drop(self.issuers.insert(issuer.clone())),
+                }
+            }
+        }
+        self.failing.extend(record.order.error.as_ref().map(|_| name.into()));
+        self.challenged.extend(record.order.challenges.first().map(|_| name.into()));
+        self.entries.insert(name.into(), Arc::new(Entry { record, certified: OnceLock::new() }));
+    }
+}
+
+/// A page of the changes after a position. `None` if there are none. The records may be newer than the new position,
+/// but then further changes follow.
+pub(super) async fn news(store: &Store, after: LogId) -> Result<Option<News>, ControlError> {
+    let log = Query::LogAfter { after, limit: KEYSTORE_PAGE };
+    let rows = read(store, keystore::key(), vec![Query::Tail, log]).await?;
+    let [Rows::Tail(tail), Rows::Log(entries)] = &rows[..] else { return Err(unavailable()) };
+    if *tail <= after {
+        return Ok(None);
+    }
+    let (mut position, mut changed) = (after, BTreeMap::new());
+    for entry in entries {
+        let Some(names) = keystore::names_in(&entry.value).filter(|_| entry.id == position.next()) else {
+            return Ok(Some(News::Gap));
+        };
+        position = entry.id;
+        changed.extend(names.into_iter().map(|name| (name, None)));
+    }
+    if position == after {
+        return Ok(Some(News::Gap));
+    }
+    let keys = changed.keys().map(|name| name.as_str().into()).collect();
+    let rows = read(store, keystore::key(), vec![Query::RecordsNamed { collection: RECORDS, keys }]).await?;
+    let [Rows::Records(records)] = &rows[..] else { return Err(unavailable()) };
+    for stored in records {
+        changed.insert(stored.key.to_string(), decode(stored)?);
+    }
+    Ok(Some(News::Changes(position, changed)))
+}
+
+/// A damaged record counts as absent, so that a new certificate can take its place.
+fn decode(stored: &stentor_engine::Record) -> Result<Option<Record>, ControlError> {
+    match keystore::read(&stored.value) {
+        Ok(record) => Ok(Some(record)),
+        Err(Flaw::Damaged) => {
+            tracing::error!(
+                name = &*stored.key,
+                "the record of a certificate is damaged; it counts as absent"
+            );
+            Ok(None)
+        }
+        Err(Flaw::Newer) => {
+            let message = format!("the record {} was written by a newer version of Stentor", stored.key);
+            Err(ControlError::new(ControlErrorKind::Fault, message))
+        }
+    }
+}
+
+pub(super) fn unavailable() -> ControlError {
+    ControlError::new(ControlErrorKind::Unavailable, "the store did not answer a question about certificates")
+}

@@ -1,0 +1,251 @@
+//! The changes of the catalog, and their rules. Each returns when all members know of it.
+
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use stentor_engine::{FormatLevel, LogId, Reply};
+use stentor_entities::catalog::{self, Change};
+use stentor_entities::{DomainRecord, Host, Hosts, RemovalStep, State};
+use stentor_xmpp::prepare_domainpart;
+use tokio::time::sleep;
+
+use super::Keeper;
+use super::catalog::named;
+use super::members::Standing;
+use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE, STORED_DOMAINS_MAX};
+use crate::{ControlError, ControlErrorKind};
+
+type Standings = Vec<(Box<str>, Standing)>;
+
+/// Domains to be added.
+pub struct Addition<'a> {
+    /// Their names.
+    pub domains: &'a [String],
+    /// The profile that gives them their settings.
+    pub profile: &'a str,
+    /// The tenant to which they belong.
+    pub tenant: Option<&'a str>,
+}
+
+fn error(kind: ControlErrorKind, message: String) -> ControlError {
+    ControlError::new(kind, message)
+}
+
+impl Keeper {
+    /// Adds all of these domains, or none. They open only when every member knows them. So no member takes the domain
+    /// of a message for a remote one.
+    pub async fn add(&self, addition: Addition<'_>) -> Result<(), ControlError> {
+        if !self.is_agreed(self.catch_up().await?) {
+            let message =
+                "the members have different hosts, profiles or webhooks: reload them all with the same ones";
+            return Err(error(ControlErrorKind::Unavailable, message.to_owned()));
+        }
+        let standings =
+            self.change(addition.domains, |hosts, earlier| addition.records(hosts, &earlier)).await?;
+        self.open_added(addition.domains, &standings).await
+    }
+
+    /// Opens those of these domains that are being added. All members know them, and have answered so.
+    pub(super) async fn open_added(
+        &self,
+        domains: &[String],
+        standings: &Standings,
+    ) -> Result<(), ControlError> {
+        if let Some((name, profile)) =
+            standings.iter().find_map(|(name, it)| Some((name, it.missing_profile.as_ref()?)))
+        {
+            let message =
+                format!("the member {name} lacks the profile {profile}; new domains open once it has it");
+            return Err(error(ControlErrorKind::Unavailable, message));
+        }
+        self.advance(domains, State::Adding, State::Open).await
+    }
+
+    /// Brings those of these domains that have one state to the next.
+    pub(super) async fn advance(
+        &self,
+        domains: &[String],
+        from: State,
+        to: State,
+    ) -> Result<(), ControlError> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+        let plan = |_: &Hosts, mut records: Vec<DomainRecord>| {
+            records.retain(|record| record.state == from);
+            for record in &mut records {
+                record.state = to;
+                record.removed_at = (to == State::Removed).then_some(now).or(record.removed_at);
+            }
+            Ok(records)
+        };
+        self.change(domains, plan).await.map(drop)
+    }
+
+    /// Closes a stored domain.
+    pub async fn close(&self, domain: &str) -> Result<(), ControlError> {
+        self.set_state(domain, |state| matches!(state, State::Open | State::Closed).then_some(State::Closed))
+            .await
+    }
+
+    /// Opens a closed domain again.
+    pub async fn open(&self, domain: &str) -> Result<(), ControlError> {
+        self.set_state(domain, |state| matches!(state, State::Open | State::Closed).then_some(State::Open))
+            .await
+    }
+
+    /// Closes a stored domain, and begins to erase it. The worker of one member does the rest.
+    pub async fn remove(&self, domain: &str) -> Result<(), ControlError> {
+        let next = |state| match state {
+            State::Removing(_) => Some(state),
+            _ => Some(State::Removing(RemovalStep::Accounts)),
+        };
+        self.set_state(domain, next).await
+    }
+
+    async fn set_state(
+        &self,
+        domain: &str,
+        next: impl Fn(State) -> Option<State>,
+    ) -> Result<(), ControlError> {
+        let plan = |hosts: &Hosts, mut records: Vec<DomainRecord>| {
+            let Some(mut record) = records.pop().filter(|record| record.state != State::Removed) else {
+                return Err(not_stored(hosts, domain));
+            };
+            let Some(state) = next(record.state) else {
+                let doing = if record.state == State::Adding { "added" } else { "removed" };
+                return Err(error(ControlErrorKind::Conflict, format!("{domain} is being {doing}")));
+            };
+            let is_changed = std::mem::replace(&mut record.state, state) != state;
+            Ok(is_changed.then_some(record).into_iter().collect())
+        };
+        self.change(&[domain.to_owned()], plan).await.map(drop)
+    }
+
+    /// Stores the records that `plan` makes of those of these domains. It is called again if another change comes
+    /// first, or if the result is unknown.
+    async fn change(
+        &self,
+        domains: &[String],
+        plan: impl Fn(&Hosts, Vec<DomainRecord>) -> Result<Vec<DomainRecord>, ControlError>,
+    ) -> Result<Standings, ControlError> {
+        let turn = self.changing.lock().await;
+        let (begun, unannounced) = (Instant::now(), self.unannounced());
+        let mut has_tried = false;
+        loop {
+            let earlier = named(self.administration.store(), domains).await?;
+            if self.catch_up().await?.position == earlier.position {
+                let records = match plan(&self.administration.hosts(), earlier.domains) {
+                    Ok(records) => records,
+                    Err(refusal) if has_tried => return Err(refusal),
+                    Err(refusal) => {
+                        unannounced.cancel();
+                        return Err(refusal);
+                    }
+                };
+                has_tried = true;
+                if records.is_empty() || self.commit(Change::new(records, None), earlier.position).await? {
+                    break;
+                }
+            }
+            if begun.elapsed() >= DOMAIN_CHANGE_TIME {
+                let message =
+                    "the change was not confirmed in time; `stentor domain list` shows whether it was made";
+                return Err(error(ControlErrorKind::TimedOut, message.to_owned()));
+            }
+            sleep(DOMAIN_RETRY_PAUSE).await;
+        }
+        drop(turn);
+        unannounced.announce().await
+    }
+
+    /// Stores a change that follows this position, and applies it here. False if it may not have been stored.
+    pub(super) async fn commit(&self, change: Change, after: LogId) -> Result<bool, ControlError> {
+        let reply = self.administration.ask(catalog::key(), change.command(after)).await;
+        self.catch_up().await?;
+        Ok(reply == Some(Reply::Done))
+    }
+
+    /// Puts this member's hosts and profiles in force, if all members have the same.
+    pub(super) async fn agree(&self) -> Result<(), ControlError> {
+        let Some(member) = &self.member else { return Ok(()) };
+        let turn = self.changing.lock().await;
+        let known = self.catch_up().await?;
+        if self.is_agreed(known) {
+            return Ok(());
+        }
+        // A program of level 1 does not read the salt, so it could only join with the hosts of before.
+        let allowed = self.administration.level().require(FormatLevel::V2, "changing them while members run");
+        allowed.map_err(ControlError::conflict)?;
+        let standings = self.ask_members().await?;
+        let others: Vec<_> =
+            standings.iter().filter(|(_, it)| it.digest != known.digest).map(|(name, _)| &**name).collect();
+        if !others.is_empty() {
+            return Err(error(
+                ControlErrorKind::Conflict,
+                format!("reload {} with the same ones", others.join(", ")),
+            ));
+        }
+        let unannounced = self.unannounced();
+        let change = Change::new(Vec::new(), Some(known.digest ^ member.joined_with));
+        if !self.commit(change, known.position).await? && !self.is_agreed(self.catch_up().await?) {
+            return Err(error(ControlErrorKind::Unavailable, "the server tries again by itself".to_owned()));
+        }
+        drop(turn);
+        unannounced.announce().await.map(drop)
+    }
+}
+
+impl Addition<'_> {
+    /// The new records. A domain that the same command has begun to add needs none.
+    fn records(&self, hosts: &Hosts, earlier: &[DomainRecord]) -> Result<Vec<DomainRecord>, ControlError> {
+        let (mut table, mut records) = (hosts.domains.clone(), Vec::new());
+        for domain in self.domains {
+            let mut record = DomainRecord::new(domain, self.profile, self.tenant);
+            let before = earlier.iter().find(|earlier| earlier.domain == *domain);
+            record.removed_at = before.and_then(|before| before.removed_at);
+            if before == Some(&record) {
+                continue;
+            }
+            for name in Host::stored(&record).names() {
+                if prepare_domainpart(&name).ok().as_deref() != Some(&*name) {
+                    return Err(error(
+                        ControlErrorKind::Refused,
+                        format!("{domain} cannot be added: {name} is no domain"),
+                    ));
+                }
+                let component =
+                    hosts.components.contains_key(&name).then(|| format!("{name} is a component"));
+                if let Some(why) = component.or_else(|| Some(taken(&name, table.taken_by(&name)?))) {
+                    return Err(error(
+                        ControlErrorKind::Conflict,
+                        format!("{domain} cannot be added: {why}"),
+                    ));
+                }
+            }
+            table.store(&record);
+            records.push(record);
+        }
+        if table.stored_count() > STORED_DOMAINS_MAX {
+            return Err(error(
+                ControlErrorKind::Refused,
+                format!("a server can have {STORED_DOMAINS_MAX} stored domains"),
+            ));
+        }
+        Ok(records)
+    }
+}
+
+fn taken(name: &str, by: &Host) -> String {
+    match by.state {
+        State::Removing(_) => format!("{} is still being removed", by.domain),
+        _ if *by.domain == *name => format!("{name} is a domain of this server already"),
+        _ => format!("{name} belongs to {}", by.domain),
+    }
+}
+
+fn not_stored(hosts: &Hosts, domain: &str) -> ControlError {
+    if hosts.get(domain).is_some() {
+        let message =
+            format!("{domain} is a [[host]] of the configuration: change it there, and run `stentor reload`");
+        return error(ControlErrorKind::Refused, message);
+    }
+    error(ControlErrorKind::NotFound, format!("there is no domain {domain}"))
+}

@@ -1,0 +1,126 @@
+//! Why a request was not carried out.
+
+use std::fmt::Display;
+use std::io;
+
+use serde::{Deserialize, Serialize};
+
+/// The result of a request.
+pub type Answer<T> = Result<T, ControlError>;
+
+/// Why a request was not carried out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
+pub struct ControlError {
+    /// The kind, for programs.
+    pub kind: ControlErrorKind,
+    /// The reason, for people.
+    pub message: String,
+    /// The mistakes of the configuration, if they are the reason, as in `stentor check --json`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mistakes: Vec<serde_json::Value>,
+    /// True if it is unavailable until the operator changes the server, so that trying again is of no use.
+    #[serde(skip)]
+    pub is_lasting: bool,
+}
+
+/// The kinds of refusals. Only after `Fault` and `TimedOut`, something may have been done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ControlErrorKind {
+    /// The request cannot be understood, or has another version.
+    BadRequest,
+    /// The peer has no permission.
+    Forbidden,
+    /// There is no such account, session or host.
+    NotFound,
+    /// It exists already.
+    Conflict,
+    /// The request is not allowed, for example because of a weak password or a broken configuration.
+    Refused,
+    /// Not possible at the moment: the server starts, drains, or lacks something.
+    Unavailable,
+    /// It took too long. It may still be carried out.
+    TimedOut,
+    /// A fault of the server or its disk. The log has the details.
+    Fault,
+}
+
+impl ControlError {
+    /// An error of this kind.
+    pub fn new(kind: ControlErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into(), mistakes: Vec::new(), is_lasting: false }
+    }
+
+    /// The input cannot be understood.
+    pub fn bad_request(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::BadRequest, message.to_string())
+    }
+
+    /// The caller lacks the rights.
+    pub fn forbidden(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::Forbidden, message.to_string())
+    }
+
+    /// There is no such thing.
+    pub fn not_found(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::NotFound, message.to_string())
+    }
+
+    /// It exists already.
+    pub fn conflict(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::Conflict, message.to_string())
+    }
+
+    /// The input is understood, but not allowed.
+    pub fn refused(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::Refused, message.to_string())
+    }
+
+    /// It may work later.
+    pub fn unavailable(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::Unavailable, message.to_string())
+    }
+
+    /// The server or its disk has failed.
+    pub fn fault(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::Fault, message.to_string())
+    }
+
+    /// It is unavailable until the operator changes the server.
+    pub fn not_configured(message: impl Display) -> Self {
+        Self { is_lasting: true, ..Self::unavailable(message) }
+    }
+
+    /// An entity has not answered, or could not read the store.
+    pub fn failed() -> Self {
+        Self::fault("the server could not carry it out; its log says why")
+    }
+
+    /// Its status code in HTTP.
+    pub fn status(&self) -> u16 {
+        match self.kind {
+            ControlErrorKind::BadRequest => 400,
+            ControlErrorKind::Forbidden => 403,
+            ControlErrorKind::NotFound => 404,
+            ControlErrorKind::Conflict => 409,
+            ControlErrorKind::Refused => 422,
+            ControlErrorKind::Unavailable if self.is_lasting => 409,
+            ControlErrorKind::Unavailable => 503,
+            ControlErrorKind::TimedOut => 504,
+            ControlErrorKind::Fault => 500,
+        }
+    }
+}
+
+impl ControlErrorKind {
+    /// The kind of an error from the system.
+    pub fn of(error: &io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::AlreadyExists | io::ErrorKind::AddrInUse => Self::Conflict,
+            io::ErrorKind::NotFound => Self::NotFound,
+            io::ErrorKind::PermissionDenied => Self::Forbidden,
+            _ => Self::Fault,
+        }
+    }
+}

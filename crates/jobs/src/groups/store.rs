@@ -1,0 +1,141 @@
+//! Reads and changes groups. A group is named by an address: its id, and its host.
+
+use futures_util::future::try_join_all;
+use stentor_engine::{Command, FormatLevel, Key, Query, Rows};
+use stentor_entities::groups::{
+    self, Change, Edit, HEADS, Head, MEMBERS_MAX, Person, Stored, Verdict, is_room_free, room_queries,
+};
+use stentor_xmpp::BareJid;
+
+use crate::limits::{GROUP_ACCOUNTS_READ_AT_ONCE, GROUP_CHANGE_BYTES_MAX, GROUP_NAME_BYTES_MAX};
+use crate::{Access, Answer, ControlError};
+
+/// The error for a group that does not exist.
+fn not_found(group: &BareJid) -> ControlError {
+    ControlError::not_found(format!("there is no group {group}"))
+}
+
+/// Refuses a name of a group or a member that a roster cannot show.
+pub fn check_name(name: &str) -> Answer<()> {
+    let is_unfit = |it: char| it.is_control() || matches!(it, '\u{fffe}' | '\u{ffff}');
+    if name.trim().is_empty() || name.len() > GROUP_NAME_BYTES_MAX || name.contains(is_unfit) {
+        return Err(ControlError::refused(format!(
+            "{name:.80?}: a name has 1 to {GROUP_NAME_BYTES_MAX} bytes, and no control characters"
+        )));
+    }
+    Ok(())
+}
+
+fn too_large(group: &BareJid) -> ControlError {
+    ControlError::refused(format!("{group} would have more than {MEMBERS_MAX} members, which is the limit"))
+}
+
+impl Access {
+    /// The records of a group, also of one that does not exist.
+    pub(crate) async fn stored_group(&self, group: &BareJid) -> Answer<Stored> {
+        self.expect_served(group.domain())?;
+        let rows = self.read(groups::key(group), Stored::queries(group.local().unwrap_or_default())).await?;
+        Stored::read(&rows)
+            .ok_or_else(|| ControlError::fault(format!("the record of the group {group} cannot be read")))
+    }
+
+    /// The records of a group that exists.
+    pub async fn group(&self, group: &BareJid) -> Answer<Stored> {
+        Some(self.stored_group(group).await?).filter(|it| it.head.exists).ok_or_else(|| not_found(group))
+    }
+
+    /// At most `limit` groups of a host, with ids that are greater than `after`.
+    pub async fn groups(&self, host: &str, after: Option<&str>, limit: usize) -> Answer<Vec<(String, Head)>> {
+        self.expect_served(host)?;
+        let key = groups::key(&BareJid::parse(host).map_err(ControlError::bad_request)?);
+        let (mut found, mut after) = (Vec::new(), after.map(Box::from));
+        while found.len() < limit {
+            let wanted = limit - found.len();
+            let query = Query::Records { collection: HEADS, after: after.take(), limit: wanted as u32 };
+            let Some(Rows::Records(records)) = self.read(key.clone(), vec![query]).await?.pop() else {
+                break;
+            };
+            for record in &records {
+                match Head::parse(&record.value) {
+                    Some(head) if head.exists => found.push((record.key.to_string(), head)),
+                    Some(_) => {}
+                    None => {
+                        tracing::error!(host, group = &*record.key, "the record of a group cannot be read")
+                    }
+                }
+            }
+            let Some(last) = records.get(wanted - 1) else { break };
+            after = Some(last.key.clone());
+        }
+        Ok(found)
+    }
+
+    /// The address that a group's room has, or would have.
+    pub fn room_of_group(&self, group: &BareJid) -> Option<BareJid> {
+        BareJid::new(group.local(), self.hosts().rooms_of(group.domain())?).ok()
+    }
+
+    /// Refuses a room for a group, if its host has no rooms, or if another room has the address.
+    pub async fn expect_room_for(&self, group: &BareJid) -> Answer<()> {
+        let room = self.room_of_group(group);
+        let room = room.ok_or_else(|| ControlError::refused(format!("{} has no rooms", group.domain())))?;
+        if is_room_free(&self.read(Key::Room(room.clone()), room_queries()).await?) {
+            return Ok(());
+        }
+        Err(ControlError::conflict(format!("there is a room {room} already, which is not the group's")))
+    }
+
+    /// These accounts as members of a group, in order. `None` for one that does not exist.
+    pub async fn people(&self, group: &BareJid, accounts: &[&BareJid]) -> Answer<Vec<Option<Person>>> {
+        if let Some(other) = accounts.iter().find(|account| account.domain() != group.domain()) {
+            let domain = group.domain();
+            return Err(ControlError::refused(format!(
+                "{other} cannot join: a group of {domain} has only accounts of {domain}"
+            )));
+        } else if accounts.len() > MEMBERS_MAX {
+            return Err(too_large(group));
+        }
+        let mut people = Vec::new();
+        for some in accounts.chunks(GROUP_ACCOUNTS_READ_AT_ONCE) {
+            let read = try_join_all(some.iter().map(|account| self.administration.person(account))).await;
+            people.extend(read.map_err(ControlError::unavailable)?);
+        }
+        Ok(people)
+    }
+
+    /// Changes a group, and returns its number of members. The change is on disk then.
+    pub async fn change_group(&self, group: &BareJid, is_directory: bool, edit: Edit) -> Answer<usize> {
+        self.administration.level().require(FormatLevel::new(2), "A group").map_err(ControlError::refused)?;
+        self.expect_served(group.domain())?;
+        self.expect_open(group.domain())?;
+        let id = group.local().unwrap_or_default().to_owned();
+        if id.len() > GROUP_NAME_BYTES_MAX {
+            return Err(ControlError::refused(format!(
+                "the id of a group has at most {GROUP_NAME_BYTES_MAX} bytes"
+            )));
+        }
+        let command = Change { id, is_directory, edit }.command();
+        if matches!(&command, Command::Request(request) if request.size() > GROUP_CHANGE_BYTES_MAX) {
+            let message = format!(
+                "the addresses and names of the members have more than {GROUP_CHANGE_BYTES_MAX} bytes"
+            );
+            return Err(ControlError::refused(message));
+        }
+        let reply = self.administration.ask(groups::key(group), command).await;
+        match reply.as_ref().and_then(Verdict::of).ok_or_else(ControlError::failed)? {
+            Verdict::Stored(size) => Ok(size),
+            Verdict::NotFound => Err(not_found(group)),
+            Verdict::Exists => Err(ControlError::conflict(format!("there is a group {group} already"))),
+            Verdict::OtherSource => Err(other_source(group, is_directory)),
+            Verdict::TooLarge => Err(too_large(group)),
+        }
+    }
+}
+
+/// The error for a directory that meets a group that was made by hand, or the other way round.
+pub fn other_source(group: &BareJid, is_directory: bool) -> ControlError {
+    ControlError::conflict(match is_directory {
+        true => format!("the group {group} was made by hand, so the directory leaves it alone"),
+        false => format!("the group {group} comes from the directory, and can only be changed there"),
+    })
+}

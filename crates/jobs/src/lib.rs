@@ -1,0 +1,24 @@
+//! The work that a server does in the background, and the state that this work shares with the operations of `admin`.
+//!
+//! Each kind of work is a `Job`. One loop in `job.rs` runs them all, and keeps the [`Status`] of each.
+
+mod access;
+pub mod certificates;
+pub mod domains;
+mod error;
+pub mod groups;
+mod job;
+pub mod limits;
+pub mod members;
+pub mod providers;
+pub mod registry;
+pub mod requests;
+mod retention;
+mod retry_after;
+mod uploads;
+pub mod walk;
+pub mod webhooks;
+
+pub use access::Access;
+pub use error::{Answer, ControlError, ControlErrorKind};
+pub use job::{Jobs, Status};

@@ -1,0 +1,97 @@
+//! Questions between members of a cluster on behalf of an operator, as JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Command, Key, Reply};
+use stentor_runtime::Administration;
+use stentor_xmpp::BareJid;
+
+use crate::{ControlError, ControlErrorKind};
+
+/// A question. A member of an older version does not answer one that it does not know.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "the fields are the arguments of the functions that are named")]
+pub enum Question {
+    /// See [`Administration::loaded`]; the answer is a list of addresses.
+    Loaded { after: Option<String>, limit: usize },
+    /// See [`count_here`]; the answer is a list of numbers and nulls.
+    Sessions { accounts: Vec<String> },
+    /// Makes the member apply the changes of domains.
+    Domains,
+    /// Asks for the member's part of the overview.
+    Report,
+    /// See [`Administration::follow_level`]; the answer is the level.
+    Level,
+    /// Makes the member apply the changes of the keystore.
+    Certificates,
+}
+
+impl Question {
+    /// The question as it is sent.
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).unwrap_or_default().into()
+    }
+}
+
+/// The number of sessions of each account. `None` if its member does not answer. Each member is asked only for its own
+/// accounts, and no account is loaded.
+pub async fn count_sessions(administration: &Administration, accounts: &[BareJid]) -> Vec<Option<u64>> {
+    let shares = administration.by_other_member(accounts).await;
+    let question = |accounts: &[BareJid]| {
+        Question::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() }.encode()
+    };
+    let questions = shares.iter().map(|(member, accounts)| (*member, question(accounts))).collect();
+    let (here, answers) =
+        tokio::join!(count_here(administration, accounts), administration.ask_each(questions));
+    let mut there = BTreeMap::new();
+    for (accounts, answer) in shares.values().zip(answers) {
+        let counts: Option<Vec<Option<u64>>> = answer.and_then(|answer| serde_json::from_slice(&answer).ok());
+        let counts = counts.into_iter().flatten().chain(std::iter::repeat(None));
+        there.extend(accounts.iter().zip(counts));
+    }
+    accounts.iter().zip(here).map(|(account, here)| there.get(account).copied().unwrap_or(here)).collect()
+}
+
+/// The number of sessions of each account at this member. An account that is not loaded has none.
+pub async fn count_here(administration: &Administration, accounts: &[BareJid]) -> Vec<Option<u64>> {
+    let loaded = administration.loaded_among(accounts).await;
+    let mut counts = Vec::with_capacity(accounts.len());
+    for account in accounts {
+        let reply = match loaded.contains(account) {
+            true => administration.ask(Key::User(account.clone()), Command::Sessions).await,
+            false => Some(Reply::NotFound),
+        };
+        counts.push(match reply {
+            Some(Reply::Sessions(sessions)) => Some(sessions.len() as u64),
+            Some(Reply::NotFound) => Some(0),
+            _ => None,
+        });
+    }
+    counts
+}
+
+/// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most a page.
+/// If there are fewer, no more follow. Every user with a session is included, unless the user's slot is moving.
+///
+/// # Errors
+/// A member does not answer, so its users are unknown.
+pub async fn loaded(
+    administration: &Administration,
+    after: Option<BareJid>,
+    limit: usize,
+) -> Result<Vec<BareJid>, ControlError> {
+    let question = Question::Loaded { after: after.as_ref().map(BareJid::to_string), limit };
+    let mut users: BTreeSet<_> = administration.loaded(after, limit).await.into_iter().collect();
+    for (name, answer) in administration.ask_members(question.encode()).await {
+        let there = answer.and_then(|answer| serde_json::from_slice::<Vec<String>>(&answer).ok());
+        let there = there.ok_or_else(|| {
+            let message = format!("the member {name} does not answer; try again when it does or has left");
+            ControlError::new(ControlErrorKind::Unavailable, message)
+        })?;
+        users.extend(there.iter().filter_map(|user| BareJid::parse(user).ok()));
+    }
+    Ok(users.into_iter().take(limit).collect())
+}

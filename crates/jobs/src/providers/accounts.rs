@@ -1,0 +1,210 @@
+//! The accounts of a provider's people. Each change is safe to repeat, and is on disk when its answer comes.
+
+use stentor_engine::{Command, FormatLevel, Key, Query, Reply, Rows};
+use stentor_entities::user::{
+    CREDENTIALS, DISABLED, EXTERNAL, External, collection, is_suspension, removed_name,
+};
+use stentor_logins::Person;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, IqType, Stanza, ns};
+
+use super::Providers;
+use crate::requests::understood;
+use crate::{Answer, ControlError};
+
+/// What became of a person whom the provider knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// The account is new.
+    Created,
+    /// The account existed, and can be used.
+    Admitted,
+    /// An operator has disabled it.
+    Disabled,
+    /// It belongs to an earlier person with this name. It is disabled until an operator removes or enables it.
+    OtherPerson,
+    /// The name was that of a removed account, or no account may have it.
+    Reserved,
+}
+
+/// An account, as far as its provider is concerned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExternalState {
+    /// True if a provider has admitted it.
+    pub is_external: bool,
+    /// The provider's id for its person.
+    pub id: Option<String>,
+    /// True if anybody has disabled it.
+    pub is_disabled: bool,
+    /// True if that was the provider.
+    pub is_suspended: bool,
+    /// When it last showed a signed token, in milliseconds since 1970 UTC.
+    pub confirmed: u64,
+}
+
+impl ExternalState {
+    /// True if the account belongs to an earlier person with this name.
+    pub fn is_of_another(&self, person: &Person) -> bool {
+        self.id.as_ref().zip(person.id.as_ref()).is_some_and(|(stored, given)| stored != given)
+    }
+
+    fn is_up_to_date(&self, person: &Person) -> bool {
+        self.is_external && !self.is_disabled && (person.id.is_none() || person.id == self.id)
+    }
+}
+
+/// A request to an account, with the person's id and a flag.
+fn element(name: &str, person: &Person, flag: Option<&str>) -> ElementBuilder {
+    let element = ElementBuilder::new(name, ns::STENTOR_LOGINS);
+    let element = person.id.iter().fold(element, |element, id| element.attr("id", id));
+    flag.into_iter().fold(element, |element, flag| element.attr(flag, "true"))
+}
+
+impl Providers {
+    /// Reads the store, and loads no entity. `None` if there is no account.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn external_state(&self, jid: &BareJid) -> Answer<Option<ExternalState>> {
+        let record = |collection, key: &str| Query::Record { collection, key: key.into() };
+        let state = |key| record(collection::STATE, key);
+        let queries = vec![record(collection::ACCOUNT, CREDENTIALS), state(EXTERNAL), state(DISABLED)];
+        let rows = self.access.administration.read(Key::User(jid.clone()), queries).await;
+        let [Rows::Record(account), Rows::Record(external), Rows::Record(disabled)] = &rows[..] else {
+            return Err(no_answer());
+        };
+        let external = external.as_ref().and_then(|record| External::parse(&record.value));
+        Ok(account.as_ref().map(|_| ExternalState {
+            is_external: external.is_some(),
+            confirmed: external.as_ref().map_or(0, |external| external.confirmed),
+            id: external.and_then(|external| external.id),
+            is_disabled: disabled.is_some(),
+            is_suspended: disabled.as_ref().is_some_and(|record| is_suspension(&record.value)),
+        }))
+    }
+
+    /// True if only an operator may give this name out, or nobody.
+    pub async fn is_reserved(&self, jid: &BareJid) -> Answer<bool> {
+        // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
+        let name = jid.local().filter(|name| stentor_xmpp::prepare_localpart(name).is_ok());
+        let Some(name) = name.filter(|_| !stentor_xmpp::is_guest(jid)) else { return Ok(true) };
+        match &self.access.administration.read(Key::User(jid.to_domain()), vec![removed_name(name)]).await[..]
+        {
+            [Rows::Record(removed)] => Ok(removed.is_some()),
+            _ => Err(no_answer()),
+        }
+    }
+
+    /// Creates the account or marks it, and lifts what the provider has disabled. It writes nothing if nothing changes.
+    ///
+    /// # Errors
+    /// The store has not answered, the account is being imported, or the format level is too low.
+    pub async fn admit(&self, jid: &BareJid, person: &Person) -> Answer<Admission> {
+        self.admit_with(jid, person, None).await
+    }
+
+    /// The same, and the account takes this person's id in place of its own.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn relink(&self, jid: &BareJid, person: &Person) -> Answer<Admission> {
+        self.admit_with(jid, person, Some("relink")).await
+    }
+
+    /// The same as [`Self::admit`], and notes that the person has just shown a signed token.
+    pub(super) async fn admit_confirmed(&self, jid: &BareJid, person: &Person) -> Answer<Admission> {
+        self.admit_with(jid, person, Some("confirm")).await
+    }
+
+    async fn admit_with(&self, jid: &BareJid, person: &Person, flag: Option<&str>) -> Answer<Admission> {
+        if person
+            .id
+            .as_ref()
+            .is_some_and(|id| id.len() > crate::limits::PERSON_ID_BYTES_MAX || id.contains(char::is_control))
+        {
+            return Err(ControlError::refused("the provider's id for the person is too long, or is no text"));
+        }
+        match self.external_state(jid).await? {
+            Some(state) if flag.is_none() && state.is_up_to_date(person) => return Ok(Admission::Admitted),
+            Some(_) => {}
+            None if self.is_reserved(jid).await? => return Ok(Admission::Reserved),
+            None => match self.tell(jid, element("create", person, flag)).await? {
+                Some(Reply::Done) => {
+                    tracing::info!(account = %jid, "created an account for a provider's person");
+                    return Ok(Admission::Created);
+                }
+                // Another login was quicker.
+                Some(Reply::Exists) => {}
+                _ => {
+                    return Err(ControlError::unavailable(
+                        "could not create the account; it may be being imported",
+                    ));
+                }
+            },
+        }
+        let Some(Reply::Answer(answer)) = self.tell(jid, element("admit", person, flag)).await? else {
+            return Err(no_answer());
+        };
+        match answer.payload().as_ref().map(|outcome| outcome.name()) {
+            Some("admitted") => Ok(Admission::Admitted),
+            Some("disabled") => Ok(Admission::Disabled),
+            Some("other-person") => Ok(Admission::OtherPerson),
+            _ => Err(no_answer()),
+        }
+    }
+
+    /// Creates an account for an operator, who may also give out the name of a removed one.
+    pub async fn create(&self, jid: &BareJid) -> Answer<()> {
+        let reply = self.tell(jid, element("create", &Person::default(), Some("operator"))).await?;
+        understood(&Key::User(jid.clone()), reply).map(drop)
+    }
+
+    /// Disables an account for its provider, which ends its sessions, tokens and pushes. Does nothing if there is none,
+    /// or if it is disabled. Only the log gets the reason.
+    ///
+    /// # Errors
+    /// The store has not answered, or the format level is too low.
+    pub async fn suspend(&self, jid: &BareJid, reason: &str) -> Answer<()> {
+        if self.external_state(jid).await?.is_none_or(|state| state.is_disabled) {
+            return Ok(());
+        }
+        let suspend = ElementBuilder::new("suspend", ns::STENTOR_LOGINS);
+        self.order(jid, suspend.attr("reason", "the login provider no longer admits this person")).await?;
+        tracing::info!(account = %jid, reason, "disabled an account for its provider");
+        Ok(())
+    }
+
+    /// Ends the sessions of an account that has shown no signed token since this time.
+    pub(super) async fn lapse(&self, jid: &BareJid, before: u64) -> Answer<()> {
+        self.order(jid, ElementBuilder::new("lapse", ns::STENTOR_LOGINS).attr("before", before.to_string()))
+            .await
+    }
+
+    async fn order(&self, jid: &BareJid, element: ElementBuilder) -> Answer<()> {
+        match self.tell(jid, element).await? {
+            Some(Reply::Answer(answer)) if !answer.is_error() => Ok(()),
+            Some(Reply::NotFound) => Ok(()),
+            _ => Err(no_answer()),
+        }
+    }
+
+    /// Refuses to store anything for a provider while an older program may read it.
+    pub fn expect_level(&self) -> Answer<()> {
+        self.access
+            .administration
+            .level()
+            .require(FormatLevel::V2, "a login provider")
+            .map_err(ControlError::not_configured)
+    }
+
+    async fn tell(&self, jid: &BareJid, element: ElementBuilder) -> Answer<Option<Reply>> {
+        self.expect_level()?;
+        let mut request = Stanza::iq(IqType::Set, "provider");
+        request.push(&element.build());
+        Ok(self.access.administration.ask(Key::User(jid.clone()), Command::Request(request)).await)
+    }
+}
+
+fn no_answer() -> ControlError {
+    ControlError::unavailable("the store did not answer; try again")
+}

@@ -1,0 +1,18 @@
+//! Makes the accounts and groups of a domain follow its LDAP directory, in rounds.
+//!
+//! A round lists the directory, compares it with the store, and asks only the accounts that differ. It deletes no
+//! account. Each step is safe to repeat, so the next round completes one that was cut short, on whichever member.
+
+mod accounts;
+mod groups;
+mod limits;
+mod metrics;
+mod plan;
+mod report;
+mod round;
+
+pub(super) use metrics::Changes;
+pub(crate) use report::erase;
+pub use report::{Names, Report};
+pub(super) use round::follow;
+pub use round::{Options, Round};

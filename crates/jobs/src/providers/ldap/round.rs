@@ -1,0 +1,182 @@
+//! One round, from the listing to the report.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use stentor_entities::State;
+use stentor_logins::ldap::{Ldap, Listed, People};
+use stentor_xmpp::BareJid;
+use tokio::sync::watch;
+
+use super::Report;
+use crate::job::is_in_charge;
+use crate::providers::{Owner, Providers};
+use crate::{Access, Answer, ControlError};
+
+/// How an operator has asked for a round.
+#[derive(Clone, Copy, Default)]
+pub struct Options<'a> {
+    /// It changes nothing.
+    pub is_dry_run: bool,
+    /// It may disable any number of accounts, and remove all groups.
+    pub is_forced: bool,
+    /// Accounts take the ids of the people who have their names now.
+    pub relinks: bool,
+    /// Receives the progress for an operator who waits.
+    pub progress: Option<&'a watch::Sender<String>>,
+}
+
+/// One comparison of a domain's accounts and groups with its directory.
+pub struct Round<'a> {
+    pub(super) providers: &'a Providers,
+    pub(super) domain: &'a str,
+    pub(super) ldap: &'a Ldap,
+    pub(super) options: Options<'a>,
+    pub(super) report: Report,
+    /// The localparts whose accounts belong to somebody who had the name before.
+    pub(super) taken: BTreeSet<String>,
+    /// The changes that have failed, and may work in the next round.
+    pub(super) failures: u64,
+}
+
+/// Runs a round for each open domain of a host or a profile of which this member is in charge. Returns the first error.
+pub(in crate::providers) async fn follow(
+    providers: &Providers,
+    owner: &Owner,
+    ldap: &Ldap,
+) -> Result<(), String> {
+    providers.expect_level().map_err(|error| error.message)?;
+    let (hosts, mut first_error) = (providers.access.hosts(), None);
+    let served = hosts.domains.hosts_with(|profile| profile.has_provider).map(|served| served.host);
+    let open = served.filter(|host| host.state == State::Open && Owner::of(host) == *owner);
+    for domain in open.map(|host| host.domain.to_string()).collect::<Vec<_>>() {
+        if is_in_charge(&providers.access.administration, &domain).await {
+            let error = Round::run(providers, &domain, ldap, Options::default()).await.error;
+            first_error = first_error.or(error.map(|error| format!("{domain}: {error}")));
+        }
+    }
+    first_error.map_or(Ok(()), Err)
+}
+
+impl<'a> Round<'a> {
+    /// Runs a round for a domain, and stores its report.
+    pub async fn run(
+        providers: &'a Providers,
+        domain: &'a str,
+        ldap: &'a Ldap,
+        options: Options<'a>,
+    ) -> Report {
+        let (begun, report) = (Instant::now(), Report::default());
+        let mut round =
+            Self { providers, domain, ldap, options, report, taken: BTreeSet::new(), failures: 0 };
+        let error = round.work().await.err().map(|error| error.message);
+        let (ended, milliseconds) = (Access::timestamp(Access::now()), begun.elapsed().as_millis() as u64);
+        let mut report = Report { ended, milliseconds, error, ..round.report };
+        if !options.is_dry_run {
+            providers.ldap_changes.count(&report);
+            if let Err(error) = record(&providers.access, domain, &report).await {
+                report.error.get_or_insert(error.message);
+            }
+        }
+        report
+    }
+
+    async fn work(&mut self) -> Answer<()> {
+        let (domain, options) = (self.domain, self.options);
+        self.progress("listing the directory".to_owned());
+        let listing = self.ldap.list(domain).await.map_err(ControlError::unavailable)?;
+        let people = &listing.people;
+        self.report.server = Some(listing.server);
+
+        self.progress(format!("comparing {} people with the accounts", people.by_name.len()));
+        let mut plan = self.compare(people).await?;
+        self.describe(people);
+        if options.is_dry_run {
+            plan.changes.iter().for_each(|(jid, change)| self.report.note(jid, *change));
+        }
+        let guarded =
+            if options.is_forced { Ok(()) } else { plan.guard(self.ldap.settings().disable_percent_max) };
+        if !options.is_dry_run {
+            self.apply(plan, people).await?;
+        }
+        guarded.map_err(ControlError::refused)?;
+
+        if let Some(groups) = listing.groups {
+            let groups = groups
+                .map_err(|why| ControlError::unavailable(format!("the groups stay as they are: {why}")))?;
+            self.progress(format!("comparing {} groups", groups.len()));
+            self.set_groups(&groups, people).await?;
+        }
+        match self.failures {
+            0 => Ok(()),
+            failures => Err(ControlError::unavailable(format!(
+                "{failures} changes have failed; the next round repeats them"
+            ))),
+        }
+    }
+
+    /// Counts the people, and names those who can have no account.
+    fn describe(&mut self, people: &People) {
+        let Self { report, domain, taken, .. } = self;
+        for name in taken.iter() {
+            report
+                .problems
+                .add(format!("{name}@{domain}: the account belongs to somebody who had this name before"));
+        }
+        for listed in people.by_name.values() {
+            match listed {
+                Listed::Enabled { .. } => report.people += 1,
+                Listed::Unclear(why) => report.problems.add(why.clone()),
+                Listed::Disabled => {}
+            }
+        }
+        people.invalid.iter().for_each(|line| report.problems.add(line.clone()));
+    }
+
+    pub(super) fn jid(&self, localpart: &str) -> Option<BareJid> {
+        BareJid::new(Some(localpart), self.domain).ok()
+    }
+
+    pub(super) fn progress(&self, text: String) {
+        if let Some(progress) = self.options.progress {
+            progress.send_replace(text);
+        }
+    }
+}
+
+/// Stores the report. The log gets changes, and problems if they differ from those of the last round.
+async fn record(access: &Access, domain: &str, report: &Report) -> Answer<()> {
+    let Report { created, linked, enabled, disabled, groups_changed, groups_removed, problems, .. } = report;
+    let counts @ [created, linked, enabled, disabled, groups_changed, groups_removed] =
+        [created, linked, enabled, disabled, groups_changed, groups_removed].map(|names| names.count);
+    if counts != [0; 6] {
+        tracing::info!(
+            domain,
+            created,
+            linked,
+            enabled,
+            disabled,
+            groups_changed,
+            groups_removed,
+            "followed the directory"
+        );
+    }
+    if let Some(first) = problems.first.first()
+        && Report::last(access, domain).await?.is_none_or(|last| last.problems != *problems)
+    {
+        tracing::warn!(
+            domain,
+            count = problems.count,
+            first,
+            "left out people or groups; see `stentor ldap status`"
+        );
+    }
+    expect_open(access, domain)?;
+    report.store(access, domain).await
+}
+
+/// A domain can be closed or removed during a round.
+pub(super) fn expect_open(access: &Access, domain: &str) -> Answer<()> {
+    access.expect_served(domain)?;
+    access.expect_open(domain)
+}

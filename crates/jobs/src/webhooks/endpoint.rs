@@ -1,0 +1,133 @@
+//! One request to a receiver, signed as the specification Standard Webhooks 1.0.0 says.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hmac::{Hmac, KeyInit, Mac};
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+use stentor_config::limits::PEM_BYTES_MAX;
+use stentor_config::{Config, WebhookConfig, read_webhook_secrets};
+use stentor_entities::webhooks::Event;
+use stentor_outbound::{HttpClient, Request, StatusCode, Uri, header};
+use zeroize::Zeroizing;
+
+use super::limits::{ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
+use crate::{Access, retry_after};
+
+/// The receivers of a configuration, by name.
+#[derive(Clone)]
+pub struct Endpoints(pub(super) BTreeMap<String, Arc<Endpoint>>);
+
+impl Endpoints {
+    /// Reads the files of all webhooks.
+    ///
+    /// # Errors
+    /// A file cannot be used. The text names the webhook, and quotes no secret.
+    pub fn new(config: &Config) -> Result<Self, String> {
+        let named = |it: &WebhookConfig| match Endpoint::new(it) {
+            Ok(endpoint) => Ok((it.name.clone(), Arc::new(endpoint))),
+            Err(why) => Err(format!("the webhook {}: {why}", it.name)),
+        };
+        config.webhooks.iter().map(named).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+/// A receiver.
+pub struct Endpoint {
+    pub(super) config: WebhookConfig,
+    uri: Uri,
+    keys: Vec<Zeroizing<Vec<u8>>>,
+    client: HttpClient,
+}
+
+/// A receiver has not accepted a request.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// The reason, for the operator. It has nothing that the receiver wrote.
+    pub reason: String,
+    /// The pause that the receiver has asked for.
+    pub retry_after: Option<Duration>,
+}
+
+impl Failure {
+    fn of(reason: impl ToString) -> Self {
+        Self { reason: reason.to_string(), retry_after: None }
+    }
+}
+
+#[derive(Serialize)]
+struct Body<'a> {
+    events: &'a [Event],
+}
+
+impl Endpoint {
+    fn new(config: &WebhookConfig) -> Result<Self, String> {
+        let path = config.secret_file.display();
+        let text = stentor_files::read(&config.secret_file, PEM_BYTES_MAX);
+        let text = text.map_err(|error| format!("its secret_file cannot be read: {error}"))?;
+        let keys = read_webhook_secrets(&text.bytes).map_err(|why| format!("{path} {why}"))?;
+        let uri = config.url.whole().parse().map_err(|error| format!("its url is invalid: {error}"))?;
+        Ok(Self { config: config.clone(), uri, keys, client: HttpClient::new(config.authority.as_deref())? })
+    }
+
+    /// Posts events, and returns the status of the answer.
+    ///
+    /// # Errors
+    /// There was no answer, or its status is not from 200 to 299.
+    pub async fn post(&self, events: &[Event]) -> Result<StatusCode, Failure> {
+        let body = serde_json::to_vec(&Body { events }).map_err(Failure::of)?;
+        let (id, timestamp) = (request_id(events), Access::now() / 1_000);
+        let request = Request::post(self.uri.clone())
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::USER_AGENT, concat!("Stentor/", env!("CARGO_PKG_VERSION")))
+            .header("webhook-signature", signatures(&self.keys, &id, timestamp, &body))
+            .header("webhook-id", id)
+            .header("webhook-timestamp", timestamp)
+            .body(Bytes::from(body))
+            .map_err(Failure::of)?;
+        let time_max = Duration::from_secs(self.config.answer_seconds_max);
+        let answer = self.client.call(request, time_max, ANSWER_BYTES_MAX).await.map_err(Failure::of)?;
+        let status = answer.status();
+        if status.is_success() {
+            return Ok(status);
+        }
+        let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
+        Err(Failure {
+            reason: format!("the answer has the status {}{hint}", status.as_u16()),
+            retry_after: retry_after::asked_by(&answer, SystemTime::now()).map(|it| it.min(RETRY_AFTER_MAX)),
+        })
+    }
+}
+
+/// Requests with the same id have the same events, so a receiver may skip an id that it knows.
+fn request_id(events: &[Event]) -> String {
+    let hash = events.iter().fold(Sha256::new(), |hash, event| hash.chain_update(&event.id)).finalize();
+    format!("msg_{:.32}", data_encoding::HEXLOWER.encode(&hash))
+}
+
+/// The value of `webhook-signature`. It has a signature for each key, so a receiver may know any of them.
+fn signatures(keys: &[Zeroizing<Vec<u8>>], id: &str, timestamp: u64, body: &[u8]) -> String {
+    let macs = keys.iter().filter_map(|key| Hmac::<Sha256>::new_from_slice(key).ok());
+    let signed = macs.map(|mac| mac.chain_update(format!("{id}.{timestamp}.")).chain_update(body).finalize());
+    signed.map(|it| format!("v1,{}", STANDARD.encode(it.into_bytes()))).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The expected value comes from the Python library `standardwebhooks`.
+    #[test]
+    fn signature_is_that_of_standard_webhooks() {
+        let keys = [Zeroizing::new(vec![1; 24]), Zeroizing::new(vec![2; 64])];
+        assert_eq!(
+            signatures(&keys, "msg_1", 1_700_000_000, "{\"é\":1}".as_bytes()),
+            "v1,vZMwj46mmrDVpKFpA+bBraadswsFKAGJo6OhIGCIpUw= v1,cFNUV99IjTo0nZOZhjqp3qHGmT1cEw+OYYybW5fYUXc="
+        );
+    }
+}

@@ -1,0 +1,89 @@
+//! Sends the events that wait in the queues of webhooks. `docs/decisions/0038-webhooks.md` gives the reasons.
+//!
+//! - `endpoint.rs` signs a batch and posts it.
+//! - `courier.rs` empties one queue, on the member that owns the queue's slot.
+//! - `figures.rs` has what the couriers of this member have seen, for the metrics.
+
+mod courier;
+mod endpoint;
+mod figures;
+mod limits;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stentor_engine::FormatLevel;
+use stentor_entities::webhooks::QUEUES;
+use stentor_runtime::Administration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::Jobs;
+use courier::Courier;
+pub use endpoint::{Endpoint, Endpoints};
+pub use figures::Counts;
+use figures::Figures;
+
+/// The webhooks of this process.
+pub struct Webhooks {
+    administration: Administration,
+    endpoints: watch::Sender<Endpoints>,
+    figures: Figures,
+}
+
+impl Webhooks {
+    /// Nothing is sent before [`Jobs::run_all`].
+    pub fn new(administration: Administration, endpoints: Endpoints) -> Arc<Self> {
+        Arc::new(Self {
+            administration,
+            endpoints: watch::Sender::new(endpoints),
+            figures: Figures::default(),
+        })
+    }
+
+    /// Puts reloaded settings in force. Queues that wait after a failure try again at once.
+    pub fn reconfigure(&self, endpoints: Endpoints) {
+        self.endpoints.send_replace(endpoints);
+    }
+
+    /// The settings and secrets in force of the webhook with this name.
+    pub fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
+        self.endpoints.borrow().0.get(name).cloned()
+    }
+
+    /// The name of each webhook, with its figures at this member.
+    pub fn counts(&self) -> Vec<(String, Counts)> {
+        self.endpoints.borrow().0.keys().map(|name| (name.clone(), self.figures.counts(name))).collect()
+    }
+
+    /// Keeps a courier running for each queue, until the future is dropped.
+    pub(crate) async fn run(self: Arc<Self>, jobs: &Arc<Jobs>) {
+        let mut endpoints = self.endpoints.subscribe();
+        let mut couriers: BTreeMap<String, JoinSet<()>> = BTreeMap::new();
+        loop {
+            let names: Vec<String> = endpoints.borrow_and_update().0.keys().cloned().collect();
+            let level = self.administration.level().require(FormatLevel::V2, "sending webhooks");
+            if let Some(error) = level.err().filter(|_| !names.is_empty()) {
+                tracing::warn!(%error, "webhooks get no events yet");
+            }
+            couriers.retain(|name, _| names.contains(name));
+            self.figures.retain(&names);
+            for name in names {
+                couriers.entry(name.clone()).or_insert_with(|| {
+                    let couriers = (0..QUEUES).filter_map(|number| Courier::new(&self, &name, number));
+                    let run = |courier| {
+                        let jobs = Arc::clone(jobs);
+                        async move {
+                            jobs.administration.reached_level(FormatLevel::V2).await;
+                            jobs.run(courier).await
+                        }
+                    };
+                    couriers.map(run).collect()
+                });
+            }
+            if endpoints.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
