@@ -6,14 +6,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use stentor_config::Config;
-use stentor_jobs::Access;
 use stentor_net::Services;
 use stentor_net::federation::Federation;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
-use crate::certificates::Keystore;
-use crate::domains::Keeper;
 use crate::inputs::Domain;
 use crate::operations::server::ReloadReport;
 use crate::{Answer, Caller, ControlError};
@@ -41,24 +38,16 @@ pub trait Process: Send + Sync {
 /// The parts of the running server. A clone is cheap.
 #[derive(Clone)]
 pub struct Context {
-    /// Asks entities, and reads the store.
-    pub access: Access,
+    /// The parts that operations share with the jobs. Their fields and methods count as its own.
+    pub jobs: stentor_jobs::Context,
     /// What the connections of clients use: certificates, credentials, limits.
     pub services: Arc<Services>,
     /// `None` if the server does not connect to others.
     pub federation: Option<Arc<Federation>>,
     /// `None` for a single server.
     pub cluster: Option<ClusterHandle>,
-    /// Changes the stored domains.
-    pub keeper: Arc<Keeper>,
     /// The uploaded files. `None` without a web port.
     pub files: Option<stentor_http::Files>,
-    /// The stored certificates.
-    pub keystore: Arc<Keystore>,
-    /// Sends events to their receivers.
-    pub webhooks: Arc<crate::webhooks::Webhooks>,
-    /// The services that check logins.
-    pub providers: Arc<crate::providers::Providers>,
     /// The configuration, and its reload.
     pub process: Arc<dyn Process>,
     /// Records the last minutes, for the overview.
@@ -119,19 +108,19 @@ impl Context {
 
     /// Milliseconds since 1970 UTC.
     pub fn now() -> u64 {
-        Access::now()
+        stentor_jobs::Context::now()
     }
 
     /// Such a time in the format of RFC 3339, to the second.
     pub fn timestamp(milliseconds: u64) -> String {
-        Access::timestamp(milliseconds)
+        stentor_jobs::Context::timestamp(milliseconds)
     }
 }
 
 impl Deref for Context {
-    type Target = Access;
+    type Target = stentor_jobs::Context;
 
-    fn deref(&self) -> &Access {
-        &self.access
+    fn deref(&self) -> &Self::Target {
+        &self.jobs
     }
 }

@@ -40,7 +40,7 @@ pub use listing::Listing;
 pub use operation::{About, Answer, Done, Effect, Operation, Page};
 pub use operations::OPERATIONS;
 pub use stentor_jobs::{ControlError, ControlErrorKind};
-use stentor_jobs::{certificates, domains, groups, providers, registry, requests, walk, webhooks};
+use stentor_jobs::{certificates, domains, groups, providers, registry, requests, walk};
 pub use submit::Accepted;
 pub use target::Target;
 pub use tokens::Token;

@@ -9,19 +9,15 @@ pub(crate) use stentor_jobs::members::{Question, count_sessions, loaded};
 use stentor_runtime::Administration;
 use stentor_xmpp::BareJid;
 
-use crate::certificates::Keystore;
-use crate::domains::Keeper;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
 use crate::monitor::Monitor;
 
 /// The function that answers other members.
 pub fn answer_members(
-    keeper: Arc<Keeper>,
     monitor: Arc<Monitor>,
-    keystore: Arc<Keystore>,
 ) -> impl Fn(Administration, Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> {
     move |administration, question| {
-        let (keeper, monitor, keystore) = (Arc::clone(&keeper), Arc::clone(&monitor), Arc::clone(&keystore));
+        let monitor = Arc::clone(&monitor);
         Box::pin(async move {
             let answer = match serde_json::from_slice(&question) {
                 Ok(Question::Loaded { after, limit }) => {
@@ -35,9 +31,9 @@ pub fn answer_members(
                     serde_json::to_vec(&count_here(&administration, &accounts.unwrap_or_default()).await)
                 }
                 Ok(Question::Report) => serde_json::to_vec(&monitor.report(&administration).await),
-                Ok(Question::Domains) => return keeper.answer_member().await,
+                Ok(Question::Domains) => return monitor.jobs.keeper.answer_member().await,
                 Ok(Question::Level) => serde_json::to_vec(&administration.follow_level().await.ok()),
-                Ok(Question::Certificates) => return keystore.answer_member().await,
+                Ok(Question::Certificates) => return monitor.jobs.keystore.answer_member().await,
                 Err(_) => return Bytes::new(),
             };
             answer.unwrap_or_default().into()

@@ -9,22 +9,10 @@ use stentor_http::Files;
 use stentor_runtime::Administration;
 use tokio::time::sleep;
 
-use crate::certificates::Keystore;
-use crate::domains::Keeper;
-use crate::providers::Providers;
-use crate::webhooks::Webhooks;
-use crate::{Access, Answer, ControlError, retention, uploads};
+use crate::{Answer, Context, ControlError};
 
 /// Work that is done in rounds. Two members can be in charge for a while, so a round must be safe to repeat.
 pub(crate) trait Job {
-    /// Its name for operators.
-    fn name(&self) -> String;
-
-    /// The address whose owner is in charge. Without one, each member does its own part.
-    fn address(&self) -> Option<&str> {
-        None
-    }
-
     /// Does the next piece of work. Returns the pause until more is due.
     async fn round(&mut self) -> Answer<Duration>;
 
@@ -55,50 +43,37 @@ pub struct Status {
     pub error: Option<String>,
 }
 
-/// The jobs of this member.
-pub struct Jobs {
-    pub(crate) administration: Administration,
-    /// The loop of each job owns its status.
-    statuses: Mutex<Vec<Weak<Mutex<Status>>>>,
+/// The statuses of a member's jobs. The loop of each job owns its status.
+#[derive(Default)]
+pub struct Statuses(Mutex<Vec<Weak<Mutex<Status>>>>);
+
+impl Statuses {
+    /// The status of each job that runs.
+    pub fn all(&self) -> Vec<Status> {
+        lock(&self.0).iter().filter_map(Weak::upgrade).map(|status| lock(&status).clone()).collect()
+    }
 }
 
-impl Jobs {
-    /// Nothing is done before [`Self::run_all`].
-    pub fn new(administration: Administration) -> Arc<Self> {
-        Arc::new(Self { administration, statuses: Mutex::default() })
-    }
-
-    /// Runs all jobs, until the future is dropped.
-    pub async fn run_all(
-        self: Arc<Self>,
-        keeper: Arc<Keeper>,
-        keystore: Arc<Keystore>,
-        webhooks: Arc<Webhooks>,
-        providers: Arc<Providers>,
-        files: Option<Files>,
-    ) {
+impl Context {
+    /// Runs all jobs, until the future is dropped. `files` are the uploads, if there are any.
+    pub async fn run_jobs(self, files: Option<Files>) {
         tokio::join!(
-            keystore.run(&self, keeper.applied.subscribe()),
-            keeper.run(&self),
-            webhooks.run(&self),
-            providers.run(&self),
-            retention::run(&self),
-            uploads::run(&self, files),
+            self.keep_certificates(),
+            self.keep_domains(),
+            self.send_webhooks(),
+            self.recheck_logins(),
+            self.expire_messages(),
+            self.clean_uploads(files),
         );
     }
 
-    /// The status of each job that runs.
-    pub fn statuses(&self) -> Vec<Status> {
-        lock(&self.statuses).iter().filter_map(Weak::upgrade).map(|status| lock(&status).clone()).collect()
-    }
-
-    /// Runs one job, until the future is dropped.
-    pub(crate) async fn run(self: Arc<Self>, mut job: impl Job) {
-        let status = Arc::new(Mutex::new(Status { name: job.name(), ..Status::default() }));
-        lock(&self.statuses).retain(|status| status.strong_count() > 0);
-        lock(&self.statuses).push(Arc::downgrade(&status));
+    /// Runs one job. The member that owns the address is in charge. Without an address, each member does its own part.
+    pub(crate) async fn run(&self, name: &str, address: Option<&str>, mut job: impl Job) {
+        let status = Arc::new(Mutex::new(Status { name: name.to_owned(), ..Status::default() }));
+        lock(&self.statuses.0).retain(|status| status.strong_count() > 0);
+        lock(&self.statuses.0).push(Arc::downgrade(&status));
         loop {
-            let is_in_charge = match job.address() {
+            let is_in_charge = match address {
                 Some(address) => is_in_charge(&self.administration, address).await,
                 None => true,
             };
@@ -106,7 +81,7 @@ impl Jobs {
             let round = if is_in_charge { job.round().await } else { job.stand_by().await };
             let is_first = {
                 let mut status = lock(&status);
-                status.ended = Some(Access::timestamp(Access::now()));
+                status.ended = Some(Context::timestamp(Context::now()));
                 std::mem::replace(&mut status.error, round.as_ref().err().map(ToString::to_string)).is_none()
             };
             let pause = round.unwrap_or_else(|error| job.failed(&error, is_first));

@@ -2,8 +2,8 @@
 //!
 //! Each kind of work is a `Job`. One loop in `job.rs` runs them all, and keeps the [`Status`] of each.
 
-mod access;
 pub mod certificates;
+mod context;
 pub mod domains;
 mod error;
 pub mod groups;
@@ -19,6 +19,6 @@ mod uploads;
 pub mod walk;
 pub mod webhooks;
 
-pub use access::Access;
+pub use context::Context;
 pub use error::{Answer, ControlError, ControlErrorKind};
-pub use job::{Jobs, Status};
+pub use job::{Status, Statuses};

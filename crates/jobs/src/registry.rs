@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use stentor_engine::{Key, Query, Record, Reply, Rows};
 use stentor_entities::registry::{self, Change, RECORDS};
 
-use crate::{Access, Answer, ControlError};
+use crate::{Answer, Context, ControlError};
 
 /// The version of the records and of the audit log's entries.
 pub const VERSION: u8 = 1;
@@ -21,7 +21,7 @@ pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
     decoded
 }
 
-impl Access {
+impl Context {
     /// The store's answers about an entity. None of them is [`Rows::Failed`].
     ///
     /// # Errors

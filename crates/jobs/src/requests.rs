@@ -4,9 +4,9 @@ use stentor_engine::{Command, Key, Reply};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
-use crate::{Access, Answer, ControlError, ControlErrorKind};
+use crate::{Answer, Context, ControlError, ControlErrorKind};
 
-impl Access {
+impl Context {
     /// Sends a command to an account.
     ///
     /// # Errors

@@ -3,7 +3,6 @@
 //!
 //! One member searches for each domain: the owner of the domain's slot.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_engine::{Command, Key};
@@ -16,21 +15,19 @@ use tokio::time::{sleep, timeout};
 
 use crate::job::{Job, is_in_charge};
 use crate::limits::{EXPIRING_MAX, EXPIRING_PAUSE, RETENTION_PAUSE};
-use crate::{Access, Answer, ControlError, Jobs};
+use crate::{Answer, Context, ControlError};
 
 /// The job that searches whenever this member has gained slots, and then regularly.
 struct Retention<'a>(&'a Administration);
 
-pub(crate) async fn run(jobs: &Arc<Jobs>) {
-    let _ = timeout(RETENTION_PAUSE, jobs.administration.gained_slots()).await;
-    Arc::clone(jobs).run(Retention(&jobs.administration)).await;
+impl Context {
+    pub(crate) async fn expire_messages(&self) {
+        let _ = timeout(RETENTION_PAUSE, self.administration.gained_slots()).await;
+        self.run("retention", None, Retention(&self.administration)).await;
+    }
 }
 
 impl Job for Retention<'_> {
-    fn name(&self) -> String {
-        "retention".to_owned()
-    }
-
     async fn round(&mut self) -> Answer<Duration> {
         search(self.0).await.map(|()| RETENTION_PAUSE).map_err(ControlError::fault)
     }
@@ -47,7 +44,7 @@ impl Job for Retention<'_> {
 
 async fn search(administration: &Administration) -> Result<(), Fault> {
     let hosts = administration.hosts();
-    let today = u32::try_from(Access::now() / (24 * 3_600_000)).unwrap_or(u32::MAX);
+    let today = u32::try_from(Context::now() / (24 * 3_600_000)).unwrap_or(u32::MAX);
     let has_limit = |profile: &Profile| profile.keep && matches!(profile.archive, Archive::Days(_));
     for Served { host, profile, .. } in hosts.domains.hosts_with(has_limit) {
         let Archive::Days(days) = profile.archive else { continue };

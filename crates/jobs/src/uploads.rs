@@ -1,13 +1,12 @@
 //! Cleans the uploaded files. The member in charge deletes old ones, and each member keeps its count of all up to date.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stentor_http::{Files, FilesError};
 
 use crate::job::Job;
 use crate::limits::{CLEANING_PAUSE, CLEANING_PAUSE_SHORT};
-use crate::{Answer, ControlError, Jobs};
+use crate::{Answer, Context, ControlError};
 
 struct Cleaning {
     files: Files,
@@ -15,21 +14,14 @@ struct Cleaning {
     cleaned: Option<Instant>,
 }
 
-pub(crate) async fn run(jobs: &Arc<Jobs>, files: Option<Files>) {
-    if let Some(files) = files {
-        Arc::clone(jobs).run(Cleaning { files, cleaned: None }).await;
+impl Context {
+    pub(crate) async fn clean_uploads(&self, files: Option<Files>) {
+        let Some(files) = files else { return };
+        self.run("uploads", Some("uploads"), Cleaning { files, cleaned: None }).await;
     }
 }
 
 impl Job for Cleaning {
-    fn name(&self) -> String {
-        "uploads".to_owned()
-    }
-
-    fn address(&self) -> Option<&str> {
-        Some("uploads")
-    }
-
     async fn round(&mut self) -> Answer<Duration> {
         // Old files are deleted even if the count fails. A full disk may be the reason.
         let (counted, begun) = (self.stand_by().await, Instant::now());

@@ -13,7 +13,7 @@ use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
 use crate::limits::{WALK_ATTEMPTS_MAX, WALK_FAILURES_MAX, WALK_PAGE, WALK_RETRY_PAUSE};
-use crate::{Access, Answer, ControlError, members};
+use crate::{Answer, Context, ControlError, members};
 
 /// What a walk visits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub enum Owners {
 
 /// A position in the list of all accounts, rooms or hosts.
 pub struct Walk<'a> {
-    access: &'a Access,
+    context: &'a Context,
     owners: Owners,
     /// The only host that it visits.
     scope: Option<&'a str>,
@@ -45,8 +45,8 @@ pub struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     /// A walk through one host, or through all.
-    pub fn new(access: &'a Access, owners: Owners, scope: Option<&'a str>) -> Self {
-        Self { access, owners, scope, host: String::new(), after: None, is_over: false, since: None }
+    pub fn new(context: &'a Context, owners: Owners, scope: Option<&'a str>) -> Self {
+        Self { context, owners, scope, host: String::new(), after: None, is_over: false, since: None }
     }
 
     /// It skips the hosts up to this one.
@@ -70,7 +70,7 @@ impl<'a> Walk<'a> {
     }
 
     async fn users(&mut self) -> Answer<Vec<Key>> {
-        let (administration, after) = (&self.access.administration, self.after.as_deref().and_then(address));
+        let (administration, after) = (&self.administration, self.after.as_deref().and_then(address));
         let mut attempts = Attempts::default();
         let listed = loop {
             let listed = match self.owners {
@@ -95,7 +95,7 @@ impl<'a> Walk<'a> {
     }
 
     async fn rooms(&mut self) -> Answer<Vec<Key>> {
-        let hosts = self.access.hosts();
+        let hosts = self.context.hosts();
         let mut rooms = Vec::new();
         while rooms.is_empty() {
             let Some(host) = self.next_host(&hosts) else { break };
@@ -103,7 +103,7 @@ impl<'a> Walk<'a> {
                 let after = self.after.take().map(Into::into);
                 let page = Query::Records { collection: erasure::DIRECTORY, after, limit: WALK_PAGE as u32 };
                 if let Some(Rows::Records(listed)) =
-                    self.access.rows(&Key::Service(service), vec![page]).await?.pop()
+                    self.context.rows(&Key::Service(service), vec![page]).await?.pop()
                 {
                     rooms.extend(listed.iter().filter_map(|record| address(&record.key)).map(Key::Room));
                     self.after = listed.get(WALK_PAGE - 1).map(|last| last.key.to_string());
@@ -118,7 +118,7 @@ impl<'a> Walk<'a> {
     }
 
     fn hosts(&mut self) -> Vec<Key> {
-        let hosts = self.access.hosts();
+        let hosts = self.context.hosts();
         let mut page = Vec::new();
         while let Some(host) = self.next_host(&hosts).filter(|_| page.len() < WALK_PAGE) {
             page.extend(address(&host).map(Key::User));
@@ -174,7 +174,7 @@ pub fn note_failure(failed: &mut u64, owner: &Key, error: &ControlError) -> Answ
     )))
 }
 
-impl Access {
+impl Context {
     /// As [`Self::read`], with several attempts.
     pub async fn rows(&self, owner: &Key, queries: Vec<Query>) -> Answer<Vec<Rows>> {
         let mut attempts = Attempts::default();

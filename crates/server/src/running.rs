@@ -8,10 +8,10 @@ use stentor_admin::operations::server::ReloadReport;
 use stentor_admin::{Answer, ControlError, ControlErrorKind, Phase, Process};
 use stentor_config::{Config, Diff, settings_digest};
 use stentor_entities::Hosts;
-use stentor_jobs::certificates::{Keystore, Settings};
-use stentor_jobs::domains::{Keeper, check_configuration};
-use stentor_jobs::providers::{ProviderTable, Providers};
-use stentor_jobs::webhooks::{Endpoints, Webhooks};
+use stentor_jobs::certificates::Settings;
+use stentor_jobs::domains::check_configuration;
+use stentor_jobs::providers::ProviderTable;
+use stentor_jobs::webhooks::Endpoints;
 use stentor_net::Services;
 use stentor_net::federation::Federation;
 use stentor_runtime::Derive;
@@ -28,7 +28,6 @@ pub(crate) struct Server {
     source: ConfigSource,
     config: Mutex<Arc<Config>>,
     logs: LogControl,
-    keeper: Arc<Keeper>,
     connections: Connections,
     phase: watch::Sender<Phase>,
     cluster: Option<ClusterHandle>,
@@ -38,14 +37,10 @@ pub(crate) struct Server {
 pub(crate) struct Connections {
     /// For connections of clients.
     pub(crate) services: Arc<Services>,
-    /// For requests to the receivers of events.
-    pub(crate) webhooks: Arc<Webhooks>,
     /// For connections with other servers.
     pub(crate) federation: Option<Arc<Federation>>,
-    /// The stored certificates.
-    pub(crate) keystore: Arc<Keystore>,
-    /// The services that check logins.
-    pub(crate) providers: Arc<Providers>,
+    /// The domains, certificates, webhooks and providers.
+    pub(crate) jobs: stentor_jobs::Context,
 }
 
 impl Server {
@@ -53,13 +48,12 @@ impl Server {
         config: Config,
         source: ConfigSource,
         logs: LogControl,
-        keeper: Arc<Keeper>,
         connections: Connections,
         cluster: Option<ClusterHandle>,
         phase: watch::Sender<Phase>,
     ) -> Self {
         let config = Mutex::new(Arc::new(config));
-        Self { source, config, logs, keeper, connections, phase, cluster }
+        Self { source, config, logs, connections, phase, cluster }
     }
 
     /// How long sessions may take to end.
@@ -77,9 +71,9 @@ impl Server {
         let reloaded = match self.read_again() {
             Ok((mut report, hosts, derive)) => {
                 let digest = settings_digest(&self.config());
-                let waits = self.keeper.reload(hosts, derive, digest).await;
-                self.connections.keystore.look_again();
-                wiring::warn_of_certificates(&self.config(), &self.connections.keystore);
+                let waits = self.connections.jobs.keeper.reload(hosts, derive, digest).await;
+                self.connections.jobs.keystore.look_again();
+                wiring::warn_of_certificates(&self.config(), &self.connections.jobs.keystore);
                 if let Some(warning) = waits {
                     tracing::warn!(warning, "the reload waits for other members");
                     report.warnings.push(warning);
@@ -107,8 +101,8 @@ impl Server {
         let changes = Config::diff(&config, &loaded.config);
         let next = config.reloaded(&loaded.config);
         let table = wiring::Table(self.connections.services.administration.clone());
-        let key_settings = Settings::new(&next, &self.connections.keystore.table()).map_err(refused)?;
-        let certificates = wiring::load_certificates(&next, &table, &self.connections.keystore);
+        let key_settings = Settings::new(&next, &self.connections.jobs.keystore.table()).map_err(refused)?;
+        let certificates = wiring::load_certificates(&next, &table, &self.connections.jobs.keystore);
         let certificates = certificates.map_err(|error| refused(error.to_string()))?;
         let secret = self.connections.services.settings.load().secret().clone();
         let slots = SlotKey::derive(&secret.derive("uploads"));
@@ -124,10 +118,10 @@ impl Server {
         }
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
-        let Connections { services, webhooks, federation, keystore, providers } = &self.connections;
-        webhooks.reconfigure(endpoints);
-        providers.replace(provider_table);
-        keystore.reconfigure(key_settings);
+        let Connections { services, federation, jobs } = &self.connections;
+        jobs.webhooks.reconfigure(endpoints);
+        jobs.providers.replace(provider_table);
+        jobs.keystore.reconfigure(key_settings);
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {
             federation.tls.store(Arc::new(tls));

@@ -17,7 +17,6 @@ use stentor_jobs::certificates::Keystore;
 use stentor_jobs::domains::{Keeper, Member};
 use stentor_jobs::providers::{ProviderTable, Providers};
 use stentor_jobs::webhooks::{Endpoints, Webhooks};
-use stentor_jobs::{Access, Jobs};
 use stentor_net::federation::Federation;
 use stentor_net::{Addresses, Listener, Services};
 use stentor_runtime::cluster::ClusterHandle;
@@ -82,21 +81,23 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let member = joined.as_ref().map(Member::of);
     let hosts = Arc::new(wiring::hosts_with(&config, &slots, level, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
-    let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
-    let keystore = Keystore::new(runtime.administration(), keys, key_settings);
-    wiring::warn_of_certificates(&config, &keystore);
-    let jobs = Jobs::new(runtime.administration());
-    let monitor = Monitor::new(Arc::clone(&jobs));
-    runtime.shared().answer_by(members::answer_members(
-        Arc::clone(&keeper),
-        Arc::clone(&monitor),
-        Arc::clone(&keystore),
-    ));
+    let administration = runtime.administration();
+    let endpoints = Endpoints::new(&config).map_err(ServeError::Webhook)?;
+    let providers = ProviderTable::new(&config).map_err(ServeError::Provider)?;
+    let jobs = stentor_jobs::Context {
+        keeper: Keeper::new(administration.clone(), member, catalog, settings_digest(&config)),
+        keystore: Keystore::new(administration.clone(), keys, key_settings),
+        webhooks: Webhooks::new(administration.clone(), endpoints),
+        providers: Providers::new(administration.clone(), providers),
+        statuses: Arc::default(),
+        administration,
+    };
+    wiring::warn_of_certificates(&config, &jobs.keystore);
+    let monitor = Monitor::new(jobs.clone());
+    runtime.shared().answer_by(members::answer_members(Arc::clone(&monitor)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     tokio::spawn(stentor_admin::upgrade::follow(runtime.administration(), cluster.clone()));
-    let providers =
-        Providers::new(runtime.administration(), ProviderTable::new(&config).map_err(ServeError::Provider)?);
-    let services = services(&config, &runtime, &keystore, &providers, secret.clone())?;
+    let services = services(&config, &runtime, &jobs, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
@@ -107,36 +108,18 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
-    let _challenges = wiring::answer_challenges(challenge_ports, &keystore)?;
-    let endpoints = Endpoints::new(&config).map_err(ServeError::Webhook)?;
-    let webhooks = Webhooks::new(runtime.administration(), endpoints);
-    accepting.push(tokio::task::spawn_local(jobs.run_all(
-        Arc::clone(&keeper),
-        Arc::clone(&keystore),
-        Arc::clone(&webhooks),
-        Arc::clone(&providers),
-        files.clone().filter(|_| config.has_uploads()),
-    )));
-    let connections = Connections {
-        webhooks: Arc::clone(&webhooks),
-        services: Arc::clone(&services),
-        federation: federation.clone(),
-        keystore: Arc::clone(&keystore),
-        providers: Arc::clone(&providers),
-    };
-    let server =
-        Server::new(config, source, logs, Arc::clone(&keeper), connections, cluster.clone(), sender.clone());
-    let server = Arc::new(server);
+    let _challenges = wiring::answer_challenges(challenge_ports, &jobs.keystore)?;
+    let uploads = files.clone().filter(|_| config.has_uploads());
+    accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
+    let connections =
+        Connections { services: Arc::clone(&services), federation: federation.clone(), jobs: jobs.clone() };
+    let server = Arc::new(Server::new(config, source, logs, connections, cluster.clone(), sender.clone()));
     let context = Context {
-        access: Access { administration: runtime.administration() },
+        jobs: jobs.clone(),
         services: Arc::clone(&services),
         federation: federation.clone(),
         cluster: cluster.clone(),
-        keeper,
         files,
-        keystore: Arc::clone(&keystore),
-        webhooks: Arc::clone(&webhooks),
-        providers: Arc::clone(&providers),
         process: Arc::clone(&server) as _,
         monitor,
         phase: sender,
@@ -148,7 +131,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     desk.open(context);
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, keystore, webhooks, providers, phase, federation, cluster, somebody });
+        http.tell(Running { services, jobs, phase, federation, cluster, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));
@@ -260,16 +243,15 @@ async fn start_runtime(
 fn services(
     config: &Config,
     runtime: &Runtime,
-    keystore: &Arc<Keystore>,
-    providers: &Arc<Providers>,
+    jobs: &stentor_jobs::Context,
     secret: ServerSecret,
 ) -> Result<Arc<Services>, ServeError> {
     let table = wiring::Table(runtime.administration());
     Ok(Arc::new(Services::new(
         wiring::stream_settings(config, &table, secret),
-        wiring::load_certificates(config, &table, keystore)?,
+        wiring::load_certificates(config, &table, &jobs.keystore)?,
         Arc::new(StoreCredentials::new(runtime.shared())),
-        Arc::clone(providers) as _,
+        Arc::clone(&jobs.providers) as _,
         Addresses::new(wiring::address_limits(config)),
         wiring::session_limits(config),
         runtime.administration(),

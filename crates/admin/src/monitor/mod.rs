@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
-use stentor_jobs::{Jobs, Status};
+use stentor_jobs::Status;
 use stentor_runtime::Administration;
 use tokio::sync::Notify;
 
@@ -23,7 +23,7 @@ use crate::limits::{HISTORY_STEP, HISTORY_STEPS};
 /// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
 pub struct Monitor {
     started: Instant,
-    jobs: Arc<Jobs>,
+    pub(crate) jobs: stentor_jobs::Context,
     wanted: Notify,
     state: Mutex<State>,
 }
@@ -55,7 +55,7 @@ pub(crate) struct Report {
 
 impl Monitor {
     /// An empty record. [`Self::run`] fills it.
-    pub fn new(jobs: Arc<Jobs>) -> Arc<Self> {
+    pub fn new(jobs: stentor_jobs::Context) -> Arc<Self> {
         Arc::new(Self { started: Instant::now(), jobs, wanted: Notify::new(), state: Mutex::default() })
     }
 
@@ -79,7 +79,7 @@ impl Monitor {
             samples: state.samples.iter().cloned().collect(),
             concerns: state.concerns.clone(),
             unreachable: state.unreachable.clone(),
-            jobs: self.jobs.statuses(),
+            jobs: self.jobs.statuses.all(),
         }
     }
 

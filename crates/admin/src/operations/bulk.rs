@@ -167,7 +167,7 @@ fn check(context: &Context, caller: &Caller, jid: &BareJid, password: &str) -> R
     context
         .expect_served(jid.domain())
         .and_then(|()| context.expect_open(jid.domain()))
-        .and_then(|()| context.providers.expect_no_provider(jid.domain()))
+        .and_then(|()| context.expect_no_provider(jid.domain()))
         .map_err(|error| error.message)?;
     if stentor_xmpp::is_guest(jid) {
         return Err("such names are reserved for guests".to_owned());

@@ -58,7 +58,7 @@ impl Operation for Synchronise {
             relinks: self.relink,
             progress: caller.progress.as_ref(),
         };
-        let report = Round::run(&context.providers, &self.domain, ldap, options).await;
+        let report = Round::run(context, &self.domain, ldap, options).await;
         match &report.error {
             Some(error) if report.server.is_none() => Err(ControlError::unavailable(error)),
             Some(error) if !self.dry_run => Err(ControlError::refused(error)),

@@ -58,7 +58,7 @@ impl Operation for Reset {
             return Err(ControlError::bad_request(format!("the link is valid for 1 to {HOURS_MAX} hours")));
         }
         context.expect_served(jid.domain())?;
-        context.providers.expect_no_provider(jid.domain())?;
+        context.expect_no_provider(jid.domain())?;
         let web = &context.config().web;
         if web.listen.is_empty() {
             let message =

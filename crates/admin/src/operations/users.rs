@@ -53,7 +53,7 @@ impl Operation for Add {
             context.providers.of(jid.domain()).ok_or_else(|| ControlError::bad_request(message))?;
             return context.providers.create(&jid).await.and(Done::OK);
         }
-        context.providers.expect_no_provider(jid.domain())?;
+        context.expect_no_provider(jid.domain())?;
         context.ask(&jid, Command::CreateAccount(keys(context, password).await?)).await?;
         Done::OK
     }
@@ -97,7 +97,7 @@ impl Operation for Passwd {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer {
-        context.providers.expect_no_provider(self.jid.domain())?;
+        context.expect_no_provider(self.jid.domain())?;
         context.ask(&self.jid, Command::SetCredentials(keys(context, self.password).await?, None)).await?;
         Done::OK
     }

@@ -20,7 +20,7 @@ use super::record::now;
 use super::schedule::Schedule;
 use crate::job::{Job, is_in_charge};
 use crate::limits::DOMAIN_WORK_PAUSE;
-use crate::{Answer, ControlError, Jobs};
+use crate::{Answer, Context, ControlError};
 
 /// The job of the member in charge.
 struct Worker<'a> {
@@ -38,21 +38,24 @@ struct Follower<'a> {
     domains: Receiver<DomainRecord>,
 }
 
-impl Keystore {
-    /// `domains` has the changes of the stored domains.
-    pub(crate) async fn run(&self, jobs: &Arc<Jobs>, domains: Receiver<DomainRecord>) {
+impl Context {
+    pub(crate) async fn keep_certificates(&self) {
+        let (keystore, domains) = (&*self.keystore, self.keeper.applied.subscribe());
         let level = self.administration.level().require(FormatLevel::V2, "ordering certificates");
-        if let Some(error) = level.err().filter(|_| self.settings().config.acme.directory.is_some()) {
+        if let Some(error) = level.err().filter(|_| keystore.settings().config.acme.directory.is_some()) {
             tracing::warn!(%error, "no certificates are ordered yet");
         }
-        let work = async {
+        let order = async {
             self.administration.reached_level(FormatLevel::V2).await;
-            let (changed, encrypts_at) = (self.changed.subscribe(), Instant::now());
-            Arc::clone(jobs).run(Worker { keystore: self, changed, schedule: None, encrypts_at }).await;
+            let (changed, encrypts_at) = (keystore.changed.subscribe(), Instant::now());
+            let worker = Worker { keystore, changed, schedule: None, encrypts_at };
+            self.run("certificates", Some(keystore::ADDRESS), worker).await;
         };
-        tokio::join!(Arc::clone(jobs).run(Follower { keystore: self, domains }), work);
+        tokio::join!(self.run("keystore", None, Follower { keystore, domains }), order);
     }
+}
 
+impl Keystore {
     /// Without a secret, a member can use no stored certificate, and has nothing to do.
     fn has_secret(&self) -> bool {
         self.settings().secrets.ids().next().is_some()
@@ -67,10 +70,6 @@ impl Keystore {
 }
 
 impl Job for Follower<'_> {
-    fn name(&self) -> String {
-        "keystore".to_owned()
-    }
-
     async fn round(&mut self) -> Answer<Duration> {
         if self.keystore.has_secret() {
             self.keystore.catch_up().await?;
@@ -96,14 +95,6 @@ impl Job for Follower<'_> {
 }
 
 impl Job for Worker<'_> {
-    fn name(&self) -> String {
-        "certificates".to_owned()
-    }
-
-    fn address(&self) -> Option<&str> {
-        Some(keystore::ADDRESS)
-    }
-
     async fn stand_by(&mut self) -> Answer<Duration> {
         (self.schedule, self.encrypts_at) = (None, Instant::now());
         if self.keystore.has_secret() {

@@ -8,13 +8,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stentor_engine::{MemberId, Table};
-use stentor_entities::{Host, State, catalog};
+use stentor_entities::{State, catalog};
 use tokio::sync::watch;
 
 use super::Keeper;
 use crate::job::Job;
 use crate::limits::{DOMAIN_WORK_PAUSE, DOMAINS_AT_ONCE_MAX};
-use crate::{Answer, ControlError, ControlErrorKind, Jobs};
+use crate::{Answer, Context, ControlError, ControlErrorKind};
 
 /// The job that follows the catalog. At the member in charge, it also opens and erases domains.
 struct Worker<'a> {
@@ -24,25 +24,11 @@ struct Worker<'a> {
     members: Option<Members>,
 }
 
-impl Keeper {
-    pub(crate) async fn run(&self, jobs: &Arc<Jobs>) {
-        let tables = self.member.as_ref().map(|member| member.cluster.tables());
-        Arc::clone(jobs).run(Worker { keeper: self, tables, members: None }).await;
-    }
-
-    /// Opens the added domains among these, and erases the removed ones.
-    async fn finish(&self, passing: &[Arc<Host>]) -> Answer<()> {
-        let standings = self.ask_members().await?;
-        let added = passing.iter().filter(|host| host.state == State::Adding);
-        let added: Vec<_> = added.map(|host| host.domain.to_string()).collect();
-        let mut opened = Ok(());
-        for domains in added.chunks(DOMAINS_AT_ONCE_MAX) {
-            opened = opened.and(self.open_added(domains, &standings).await);
-        }
-        for host in passing {
-            self.erase(host).await?;
-        }
-        opened
+impl Context {
+    pub(crate) async fn keep_domains(&self) {
+        let tables = self.keeper.member.as_ref().map(|member| member.cluster.tables());
+        let worker = Worker { keeper: &self.keeper, tables, members: None };
+        self.run("domains", Some(catalog::ADDRESS), worker).await;
     }
 }
 
@@ -60,7 +46,17 @@ impl Worker<'_> {
         };
         let passing: Vec<_> = keeper.administration.hosts().domains.passing().cloned().collect();
         if is_in_charge && !passing.is_empty() {
-            keeper.finish(&passing).await?;
+            let standings = keeper.ask_members().await?;
+            let added = passing.iter().filter(|host| host.state == State::Adding);
+            let added: Vec<_> = added.map(|host| host.domain.to_string()).collect();
+            let mut opened = Ok(());
+            for domains in added.chunks(DOMAINS_AT_ONCE_MAX) {
+                opened = opened.and(keeper.open_added(domains, &standings).await);
+            }
+            for host in &passing {
+                keeper.erase(host).await?;
+            }
+            opened?;
         }
         let is_done = is_agreed && keeper.administration.hosts().domains.passing().next().is_none();
         Ok(if is_done { Duration::MAX } else { DOMAIN_WORK_PAUSE })
@@ -68,14 +64,6 @@ impl Worker<'_> {
 }
 
 impl Job for Worker<'_> {
-    fn name(&self) -> String {
-        "domains".to_owned()
-    }
-
-    fn address(&self) -> Option<&str> {
-        Some(catalog::ADDRESS)
-    }
-
     async fn round(&mut self) -> Answer<Duration> {
         self.work(true).await
     }
@@ -91,10 +79,15 @@ impl Job for Worker<'_> {
         DOMAIN_WORK_PAUSE
     }
 
+    /// A member that has died may have told nobody of its last change. So a change of the members ends the pause too.
     async fn woken(&mut self) {
+        let changed = async {
+            let (tables, before) = self.tables.as_mut().zip(self.members.take())?;
+            tables.wait_for(|table| members_in(table) != before).await.ok().map(drop)
+        };
         tokio::select! {
             () = self.keeper.work.notified() => {}
-            () = changed(self.tables.as_mut().zip(self.members.take())) => {}
+            Some(()) = changed => {}
         }
     }
 }
@@ -104,14 +97,4 @@ type Members = (Vec<MemberId>, Option<MemberId>);
 
 fn members_in(table: &Table) -> Members {
     (table.members().keys().copied().collect(), table.owner(catalog::key().slot()).member)
-}
-
-/// Resolves when the members differ from these. A member that has died may have told nobody of its last change.
-async fn changed(tables: Option<(&mut watch::Receiver<Arc<Table>>, Members)>) {
-    if let Some((tables, before)) = tables
-        && tables.wait_for(|table| members_in(table) != before).await.is_ok()
-    {
-        return;
-    }
-    std::future::pending().await
 }

@@ -7,7 +7,7 @@ use stentor_xmpp::BareJid;
 
 use super::{check_name, other_source};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{Access, Answer, ControlError};
+use crate::{Answer, Context, ControlError};
 
 /// A group as a directory has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ fn address(domain: &str, id: &str) -> Answer<BareJid> {
         .map_err(|error| ControlError::refused(format!("the group {id:.80?}: {error}")))
 }
 
-impl Access {
+impl Context {
     /// The ids of the directory's groups at a domain.
     ///
     /// # Errors

@@ -8,7 +8,7 @@ use stentor_entities::groups::{
 use stentor_xmpp::BareJid;
 
 use crate::limits::{GROUP_ACCOUNTS_READ_AT_ONCE, GROUP_CHANGE_BYTES_MAX, GROUP_NAME_BYTES_MAX};
-use crate::{Access, Answer, ControlError};
+use crate::{Answer, Context, ControlError};
 
 /// The error for a group that does not exist.
 fn not_found(group: &BareJid) -> ControlError {
@@ -30,7 +30,7 @@ fn too_large(group: &BareJid) -> ControlError {
     ControlError::refused(format!("{group} would have more than {MEMBERS_MAX} members, which is the limit"))
 }
 
-impl Access {
+impl Context {
     /// The records of a group, also of one that does not exist.
     pub(crate) async fn stored_group(&self, group: &BareJid) -> Answer<Stored> {
         self.expect_served(group.domain())?;

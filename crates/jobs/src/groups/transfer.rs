@@ -5,9 +5,9 @@ use stentor_transfer::{Group, Page, Piece, Portion, Progress};
 use stentor_xmpp::BareJid;
 
 use super::check_name;
-use crate::{Access, Answer, ControlError};
+use crate::{Answer, Context, ControlError};
 
-impl Access {
+impl Context {
     /// Creates an imported group. Its accounts were imported before.
     pub async fn import_group(&self, address: &BareJid, portion: &Portion) -> Answer<Progress> {
         let head = self.stored_group(address).await?.head;

@@ -69,7 +69,7 @@ impl Providers {
         let record = |collection, key: &str| Query::Record { collection, key: key.into() };
         let state = |key| record(collection::STATE, key);
         let queries = vec![record(collection::ACCOUNT, CREDENTIALS), state(EXTERNAL), state(DISABLED)];
-        let rows = self.access.administration.read(Key::User(jid.clone()), queries).await;
+        let rows = self.administration.read(Key::User(jid.clone()), queries).await;
         let [Rows::Record(account), Rows::Record(external), Rows::Record(disabled)] = &rows[..] else {
             return Err(no_answer());
         };
@@ -88,8 +88,7 @@ impl Providers {
         // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
         let name = jid.local().filter(|name| stentor_xmpp::prepare_localpart(name).is_ok());
         let Some(name) = name.filter(|_| !stentor_xmpp::is_guest(jid)) else { return Ok(true) };
-        match &self.access.administration.read(Key::User(jid.to_domain()), vec![removed_name(name)]).await[..]
-        {
+        match &self.administration.read(Key::User(jid.to_domain()), vec![removed_name(name)]).await[..] {
             [Rows::Record(removed)] => Ok(removed.is_some()),
             _ => Err(no_answer()),
         }
@@ -190,8 +189,7 @@ impl Providers {
 
     /// Refuses to store anything for a provider while an older program may read it.
     pub fn expect_level(&self) -> Answer<()> {
-        self.access
-            .administration
+        self.administration
             .level()
             .require(FormatLevel::V2, "a login provider")
             .map_err(ControlError::not_configured)
@@ -201,7 +199,7 @@ impl Providers {
         self.expect_level()?;
         let mut request = Stanza::iq(IqType::Set, "provider");
         request.push(&element.build());
-        Ok(self.access.administration.ask(Key::User(jid.clone()), Command::Request(request)).await)
+        Ok(self.administration.ask(Key::User(jid.clone()), Command::Request(request)).await)
     }
 }
 

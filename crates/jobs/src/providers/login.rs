@@ -8,7 +8,7 @@ use stentor_xmpp::BareJid;
 
 use super::{Admission, Gate, Outcome, Providers};
 use crate::limits::TRUSTED_IN_OUTAGE;
-use crate::{Access, ControlError};
+use crate::{Context, ControlError};
 
 impl LoginProviders for Providers {
     fn has_provider(&self, domain: &str) -> bool {
@@ -67,7 +67,7 @@ impl Admission {
 
 /// The time before which a signed token no longer keeps sessions and devices logged in.
 pub(super) fn lapsed_before(jwt: &Jwt) -> u64 {
-    Access::now().saturating_sub(jwt.session_time().as_millis() as u64)
+    Context::now().saturating_sub(jwt.session_time().as_millis() as u64)
 }
 
 impl Providers {
@@ -123,7 +123,7 @@ impl Providers {
             Ok(Standing::Unknown) => Ok(true),
             Err(Unavailable(reason)) => {
                 gate.report(account.domain(), &reason);
-                let is_trusted = Access::now() < seen.saturating_add(TRUSTED_IN_OUTAGE.as_millis() as u64);
+                let is_trusted = Context::now() < seen.saturating_add(TRUSTED_IN_OUTAGE.as_millis() as u64);
                 is_trusted
                     .then_some(true)
                     .ok_or_else(|| ControlError::unavailable("the login provider does not answer"))

@@ -23,13 +23,13 @@ use stentor_xmpp::BareJid;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use crate::{Access, Answer, ControlError};
+use crate::{Answer, Context, ControlError};
 pub use accounts::{Admission, ExternalState};
 pub use gate::Gate;
 
 /// The providers in force, and the counts of their answers.
 pub struct Providers {
-    access: Access,
+    administration: Administration,
     table: watch::Sender<Arc<ProviderTable>>,
     /// The number of each [`Outcome`] since the start.
     counts: [AtomicU64; 5],
@@ -95,7 +95,7 @@ impl Providers {
     /// The providers at the start.
     pub fn new(administration: Administration, table: ProviderTable) -> Arc<Self> {
         Arc::new(Self {
-            access: Access { administration },
+            administration,
             table: watch::Sender::new(Arc::new(table)),
             counts: Default::default(),
             ldap_changes: ldap::Changes::default(),
@@ -118,7 +118,7 @@ impl Providers {
         if table.0.is_empty() {
             return None;
         }
-        table.0.get(&Owner::of(self.access.administration.hosts().domains.host(domain)?.host)).cloned()
+        table.0.get(&Owner::of(self.administration.hosts().domains.host(domain)?.host)).cloned()
     }
 
     fn count(&self, outcome: Outcome) {
@@ -166,10 +166,12 @@ impl Providers {
         metrics.extend(self.ldap_changes.metrics(table.0.values().filter_map(|gate| gate.ldap())));
         metrics
     }
+}
 
+impl Context {
     /// Refuses to set a password in a domain that has a provider.
     pub fn expect_no_provider(&self, domain: &str) -> Answer<()> {
-        if self.of(domain).is_none() {
+        if self.providers.of(domain).is_none() {
             return Ok(());
         }
         Err(ControlError::refused(format!(

@@ -18,32 +18,36 @@ use crate::job::Job;
 use crate::limits::{
     ALL_DISABLED_MIN, RECHECK_FAILURES_MAX, RECHECK_LISTING_TIME, RECHECK_PAGE, RECHECKED_AT_ONCE,
 };
-use crate::{Answer, ControlError, Jobs};
+use crate::{Answer, Context, ControlError};
 
 /// The job that asks one provider about its people.
 struct Recheck {
-    providers: Arc<Providers>,
+    context: Context,
     owner: Owner,
     gate: Arc<Gate>,
     /// The beginning of the next round.
     due: Instant,
 }
 
-impl Providers {
+impl Context {
     /// Keeps a job running for each provider. A reload begins new rounds.
-    pub(crate) async fn run(self: Arc<Self>, jobs: &Arc<Jobs>) {
-        let mut tables = self.table.subscribe();
+    pub(crate) async fn recheck_logins(&self) {
+        let mut tables = self.providers.table.subscribe();
+        let start = |(owner, gate): (&Owner, &Arc<Gate>)| {
+            let (context, name) = (self.clone(), format!("logins of {}", owner.name()));
+            let (owner, gate) = (owner.clone(), Arc::clone(gate));
+            let job = Recheck { context: self.clone(), owner, gate, due: Instant::now() };
+            async move { context.run(&name, None, job).await }
+        };
         loop {
-            let start = |(owner, gate): (&Owner, &Arc<Gate>)| {
-                let (providers, owner, gate) = (Arc::clone(&self), owner.clone(), Arc::clone(gate));
-                Arc::clone(jobs).run(Recheck { providers, owner, gate, due: Instant::now() })
-            };
             let _running: JoinSet<()> = tables.borrow_and_update().0.iter().map(start).collect();
-            // `self` has the sender.
+            // The sender exists as long as the context.
             let _ = tables.changed().await;
         }
     }
+}
 
+impl Providers {
     /// The loaded accounts of a provider. They include all that have a session here. Providers that are due together
     /// share one listing.
     async fn loaded(&self, owner: &Owner) -> Vec<BareJid> {
@@ -58,9 +62,9 @@ impl Providers {
     }
 
     async fn list_loaded(&self, found: &mut HashMap<Owner, Vec<BareJid>>) {
-        let (hosts, mut after) = (self.access.administration.hosts(), None);
+        let (hosts, mut after) = (self.administration.hosts(), None);
         loop {
-            let page = self.access.administration.loaded(after.take(), RECHECK_PAGE).await;
+            let page = self.administration.loaded(after.take(), RECHECK_PAGE).await;
             after = page.last().filter(|_| page.len() == RECHECK_PAGE).cloned();
             for jid in page.into_iter().filter(|jid| jid.local().is_some() && !stentor_xmpp::is_guest(jid)) {
                 let owner = hosts.domains.host(jid.domain()).map(|served| Owner::of(served.host));
@@ -76,7 +80,7 @@ impl Providers {
 
     /// Also true if a stream waits to be resumed, or if the account does not answer.
     async fn has_sessions(&self, jid: &BareJid) -> bool {
-        match self.access.administration.ask(Key::User(jid.clone()), Command::Sessions).await {
+        match self.administration.ask(Key::User(jid.clone()), Command::Sessions).await {
             Some(Reply::Sessions(sessions)) => !sessions.is_empty(),
             reply => reply != Some(Reply::NotFound),
         }
@@ -136,15 +140,12 @@ impl Providers {
 }
 
 impl Job for Recheck {
-    fn name(&self) -> String {
-        format!("logins of {}", self.owner.name())
-    }
-
     async fn round(&mut self) -> Answer<Duration> {
         self.due = Instant::now() + self.gate.recheck;
-        let Self { providers, owner, gate, due } = self;
+        let Self { context, owner, gate, due } = &*self;
+        let providers = &context.providers;
         let result = match &gate.provider {
-            Provider::Ldap(ldap) => super::ldap::follow(providers, owner, ldap).await,
+            Provider::Ldap(ldap) => super::ldap::follow(context, owner, ldap).await,
             Provider::Jwt(jwt) => providers.end_lapsed(jwt, providers.loaded(owner).await).await,
             Provider::Http(_) => providers.ask_about_each(gate, providers.loaded(owner).await).await,
         };

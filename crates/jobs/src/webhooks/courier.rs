@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stentor_engine::{Key, Reply};
+use stentor_engine::{FormatLevel, Key, Reply};
 use stentor_entities::webhooks::backlog::{Batch, Head, Request};
 use stentor_entities::webhooks::queue_key;
 use tokio::sync::watch;
@@ -16,7 +16,7 @@ use super::endpoint::Failure;
 use super::limits::{BATCH_BYTES_MAX, FIGURES_REFRESH, OWNER_CHECK, PAUSES, QUEUE_ANSWER_TIME};
 use super::{Endpoints, Webhooks};
 use crate::job::{Job, is_in_charge};
-use crate::{Access, Answer, ControlError};
+use crate::{Answer, Context, ControlError};
 
 /// The job that empties one queue.
 pub(super) struct Courier {
@@ -35,19 +35,14 @@ pub(super) struct Courier {
 }
 
 impl Courier {
-    /// The courier of a webhook's queue with this number.
-    pub(super) fn new(webhooks: &Arc<Webhooks>, name: &str, number: u16) -> Option<Self> {
-        let (webhooks, key) = (Arc::clone(webhooks), queue_key(name, number)?);
-        Some(Self {
-            webhooks,
-            name: name.to_owned(),
-            number,
-            key,
-            failures: 0,
-            repeated: None,
-            counted: 0,
-            rest: None,
-        })
+    /// Runs the courier of a webhook's queue with this number.
+    pub(super) async fn run(context: Context, name: String, number: u16) {
+        let Some(key) = queue_key(&name, number) else { return };
+        let (job, address) = (format!("webhook {name}, queue {number}"), key.jid().to_string());
+        let (webhooks, repeated, rest) = (Arc::clone(&context.webhooks), None, None);
+        let courier = Self { webhooks, name, number, key, failures: 0, repeated, counted: 0, rest };
+        context.administration.reached_level(FormatLevel::V2).await;
+        context.run(&job, Some(&address), courier).await;
     }
 
     async fn ask(&self, request: Request) -> Option<Reply> {
@@ -74,7 +69,7 @@ impl Courier {
         let head = self.look().await?;
         let queries = head.batch_queries(events_max, BATCH_BYTES_MAX);
         let rows = self.webhooks.administration.read(self.key.clone(), queries).await;
-        let batch = Batch::read(&self.key, &rows, BATCH_BYTES_MAX, Access::now())?;
+        let batch = Batch::read(&self.key, &rows, BATCH_BYTES_MAX, Context::now())?;
         let Failure { reason, retry_after } = match endpoint.post(&batch.events).await {
             Ok(_) => return self.settle(&head, &batch).await.map(Ok),
             Err(failure) => failure,
@@ -125,14 +120,6 @@ impl Courier {
 }
 
 impl Job for Courier {
-    fn name(&self) -> String {
-        format!("webhook {}, queue {}", self.name, self.number)
-    }
-
-    fn address(&self) -> Option<&str> {
-        Some(self.key.jid().as_str())
-    }
-
     async fn round(&mut self) -> Answer<Duration> {
         self.rest = None;
         let silent = || Err("the queue or the store has not answered".to_owned());

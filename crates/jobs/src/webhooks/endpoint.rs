@@ -17,7 +17,7 @@ use stentor_outbound::{HttpClient, Request, StatusCode, Uri, header};
 use zeroize::Zeroizing;
 
 use super::limits::{ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
-use crate::{Access, retry_after};
+use crate::{Context, retry_after};
 
 /// The receivers of a configuration, by name.
 #[derive(Clone)]
@@ -81,7 +81,7 @@ impl Endpoint {
     /// There was no answer, or its status is not from 200 to 299.
     pub async fn post(&self, events: &[Event]) -> Result<StatusCode, Failure> {
         let body = serde_json::to_vec(&Body { events }).map_err(Failure::of)?;
-        let (id, timestamp) = (request_id(events), Access::now() / 1_000);
+        let (id, timestamp) = (request_id(events), Context::now() / 1_000);
         let request = Request::post(self.uri.clone())
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::USER_AGENT, concat!("Stentor/", env!("CARGO_PKG_VERSION")))

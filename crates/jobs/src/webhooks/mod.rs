@@ -18,7 +18,7 @@ use stentor_runtime::Administration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::Jobs;
+use crate::Context;
 use courier::Courier;
 pub use endpoint::{Endpoint, Endpoints};
 pub use figures::Counts;
@@ -32,7 +32,7 @@ pub struct Webhooks {
 }
 
 impl Webhooks {
-    /// Nothing is sent before [`Jobs::run_all`].
+    /// Nothing is sent before [`Context::run_jobs`].
     pub fn new(administration: Administration, endpoints: Endpoints) -> Arc<Self> {
         Arc::new(Self {
             administration,
@@ -55,10 +55,12 @@ impl Webhooks {
     pub fn counts(&self) -> Vec<(String, Counts)> {
         self.endpoints.borrow().0.keys().map(|name| (name.clone(), self.figures.counts(name))).collect()
     }
+}
 
+impl Context {
     /// Keeps a courier running for each queue, until the future is dropped.
-    pub(crate) async fn run(self: Arc<Self>, jobs: &Arc<Jobs>) {
-        let mut endpoints = self.endpoints.subscribe();
+    pub(crate) async fn send_webhooks(&self) {
+        let mut endpoints = self.webhooks.endpoints.subscribe();
         let mut couriers: BTreeMap<String, JoinSet<()>> = BTreeMap::new();
         loop {
             let names: Vec<String> = endpoints.borrow_and_update().0.keys().cloned().collect();
@@ -67,18 +69,10 @@ impl Webhooks {
                 tracing::warn!(%error, "webhooks get no events yet");
             }
             couriers.retain(|name, _| names.contains(name));
-            self.figures.retain(&names);
+            self.webhooks.figures.retain(&names);
             for name in names {
                 couriers.entry(name.clone()).or_insert_with(|| {
-                    let couriers = (0..QUEUES).filter_map(|number| Courier::new(&self, &name, number));
-                    let run = |courier| {
-                        let jobs = Arc::clone(jobs);
-                        async move {
-                            jobs.administration.reached_level(FormatLevel::V2).await;
-                            jobs.run(courier).await
-                        }
-                    };
-                    couriers.map(run).collect()
+                    (0..QUEUES).map(|number| Courier::run(self.clone(), name.clone(), number)).collect()
                 });
             }
             if endpoints.changed().await.is_err() {

@@ -19,7 +19,7 @@ pub(crate) fn check_certificates(config: &Config, connections: &Connections) {
         Ok(false) => {}
         Err(error) => tracing::error!(%error, "could not load the certificates; the old ones stay in use"),
     }
-    let Connections { services, keystore, .. } = connections;
+    let (services, keystore) = (&connections.services, &connections.jobs.keystore);
     for warning in warnings(config, &services.certificates, |host| keystore.has_certificate(host)) {
         tracing::warn!(%warning, "certificate");
     }
@@ -38,11 +38,11 @@ pub(crate) fn warn_of_certificates(config: &Config, keystore: &Keystore) {
 }
 
 fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> {
-    let Connections { services, federation, keystore, .. } = connections;
+    let Connections { services, federation, jobs } = connections;
     if !is_renewed(config, &services.certificates)? {
         return Ok(false);
     }
-    let renewed = load_certificates(config, &Table(services.administration.clone()), keystore)?;
+    let renewed = load_certificates(config, &Table(services.administration.clone()), &jobs.keystore)?;
     let peers = federation.as_ref().map(|_| federation::peer_tls(config, &renewed)).transpose()?;
     services.certificates.replace(renewed);
     if let Some((federation, tls)) = federation.as_ref().zip(peers) {

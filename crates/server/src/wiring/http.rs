@@ -8,8 +8,6 @@ use stentor_admin::Phase;
 use stentor_config::Config;
 use stentor_http::limits::BACKLOG;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
-use stentor_jobs::certificates::Keystore;
-use stentor_jobs::webhooks::Webhooks;
 use stentor_net::Services;
 use stentor_net::federation::Federation;
 use stentor_runtime::cluster::{ClusterHandle, ClusterStatus};
@@ -71,9 +69,7 @@ fn open(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
 /// The parts that exist once clients are served.
 pub(crate) struct Running {
     pub(crate) services: Arc<Services>,
-    pub(crate) keystore: Arc<Keystore>,
-    pub(crate) webhooks: Arc<Webhooks>,
-    pub(crate) providers: Arc<stentor_jobs::providers::Providers>,
+    pub(crate) jobs: stentor_jobs::Context,
     pub(crate) phase: watch::Receiver<Phase>,
     pub(crate) federation: Option<Arc<Federation>>,
     pub(crate) cluster: Option<ClusterHandle>,
@@ -129,11 +125,11 @@ impl Running {
             },
         ];
         metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
-        metrics.extend(self.providers.metrics());
+        metrics.extend(self.jobs.providers.metrics());
         metrics.extend(super::uploads::metrics(administration));
-        metrics.extend(super::webhooks::metrics(&self.webhooks));
+        metrics.extend(super::webhooks::metrics(&self.jobs.webhooks));
         metrics.push(super::federation::metric(self.federation.as_deref()));
-        metrics.extend(super::certificates::metrics(&self.services.certificates, &self.keystore));
+        metrics.extend(super::certificates::metrics(&self.services.certificates, &self.jobs.keystore));
         if let Some(cluster) = &self.cluster
             && let Some(status) = cluster.status().await
         {

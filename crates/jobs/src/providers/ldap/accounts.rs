@@ -21,10 +21,11 @@ use crate::{Answer, ControlError, ControlErrorKind as Kind};
 impl Round<'_> {
     /// Reads the store, and loads no account.
     pub(super) async fn compare(&mut self, people: &People) -> Answer<Plan> {
-        let (providers, mut plan, mut seen) = (self.providers, Plan::default(), HashSet::new());
-        let mut walk = Walk::new(&providers.access, Owners::Accounts, Some(self.domain));
+        let (context, mut plan, mut seen) = (self.context, Plan::default(), HashSet::new());
+        let mut walk = Walk::new(context, Owners::Accounts, Some(self.domain));
         while let Some(page) = walk.next().await? {
-            let accounts = try_join_all(page.iter().map(|key| providers.external_state(key.jid()))).await?;
+            let accounts =
+                try_join_all(page.iter().map(|key| context.providers.external_state(key.jid()))).await?;
             for (key, account) in page.iter().zip(accounts) {
                 let (jid, Some(account)) = (key.jid(), account) else { continue };
                 let (name, listed) = jid.local().and_then(|name| people.by_name.get_key_value(name)).unzip();
@@ -53,7 +54,7 @@ impl Round<'_> {
         let (disabled, others): (Vec<_>, Vec<_>) =
             plan.changes.into_iter().partition(|(_, change)| matches!(change, Change::Disable(_)));
         for page in disabled.chunks(DISABLING_MAX).chain(others.chunks(WALK_PAGE)) {
-            expect_open(&self.providers.access, self.domain)?;
+            expect_open(self.context, self.domain)?;
             let begun = Instant::now();
             let results = join_all(page.iter().map(|(jid, change)| self.change(jid, *change, people))).await;
             for ((jid, change), result) in page.iter().zip(results) {
@@ -75,15 +76,17 @@ impl Round<'_> {
         match (change, jid.local().and_then(|name| people.by_name.get(name))) {
             (Change::Disable(cause), _) => self.disable(jid, cause).await,
             (Change::Relink, Some(Listed::Enabled { person, .. })) => {
-                self.providers.relink(jid, person).await.and(Ok(true))
+                self.context.providers.relink(jid, person).await.and(Ok(true))
             }
-            (_, Some(Listed::Enabled { person, .. })) => match self.providers.admit(jid, person).await? {
-                Admission::Created | Admission::Admitted => Ok(true),
-                Admission::Disabled | Admission::OtherPerson => Ok(change == Change::Link),
-                Admission::Reserved => Err(ControlError::conflict(
-                    "the name is reserved, as that of a removed account is; `stentor user add --no-password` gives it out",
-                )),
-            },
+            (_, Some(Listed::Enabled { person, .. })) => {
+                match self.context.providers.admit(jid, person).await? {
+                    Admission::Created | Admission::Admitted => Ok(true),
+                    Admission::Disabled | Admission::OtherPerson => Ok(change == Change::Link),
+                    Admission::Reserved => Err(ControlError::conflict(
+                        "the name is reserved, as that of a removed account is; `stentor user add --no-password` gives it out",
+                    )),
+                }
+            }
             _ => Ok(false),
         }
     }
@@ -92,7 +95,7 @@ impl Round<'_> {
     async fn disable(&self, jid: &BareJid, cause: Cause) -> Answer<bool> {
         let standing =
             self.ldap.standing(jid.local().unwrap_or_default(), self.domain, &mut Steps::default()).await;
-        let providers = self.providers;
+        let providers = &self.context.providers;
         match standing.map_err(ControlError::unavailable)? {
             // This disables the account only if it is another person's.
             Standing::Enabled(person) => Ok(providers.admit(jid, &person).await? == Admission::OtherPerson),

@@ -28,7 +28,7 @@ impl Round<'_> {
             }
         }
         for (id, groups) in &by_id {
-            expect_open(&self.providers.access, self.domain)?;
+            expect_open(self.context, self.domain)?;
             match groups[..] {
                 [group] => self.set_group(id, group, people).await?,
                 // Neither gets the id, so that the people of one never see the room of the other.
@@ -39,11 +39,11 @@ impl Round<'_> {
                 [] => {}
             }
         }
-        let mut gone = self.providers.access.directory_groups(self.domain).await?;
+        let mut gone = self.context.directory_groups(self.domain).await?;
         gone.retain(|id| !by_id.contains_key(id));
         for id in gone {
             if !self.options.is_dry_run
-                && let Err(error) = self.providers.access.remove_directory_group(self.domain, &id).await
+                && let Err(error) = self.context.remove_directory_group(self.domain, &id).await
             {
                 self.failed(&format!("the group {id}"), &error)?;
                 continue;
@@ -63,7 +63,7 @@ impl Round<'_> {
         let group = DirectoryGroup { id: id.to_owned(), name, members: members.collect(), has_room };
         self.report.groups.add(format!("{id} ({})", group.members.len()));
         if !self.options.is_dry_run {
-            match self.providers.access.set_directory_group(self.domain, &group).await {
+            match self.context.set_directory_group(self.domain, &group).await {
                 Ok(true) => self.report.groups_changed.add(id.to_owned()),
                 Ok(false) => {}
                 Err(error) => self.failed(&format!("the group {id}"), &error)?,

@@ -10,7 +10,7 @@ use stentor_xmpp::BareJid;
 use super::limits::{NAME_CHARACTERS_MAX, NAMES_MAX};
 use super::plan::Change;
 use crate::registry::VERSION;
-use crate::{Access, Answer};
+use crate::{Answer, Context};
 
 /// What a round has changed. After a dry run, it is what a round would change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -81,13 +81,13 @@ impl Report {
     }
 
     /// The report of the last round at a domain.
-    pub async fn last(access: &Access, domain: &str) -> Answer<Option<Self>> {
-        Ok(access.record::<Stored<Self>>(&record(domain)).await?.map(|stored| stored.report))
+    pub async fn last(context: &Context, domain: &str) -> Answer<Option<Self>> {
+        Ok(context.record::<Stored<Self>>(&record(domain)).await?.map(|stored| stored.report))
     }
 
-    pub(super) async fn store(&self, access: &Access, domain: &str) -> Answer<()> {
+    pub(super) async fn store(&self, context: &Context, domain: &str) -> Answer<()> {
         let value = serde_json::to_string(&Stored { v: VERSION, report: self }).unwrap_or_default();
-        access.register(registry::Change::Write(vec![(record(domain), Some(value))])).await.map(drop)
+        context.register(registry::Change::Write(vec![(record(domain), Some(value))])).await.map(drop)
     }
 }
 

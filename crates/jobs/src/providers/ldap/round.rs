@@ -10,8 +10,8 @@ use tokio::sync::watch;
 
 use super::Report;
 use crate::job::is_in_charge;
-use crate::providers::{Owner, Providers};
-use crate::{Access, Answer, ControlError};
+use crate::providers::Owner;
+use crate::{Answer, Context, ControlError};
 
 /// How an operator has asked for a round.
 #[derive(Clone, Copy, Default)]
@@ -28,7 +28,7 @@ pub struct Options<'a> {
 
 /// One comparison of a domain's accounts and groups with its directory.
 pub struct Round<'a> {
-    pub(super) providers: &'a Providers,
+    pub(super) context: &'a Context,
     pub(super) domain: &'a str,
     pub(super) ldap: &'a Ldap,
     pub(super) options: Options<'a>,
@@ -41,17 +41,17 @@ pub struct Round<'a> {
 
 /// Runs a round for each open domain of a host or a profile of which this member is in charge. Returns the first error.
 pub(in crate::providers) async fn follow(
-    providers: &Providers,
+    context: &Context,
     owner: &Owner,
     ldap: &Ldap,
 ) -> Result<(), String> {
-    providers.expect_level().map_err(|error| error.message)?;
-    let (hosts, mut first_error) = (providers.access.hosts(), None);
+    context.providers.expect_level().map_err(|error| error.message)?;
+    let (hosts, mut first_error) = (context.hosts(), None);
     let served = hosts.domains.hosts_with(|profile| profile.has_provider).map(|served| served.host);
     let open = served.filter(|host| host.state == State::Open && Owner::of(host) == *owner);
     for domain in open.map(|host| host.domain.to_string()).collect::<Vec<_>>() {
-        if is_in_charge(&providers.access.administration, &domain).await {
-            let error = Round::run(providers, &domain, ldap, Options::default()).await.error;
+        if is_in_charge(&context.administration, &domain).await {
+            let error = Round::run(context, &domain, ldap, Options::default()).await.error;
             first_error = first_error.or(error.map(|error| format!("{domain}: {error}")));
         }
     }
@@ -60,21 +60,15 @@ pub(in crate::providers) async fn follow(
 
 impl<'a> Round<'a> {
     /// Runs a round for a domain, and stores its report.
-    pub async fn run(
-        providers: &'a Providers,
-        domain: &'a str,
-        ldap: &'a Ldap,
-        options: Options<'a>,
-    ) -> Report {
+    pub async fn run(context: &'a Context, domain: &'a str, ldap: &'a Ldap, options: Options<'a>) -> Report {
         let (begun, report) = (Instant::now(), Report::default());
-        let mut round =
-            Self { providers, domain, ldap, options, report, taken: BTreeSet::new(), failures: 0 };
+        let mut round = Self { context, domain, ldap, options, report, taken: BTreeSet::new(), failures: 0 };
         let error = round.work().await.err().map(|error| error.message);
-        let (ended, milliseconds) = (Access::timestamp(Access::now()), begun.elapsed().as_millis() as u64);
+        let (ended, milliseconds) = (Context::timestamp(Context::now()), begun.elapsed().as_millis() as u64);
         let mut report = Report { ended, milliseconds, error, ..round.report };
         if !options.is_dry_run {
-            providers.ldap_changes.count(&report);
-            if let Err(error) = record(&providers.access, domain, &report).await {
+            context.providers.ldap_changes.count(&report);
+            if let Err(error) = record(context, domain, &report).await {
                 report.error.get_or_insert(error.message);
             }
         }
@@ -145,7 +139,7 @@ impl<'a> Round<'a> {
 }
 
 /// Stores the report. The log gets changes, and problems if they differ from those of the last round.
-async fn record(access: &Access, domain: &str, report: &Report) -> Answer<()> {
+async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> {
     let Report { created, linked, enabled, disabled, groups_changed, groups_removed, problems, .. } = report;
     let counts @ [created, linked, enabled, disabled, groups_changed, groups_removed] =
         [created, linked, enabled, disabled, groups_changed, groups_removed].map(|names| names.count);
@@ -162,7 +156,7 @@ async fn record(access: &Access, domain: &str, report: &Report) -> Answer<()> {
         );
     }
     if let Some(first) = problems.first.first()
-        && Report::last(access, domain).await?.is_none_or(|last| last.problems != *problems)
+        && Report::last(context, domain).await?.is_none_or(|last| last.problems != *problems)
     {
         tracing::warn!(
             domain,
@@ -171,12 +165,12 @@ async fn record(access: &Access, domain: &str, report: &Report) -> Answer<()> {
             "left out people or groups; see `stentor ldap status`"
         );
     }
-    expect_open(access, domain)?;
-    report.store(access, domain).await
+    expect_open(context, domain)?;
+    report.store(context, domain).await
 }
 
 /// A domain can be closed or removed during a round.
-pub(super) fn expect_open(access: &Access, domain: &str) -> Answer<()> {
-    access.expect_served(domain)?;
-    access.expect_open(domain)
+pub(super) fn expect_open(context: &Context, domain: &str) -> Answer<()> {
+    context.expect_served(domain)?;
+    context.expect_open(domain)
 }

@@ -1,4 +1,4 @@
-//! The way of jobs and operations to the entities and the store.
+//! The running server, as jobs see it.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -6,17 +6,31 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use stentor_entities::{Hosts, State};
 use stentor_runtime::Administration;
 
-use crate::domains::state_name;
+use crate::certificates::Keystore;
+use crate::domains::{Keeper, state_name};
+use crate::job::Statuses;
+use crate::providers::Providers;
+use crate::webhooks::Webhooks;
 use crate::{Answer, ControlError};
 
-/// Asks entities and reads the store. Its errors are written for operators. A clone is cheap.
+/// The parts of the server that jobs and operations share. A clone is cheap.
 #[derive(Clone)]
-pub struct Access {
-    /// The runtime, whose answers are not interpreted.
+pub struct Context {
+    /// Asks entities, and reads the store.
     pub administration: Administration,
+    /// Changes the stored domains.
+    pub keeper: Arc<Keeper>,
+    /// The stored certificates.
+    pub keystore: Arc<Keystore>,
+    /// Sends events to their receivers.
+    pub webhooks: Arc<Webhooks>,
+    /// The services that check logins.
+    pub providers: Arc<Providers>,
+    /// The state of each job.
+    pub statuses: Arc<Statuses>,
 }
 
-impl Access {
+impl Context {
     /// The table of domains, with the settings of the entities.
     pub fn hosts(&self) -> Arc<Hosts> {
         self.administration.hosts()
