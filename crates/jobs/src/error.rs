@@ -82,6 +82,11 @@ impl ControlError {
         Self::new(ControlErrorKind::Unavailable, message.to_string())
     }
 
+    /// It took too long, and may still be carried out.
+    pub fn timed_out(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::TimedOut, message.to_string())
+    }
+
     /// The server or its disk has failed.
     pub fn fault(message: impl Display) -> Self {
         Self::new(ControlErrorKind::Fault, message.to_string())

@@ -1,14 +1,18 @@
 //! Questions between members of a cluster on behalf of an operator, as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Key, Reply};
 use stentor_runtime::Administration;
+use stentor_runtime::cluster::ClusterHandle;
 use stentor_xmpp::BareJid;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 /// A question. A member of an older version does not answer one that it does not know.
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,6 +38,41 @@ impl Question {
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
     }
+}
+
+/// Asks all other members until each has given an answer that fits. Returns their names and answers.
+///
+/// # Errors
+/// Names who did not answer within `time`, and is still a member.
+pub async fn ask_all<T: DeserializeOwned>(
+    administration: &Administration,
+    cluster: &ClusterHandle,
+    question: Question,
+    fits: fn(&T) -> bool,
+    (pause, time): (Duration, Duration),
+) -> Result<Vec<(Box<str>, T)>, String> {
+    let ask_once = || async {
+        // A member that is not in this table joins after the change, and reads the store after that.
+        let table = cluster.fresh_table().await.ok_or("the store")?;
+        let others = || table.members().iter().filter(|(_, other)| *other.info.name != *cluster.name());
+        let answers =
+            administration.ask_each(others().map(|(id, _)| (*id, question.encode())).collect()).await;
+        let named = others().zip(answers).map(|((_, other), answer)| {
+            let (name, answer) = (&other.info.name, answer.and_then(|it| serde_json::from_slice(&it).ok()));
+            Ok((name.clone(), answer.filter(fits).ok_or_else(|| format!("the member {name}"))?))
+        });
+        named.collect::<Result<_, String>>()
+    };
+    let (end, mut silent) = (Instant::now() + time, "the store".to_owned());
+    while Instant::now() < end {
+        match timeout_at(end, ask_once()).await {
+            Ok(Ok(answers)) => return Ok(answers),
+            Ok(Err(who)) => silent = who,
+            Err(_) => break,
+        }
+        sleep_until(end.min(Instant::now() + pause)).await;
+    }
+    Err(silent)
 }
 
 /// The number of sessions of each account. `None` if its member does not answer. Each member is asked only for its own
@@ -82,14 +121,14 @@ pub async fn loaded(
     administration: &Administration,
     after: Option<BareJid>,
     limit: usize,
-) -> Result<Vec<BareJid>, ControlError> {
+) -> Answer<Vec<BareJid>> {
     let question = Question::Loaded { after: after.as_ref().map(BareJid::to_string), limit };
     let mut users: BTreeSet<_> = administration.loaded(after, limit).await.into_iter().collect();
     for (name, answer) in administration.ask_members(question.encode()).await {
         let there = answer.and_then(|answer| serde_json::from_slice::<Vec<String>>(&answer).ok());
         let there = there.ok_or_else(|| {
             let message = format!("the member {name} does not answer; try again when it does or has left");
-            ControlError::new(ControlErrorKind::Unavailable, message)
+            ControlError::unavailable(message)
         })?;
         users.extend(there.iter().filter_map(|user| BareJid::parse(user).ok()));
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use stentor_admin::operations::server::ReloadReport;
-use stentor_admin::{Answer, ControlError, ControlErrorKind, Phase, Process};
+use stentor_admin::{Answer, ControlError, Phase, Process};
 use stentor_config::{Config, Diff, settings_digest};
 use stentor_entities::Hosts;
 use stentor_jobs::certificates::Settings;
@@ -91,7 +91,7 @@ impl Server {
 
     /// Reads and applies the configuration, except for the entities. The caller passes the returned data to them.
     fn read_again(&self) -> Result<(ReloadReport, Hosts, Derive), ControlError> {
-        let refused = |message: String| ControlError::new(ControlErrorKind::Refused, message);
+        let refused = |message: String| ControlError::refused(message);
         let loaded = self
             .source
             .load()

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use super::limits::{ACME_POLL_PAUSES, ACME_REASON_CHARS_MAX, ORDER_TIME};
-use crate::ControlError;
+use crate::{Answer, ControlError};
 
 /// Why an order has failed.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ fn line(text: &str) -> String {
 
 /// Places an order, and has the authority validate its names. `publish` makes all members serve the key authorizations.
 /// Returns the order if all names are valid.
-pub(super) async fn authorize<F: Future<Output = Result<(), ControlError>>>(
+pub(super) async fn authorize<F: Future<Output = Answer<()>>>(
     account: &Account,
     names: &[String],
     publish: impl FnOnce(Vec<String>) -> F,

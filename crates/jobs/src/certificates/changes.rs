@@ -17,14 +17,14 @@ use super::schedule::names_of;
 use super::secrets::Sealed;
 use super::table::{Table, unavailable};
 use crate::domains::read;
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
-type Warnings = Result<Vec<String>, ControlError>;
+type Warnings = Answer<Vec<String>>;
 
 /// The name of the record for a domain or a wildcard.
-pub(super) fn prepared(name: &str) -> Result<String, ControlError> {
+pub(super) fn prepared(name: &str) -> Answer<String> {
     let (star, domain) = name.strip_prefix("*.").map_or(("", name), |domain| ("*.", domain));
-    let bad = |_| ControlError::new(ControlErrorKind::BadRequest, format!("{name:?} is no domain"));
+    let bad = |_| ControlError::bad_request(format!("{name:?} is no domain"));
     Ok(format!("{star}{}", prepare_domainpart(domain).map_err(bad)?))
 }
 
@@ -84,13 +84,12 @@ impl Keystore {
         Ok(waits.into_iter().chain(self.announce().await).collect())
     }
 
-    fn expect_domain(&self, name: &str) -> Result<(), ControlError> {
+    fn expect_domain(&self, name: &str) -> Answer<()> {
         let hosts = self.administration.hosts();
         match hosts.domains.find(name).map(|served| served.host) {
-            Some(host) if matches!(host.state, State::Removing(_)) => Err(ControlError::new(
-                ControlErrorKind::Conflict,
-                format!("{} is being removed", host.domain),
-            )),
+            Some(host) if matches!(host.state, State::Removing(_)) => {
+                Err(ControlError::conflict(format!("{} is being removed", host.domain)))
+            }
             Some(host) if *host.domain != *name => Err(ControlError::refused(format!(
                 "{name} shows the certificate of {}: name that domain",
                 host.domain
@@ -119,13 +118,13 @@ impl Keystore {
         })
     }
 
-    pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> Result<Sealed, ControlError> {
-        let failed = || ControlError::new(ControlErrorKind::Fault, "could not encrypt the key");
+    pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> Answer<Sealed> {
+        let failed = || ControlError::fault("could not encrypt the key");
         self.settings().secrets.seal(id, name, key).ok_or_else(failed)
     }
 
     /// Encrypts all keys with the first secret that all members have.
-    pub(super) async fn encrypt_again(&self) -> Result<(), ControlError> {
+    pub(super) async fn encrypt_again(&self) -> Answer<()> {
         let settings = self.settings();
         let has_other = |id: &str| {
             self.table().sealed.keys().any(|other| other != id && settings.secrets.contains(other))
@@ -159,7 +158,7 @@ impl Keystore {
 }
 
 /// Refuses a certificate that clients would refuse for this domain, or for the domains of this wildcard.
-fn check_fit(certificate: &Certificate, name: &str) -> Result<(), ControlError> {
+fn check_fit(certificate: &Certificate, name: &str) -> Answer<()> {
     let leaf = certificate.leaf();
     if !covers(&leaf, &name.replacen('*', "any-one-label", 1)) {
         return Err(ControlError::refused(format!(
@@ -178,7 +177,7 @@ fn check_fit(certificate: &Certificate, name: &str) -> Result<(), ControlError> 
 
 /// Deletes the record of a domain that is being removed. False if it may be left. Each member reads the keystore when
 /// it learns of the removal's end.
-pub(crate) async fn erase(administration: &Administration, domain: &str) -> Result<bool, ControlError> {
+pub(crate) async fn erase(administration: &Administration, domain: &str) -> Answer<bool> {
     let queries = vec![Query::Tail, Query::Record { collection: RECORDS, key: domain.into() }];
     let rows = read(administration.store(), keystore::key(), queries).await?;
     let [Rows::Tail(position), Rows::Record(record)] = &rows[..] else { return Err(unavailable()) };

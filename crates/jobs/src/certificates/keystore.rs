@@ -20,7 +20,7 @@ use super::secrets::Secrets;
 use super::table::{Entry, News, Table, news};
 use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE};
 use crate::members::Question;
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 /// This member's copy of the stored certificates, and the way to change them.
 pub struct Keystore {
@@ -144,7 +144,7 @@ impl Keystore {
     }
 
     /// Applies all changes that the store has now. Callers that wait for their turn share the next reading.
-    pub(super) async fn catch_up(&self) -> Result<(), ControlError> {
+    pub(super) async fn catch_up(&self) -> Answer<()> {
         let asked = Instant::now();
         let mut read_at = self.read_at.lock().await;
         if *read_at > asked {
@@ -185,10 +185,7 @@ impl Keystore {
     }
 
     /// Stores what `plan` makes of the current table. It is called again if another change comes first.
-    pub(super) async fn change(
-        &self,
-        mut plan: impl FnMut(&Table) -> Result<Writes, ControlError>,
-    ) -> Result<(), ControlError> {
+    pub(super) async fn change(&self, mut plan: impl FnMut(&Table) -> Answer<Writes>) -> Answer<()> {
         let end = Instant::now() + DOMAIN_CHANGE_TIME;
         let mut sent: Option<(LogId, Writes)> = None;
         while Instant::now() < end {
@@ -221,7 +218,7 @@ impl Keystore {
         }
         let message =
             "the change was not confirmed in time; `stentor certificate list` shows whether it was made";
-        Err(ControlError::new(ControlErrorKind::TimedOut, message))
+        Err(ControlError::timed_out(message))
     }
 
     /// Makes the other members apply the changes that the store has now. Returns the name of each, and the ids of its
@@ -241,7 +238,7 @@ impl Keystore {
 
     /// The id of the secret for new keys: the first one that all members have. If a member does not answer, it must
     /// be in use already. A member that starts checks its secrets by itself.
-    pub(super) async fn common_secret(&self) -> Result<String, ControlError> {
+    pub(super) async fn common_secret(&self) -> Answer<String> {
         let (members, settings) = (self.ask_members().await, self.settings());
         let table = self.table();
         let obstacle = |id: &str| {
@@ -256,9 +253,8 @@ impl Keystore {
             return Ok(id.to_owned());
         }
         Err(match settings.secrets.ids().find_map(obstacle) {
-            Some(why) => ControlError::new(ControlErrorKind::Unavailable, why),
-            None => ControlError::new(
-                ControlErrorKind::Refused,
+            Some(why) => ControlError::unavailable(why),
+            None => ControlError::refused(
                 "a stored key needs a secret: write the output of `stentor cluster key` into a file, name that as \
                  secret_file under [tls], and reload",
             ),

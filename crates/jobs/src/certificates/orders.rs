@@ -16,7 +16,7 @@ use super::report::date;
 use super::schedule::{Need, retry_time};
 use super::table::Table;
 use crate::limits::DOMAIN_WORK_PAUSE;
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError, ControlErrorKind};
 
 /// One order of a domain's certificate, from its claim to its stored result.
 pub(super) struct Attempt<'a> {
@@ -50,11 +50,7 @@ impl<'a> Attempt<'a> {
     ///
     /// # Errors
     /// The store did not take a change.
-    pub(super) async fn run(
-        &self,
-        need: Need,
-        interrupted: impl Future<Output = ()>,
-    ) -> Result<(), ControlError> {
+    pub(super) async fn run(&self, need: Need, interrupted: impl Future<Output = ()>) -> Answer<()> {
         let Some(names) = self.claim().await? else { return Ok(()) };
         tracing::info!(domain = self.domain, names = names.join(", "), "ordering a certificate");
         let (result, limited_until) = match Https::new(self.config) {
@@ -110,7 +106,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Stores the attempt, if it is still due. Returns the names to order.
-    async fn claim(&self) -> Result<Option<Vec<String>>, ControlError> {
+    async fn claim(&self) -> Answer<Option<Vec<String>>> {
         self.keystore.catch_up().await?;
         let seen = self.keystore.table().get(self.domain).cloned();
         let is_due = self.keystore.needs(self.domain).iter().any(|(_, at)| *at <= now());
@@ -134,9 +130,9 @@ impl<'a> Attempt<'a> {
     }
 
     /// A copy of the domain's record, if this attempt still has the claim.
-    fn claimed(&self, table: &Table) -> Result<Record, ControlError> {
+    fn claimed(&self, table: &Table) -> Answer<Record> {
         let record = table.get(self.domain).filter(|record| record.order.claim == Some(self.claim));
-        record.cloned().ok_or_else(|| ControlError::new(ControlErrorKind::Conflict, "the order was replaced"))
+        record.cloned().ok_or_else(|| ControlError::conflict("the order was replaced"))
     }
 
     /// The authority's record, after this change.
@@ -151,7 +147,7 @@ impl<'a> Attempt<'a> {
         record.authority.book(self.config.orders_per_hour_max, now());
     }
 
-    async fn change_authority(&self, change: impl Fn(&mut Record)) -> Result<(), ControlError> {
+    async fn change_authority(&self, change: impl Fn(&mut Record)) -> Answer<()> {
         self.keystore.change(|table| Ok([self.authority(table, &change)].into())).await
     }
 
@@ -232,7 +228,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Stores the challenges. A member reads the store when the authority asks it for one that it does not know.
-    async fn publish(&self, challenges: Vec<String>) -> Result<(), ControlError> {
+    async fn publish(&self, challenges: Vec<String>) -> Answer<()> {
         let plan = |table: &Table| {
             let mut record = self.claimed(table)?;
             record.order.challenges.clone_from(&challenges);
@@ -241,7 +237,7 @@ impl<'a> Attempt<'a> {
         self.keystore.change(plan).await
     }
 
-    fn succeed(&self, table: &Table, Outcome { issued, missing }: &Outcome) -> Result<Writes, ControlError> {
+    fn succeed(&self, table: &Table, Outcome { issued, missing }: &Outcome) -> Answer<Writes> {
         let (before, now) = (self.claimed(table)?, now());
         let mut order = Order { missing: missing.clone(), ..Order::default() };
         if issued.is_none() {
@@ -256,12 +252,7 @@ impl<'a> Attempt<'a> {
         Ok([(self.domain.to_owned(), Some(record))].into())
     }
 
-    fn fail(
-        &self,
-        table: &Table,
-        failure: &Failure,
-        limited_until: Option<u64>,
-    ) -> Result<Writes, ControlError> {
+    fn fail(&self, table: &Table, failure: &Failure, limited_until: Option<u64>) -> Answer<Writes> {
         let (mut record, now) = (self.claimed(table)?, now());
         let (order, expires) = (&mut record.order, record.certificate.as_ref().map(|it| it.expires));
         (order.claim, order.challenges, order.error) = (None, Vec::new(), Some(failure.text.clone()));

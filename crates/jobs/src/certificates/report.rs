@@ -11,7 +11,7 @@ use super::changes::prepared;
 use super::limits::{CERTIFICATE_WARNINGS_MAX, CERTIFICATES_PAGE, STORED_CERTIFICATE_WARNING};
 use super::record::{Record, authority_name, now};
 use super::schedule::has_orders;
-use crate::{Answer, ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 /// The certificate of a domain, or of a wildcard.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -69,11 +69,11 @@ impl Keystore {
     }
 
     /// The entry of one domain or wildcard.
-    pub async fn show(&self, name: &str) -> Result<CertificateEntry, ControlError> {
+    pub async fn show(&self, name: &str) -> Answer<CertificateEntry> {
         let name = prepared(name)?;
         self.catch_up().await?;
         if self.administration.hosts().domains.host(&name).is_none() && self.table().get(&name).is_none() {
-            return Err(ControlError::new(ControlErrorKind::NotFound, format!("there is no domain {name}")));
+            return Err(ControlError::not_found(format!("there is no domain {name}")));
         }
         Ok(self.describe(&name))
     }

@@ -14,7 +14,7 @@ use super::limits::KEYSTORE_PAGE;
 use super::record::{Base64, Record};
 use super::secrets::Secrets;
 use crate::domains::{page, read};
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError, ControlErrorKind};
 
 /// All records of the keystore, at one position of its log.
 #[derive(Default)]
@@ -73,7 +73,7 @@ impl Table {
     ///
     /// # Errors
     /// [`ControlErrorKind::Unavailable`] if the store did not answer. Otherwise a record has a newer version.
-    pub async fn read(store: &Store) -> Result<Self, ControlError> {
+    pub async fn read(store: &Store) -> Answer<Self> {
         let rows = read(store, keystore::key(), vec![Query::Tail]).await?;
         let [Rows::Tail(position)] = rows[..] else { return Err(unavailable()) };
         let mut table = Self { position, ..Self::default() };
@@ -145,7 +145,7 @@ impl Table {
 
 /// A page of the changes after a position. `None` if there are none. The records may be newer than the new position,
 /// but then further changes follow.
-pub(super) async fn news(store: &Store, after: LogId) -> Result<Option<News>, ControlError> {
+pub(super) async fn news(store: &Store, after: LogId) -> Answer<Option<News>> {
     let log = Query::LogAfter { after, limit: KEYSTORE_PAGE };
     let rows = read(store, keystore::key(), vec![Query::Tail, log]).await?;
     let [Rows::Tail(tail), Rows::Log(entries)] = &rows[..] else { return Err(unavailable()) };
@@ -173,7 +173,7 @@ pub(super) async fn news(store: &Store, after: LogId) -> Result<Option<News>, Co
 }
 
 /// A damaged record counts as absent, so that a new certificate can take its place.
-fn decode(stored: &stentor_engine::Record) -> Result<Option<Record>, ControlError> {
+fn decode(stored: &stentor_engine::Record) -> Answer<Option<Record>> {
     match keystore::read(&stored.value) {
         Ok(record) => Ok(Some(record)),
         Err(Flaw::Damaged) => {
@@ -185,11 +185,11 @@ fn decode(stored: &stentor_engine::Record) -> Result<Option<Record>, ControlErro
         }
         Err(Flaw::Newer) => {
             let message = format!("the record {} was written by a newer version of Stentor", stored.key);
-            Err(ControlError::new(ControlErrorKind::Fault, message))
+            Err(ControlError::fault(message))
         }
     }
 }
 
 pub(super) fn unavailable() -> ControlError {
-    ControlError::new(ControlErrorKind::Unavailable, "the store did not answer a question about certificates")
+    ControlError::unavailable("the store did not answer a question about certificates")
 }

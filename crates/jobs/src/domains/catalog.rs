@@ -9,7 +9,7 @@ use stentor_store::{Fault, LaneId, Question, Shared, Store};
 use tokio::sync::oneshot;
 
 use crate::limits::{CATALOG_CHANGES_PAGE, CATALOG_PAGE};
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError, ControlErrorKind};
 
 /// What the catalog has after a position.
 #[derive(Debug, Default)]
@@ -30,18 +30,18 @@ pub struct Changes {
 ///
 /// # Errors
 /// [`ControlErrorKind::Unavailable`] if the store did not answer. Otherwise the catalog cannot be read.
-pub async fn read_all(store: &Store) -> Result<Changes, ControlError> {
+pub async fn read_all(store: &Store) -> Answer<Changes> {
     let all = records(store).await?;
     if all.position == LogId(0) { Ok(all) } else { follow(store, all).await }
 }
 
 /// The changes after a position.
-pub(super) async fn read_after(store: &Store, position: LogId) -> Result<Changes, ControlError> {
+pub(super) async fn read_after(store: &Store, position: LogId) -> Answer<Changes> {
     follow(store, Changes { position, ..Changes::default() }).await
 }
 
 /// Adds the rest of the log. If that has a gap, all records are read instead.
-async fn follow(store: &Store, mut changes: Changes) -> Result<Changes, ControlError> {
+async fn follow(store: &Store, mut changes: Changes) -> Answer<Changes> {
     loop {
         let log = Query::LogAfter { after: changes.position, limit: CATALOG_CHANGES_PAGE };
         let rows = read(store, catalog::key(), vec![Query::Tail, log]).await?;
@@ -81,7 +81,7 @@ impl Changes {
 }
 
 /// All records, with the position before the first was read. Later pages may be newer, so the log must follow.
-async fn records(store: &Store) -> Result<Changes, ControlError> {
+async fn records(store: &Store) -> Answer<Changes> {
     let rows = read(store, catalog::key(), vec![Query::Tail, salt_query()]).await?;
     let [Rows::Tail(position), Rows::Record(salt)] = &rows[..] else { return Err(unavailable()) };
     let salt = catalog::salt_in(salt.as_ref()).map_err(|flaw| unreadable(SALT.1, flaw))?;
@@ -118,7 +118,7 @@ async fn records(store: &Store) -> Result<Changes, ControlError> {
 }
 
 /// The records of those of these domains that were ever stored, and the position at which they were read.
-pub(super) async fn named(store: &Store, domains: &[String]) -> Result<Changes, ControlError> {
+pub(super) async fn named(store: &Store, domains: &[String]) -> Answer<Changes> {
     let keys = domains.iter().map(|domain| domain.as_str().into()).collect();
     let rows =
         read(store, catalog::key(), vec![Query::Tail, Query::RecordsNamed { collection: DOMAINS, keys }])
@@ -130,7 +130,7 @@ pub(super) async fn named(store: &Store, domains: &[String]) -> Result<Changes, 
 
 /// A domain whose record is damaged counts as closed. So it is not taken for a remote one, and an operator can open
 /// or remove it.
-fn domain_in(record: &Record) -> Result<DomainRecord, ControlError> {
+fn domain_in(record: &Record) -> Answer<DomainRecord> {
     match DomainRecord::read(record) {
         Ok(domain) => Ok(domain),
         Err(Flaw::Newer) => Err(unreadable(&record.key, Flaw::Newer)),
@@ -152,10 +152,7 @@ pub async fn removed_until(administration: &Administration, domain: &str) -> Opt
 }
 
 /// The same, with an error if the store does not answer.
-pub(crate) async fn last_removal(
-    administration: &Administration,
-    domain: &str,
-) -> Result<Option<u64>, ControlError> {
+pub(crate) async fn last_removal(administration: &Administration, domain: &str) -> Answer<Option<u64>> {
     if administration.hosts().domains.host(domain).is_some_and(|it| it.host.profile_name().is_none()) {
         return Ok(None);
     }
@@ -207,7 +204,7 @@ pub(crate) async fn page(
     collection: stentor_engine::Collection,
     after: Option<Box<str>>,
     limit: u32,
-) -> Result<Vec<Record>, ControlError> {
+) -> Answer<Vec<Record>> {
     match read(store, owner, vec![Query::Records { collection, after, limit }]).await?.pop() {
         Some(Rows::Records(records)) => Ok(records),
         _ => Err(unavailable()),
@@ -215,21 +212,19 @@ pub(crate) async fn page(
 }
 
 /// The store's answers. It needs no runtime, which starts only when the domains are known.
-pub(crate) async fn read(store: &Store, owner: Key, queries: Vec<Query>) -> Result<Vec<Rows>, ControlError> {
+pub(crate) async fn read(store: &Store, owner: Key, queries: Vec<Query>) -> Answer<Vec<Rows>> {
     let (answer, answered) = oneshot::channel();
     let reply = Box::new(move |rows: Vec<Rows>| drop(answer.send(rows)));
     store.query(Question { arbiter: u16::MAX, owner, queries, reply }).map_err(|_| unavailable())?;
     let rows = answered.await.map_err(|_| unavailable())?;
     match rows.iter().find_map(|rows| if let Rows::Failed(why) = rows { Some(why) } else { None }) {
-        Some(why) => {
-            Err(ControlError::new(ControlErrorKind::Unavailable, format!("the store failed: {why}")))
-        }
+        Some(why) => Err(ControlError::unavailable(format!("the store failed: {why}"))),
         None => Ok(rows),
     }
 }
 
 fn unavailable() -> ControlError {
-    ControlError::new(ControlErrorKind::Unavailable, "the store did not answer a question about domains")
+    ControlError::unavailable("the store did not answer a question about domains")
 }
 
 fn unreadable(record: &str, flaw: Flaw) -> ControlError {
@@ -237,5 +232,5 @@ fn unreadable(record: &str, flaw: Flaw) -> ControlError {
         Flaw::Newer => "was written by a newer version of Stentor",
         Flaw::Damaged => "is damaged",
     };
-    ControlError::new(ControlErrorKind::Fault, format!("the record {record} in the catalog of domains {why}"))
+    ControlError::fault(format!("the record {record} in the catalog of domains {why}"))
 }

@@ -1,6 +1,6 @@
 //! The changes of the catalog, and their rules. Each returns when all members know of it.
 
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use stentor_engine::{FormatLevel, LogId, Reply};
 use stentor_entities::catalog::{self, Change};
@@ -12,7 +12,7 @@ use super::Keeper;
 use super::catalog::named;
 use super::members::Standing;
 use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE, STORED_DOMAINS_MAX};
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 type Standings = Vec<(Box<str>, Standing)>;
 
@@ -26,18 +26,14 @@ pub struct Addition<'a> {
     pub tenant: Option<&'a str>,
 }
 
-fn error(kind: ControlErrorKind, message: String) -> ControlError {
-    ControlError::new(kind, message)
-}
-
 impl Keeper {
     /// Adds all of these domains, or none. They open only when every member knows them. So no member takes the domain
     /// of a message for a remote one.
-    pub async fn add(&self, addition: Addition<'_>) -> Result<(), ControlError> {
+    pub async fn add(&self, addition: Addition<'_>) -> Answer<()> {
         if !self.is_agreed(self.catch_up().await?) {
             let message =
                 "the members have different hosts, profiles or webhooks: reload them all with the same ones";
-            return Err(error(ControlErrorKind::Unavailable, message.to_owned()));
+            return Err(ControlError::unavailable(message));
         }
         let standings =
             self.change(addition.domains, |hosts, earlier| addition.records(hosts, &earlier)).await?;
@@ -45,29 +41,20 @@ impl Keeper {
     }
 
     /// Opens those of these domains that are being added. All members know them, and have answered so.
-    pub(super) async fn open_added(
-        &self,
-        domains: &[String],
-        standings: &Standings,
-    ) -> Result<(), ControlError> {
+    pub(super) async fn open_added(&self, domains: &[String], standings: &Standings) -> Answer<()> {
         if let Some((name, profile)) =
             standings.iter().find_map(|(name, it)| Some((name, it.missing_profile.as_ref()?)))
         {
             let message =
                 format!("the member {name} lacks the profile {profile}; new domains open once it has it");
-            return Err(error(ControlErrorKind::Unavailable, message));
+            return Err(ControlError::unavailable(message));
         }
         self.advance(domains, State::Adding, State::Open).await
     }
 
     /// Brings those of these domains that have one state to the next.
-    pub(super) async fn advance(
-        &self,
-        domains: &[String],
-        from: State,
-        to: State,
-    ) -> Result<(), ControlError> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    pub(super) async fn advance(&self, domains: &[String], from: State, to: State) -> Answer<()> {
+        let now = crate::Context::now();
         let plan = |_: &Hosts, mut records: Vec<DomainRecord>| {
             records.retain(|record| record.state == from);
             for record in &mut records {
@@ -80,19 +67,19 @@ impl Keeper {
     }
 
     /// Closes a stored domain.
-    pub async fn close(&self, domain: &str) -> Result<(), ControlError> {
+    pub async fn close(&self, domain: &str) -> Answer<()> {
         self.set_state(domain, |state| matches!(state, State::Open | State::Closed).then_some(State::Closed))
             .await
     }
 
     /// Opens a closed domain again.
-    pub async fn open(&self, domain: &str) -> Result<(), ControlError> {
+    pub async fn open(&self, domain: &str) -> Answer<()> {
         self.set_state(domain, |state| matches!(state, State::Open | State::Closed).then_some(State::Open))
             .await
     }
 
     /// Closes a stored domain, and begins to erase it. The worker of one member does the rest.
-    pub async fn remove(&self, domain: &str) -> Result<(), ControlError> {
+    pub async fn remove(&self, domain: &str) -> Answer<()> {
         let next = |state| match state {
             State::Removing(_) => Some(state),
             _ => Some(State::Removing(RemovalStep::Accounts)),
@@ -100,18 +87,14 @@ impl Keeper {
         self.set_state(domain, next).await
     }
 
-    async fn set_state(
-        &self,
-        domain: &str,
-        next: impl Fn(State) -> Option<State>,
-    ) -> Result<(), ControlError> {
+    async fn set_state(&self, domain: &str, next: impl Fn(State) -> Option<State>) -> Answer<()> {
         let plan = |hosts: &Hosts, mut records: Vec<DomainRecord>| {
             let Some(mut record) = records.pop().filter(|record| record.state != State::Removed) else {
                 return Err(not_stored(hosts, domain));
             };
             let Some(state) = next(record.state) else {
                 let doing = if record.state == State::Adding { "added" } else { "removed" };
-                return Err(error(ControlErrorKind::Conflict, format!("{domain} is being {doing}")));
+                return Err(ControlError::conflict(format!("{domain} is being {doing}")));
             };
             let is_changed = std::mem::replace(&mut record.state, state) != state;
             Ok(is_changed.then_some(record).into_iter().collect())
@@ -124,8 +107,8 @@ impl Keeper {
     async fn change(
         &self,
         domains: &[String],
-        plan: impl Fn(&Hosts, Vec<DomainRecord>) -> Result<Vec<DomainRecord>, ControlError>,
-    ) -> Result<Standings, ControlError> {
+        plan: impl Fn(&Hosts, Vec<DomainRecord>) -> Answer<Vec<DomainRecord>>,
+    ) -> Answer<Standings> {
         let turn = self.changing.lock().await;
         let (begun, unannounced) = (Instant::now(), self.unannounced());
         let mut has_tried = false;
@@ -148,7 +131,7 @@ impl Keeper {
             if begun.elapsed() >= DOMAIN_CHANGE_TIME {
                 let message =
                     "the change was not confirmed in time; `stentor domain list` shows whether it was made";
-                return Err(error(ControlErrorKind::TimedOut, message.to_owned()));
+                return Err(ControlError::timed_out(message));
             }
             sleep(DOMAIN_RETRY_PAUSE).await;
         }
@@ -157,14 +140,14 @@ impl Keeper {
     }
 
     /// Stores a change that follows this position, and applies it here. False if it may not have been stored.
-    pub(super) async fn commit(&self, change: Change, after: LogId) -> Result<bool, ControlError> {
+    pub(super) async fn commit(&self, change: Change, after: LogId) -> Answer<bool> {
         let reply = self.administration.ask(catalog::key(), change.command(after)).await;
         self.catch_up().await?;
         Ok(reply == Some(Reply::Done))
     }
 
     /// Puts this member's hosts and profiles in force, if all members have the same.
-    pub(super) async fn agree(&self) -> Result<(), ControlError> {
+    pub(super) async fn agree(&self) -> Answer<()> {
         let Some(member) = &self.member else { return Ok(()) };
         let turn = self.changing.lock().await;
         let known = self.catch_up().await?;
@@ -178,15 +161,12 @@ impl Keeper {
         let others: Vec<_> =
             standings.iter().filter(|(_, it)| it.digest != known.digest).map(|(name, _)| &**name).collect();
         if !others.is_empty() {
-            return Err(error(
-                ControlErrorKind::Conflict,
-                format!("reload {} with the same ones", others.join(", ")),
-            ));
+            return Err(ControlError::conflict(format!("reload {} with the same ones", others.join(", "))));
         }
         let unannounced = self.unannounced();
         let change = Change::new(Vec::new(), Some(known.digest ^ member.joined_with));
         if !self.commit(change, known.position).await? && !self.is_agreed(self.catch_up().await?) {
-            return Err(error(ControlErrorKind::Unavailable, "the server tries again by itself".to_owned()));
+            return Err(ControlError::unavailable("the server tries again by itself"));
         }
         drop(turn);
         unannounced.announce().await.map(drop)
@@ -195,7 +175,7 @@ impl Keeper {
 
 impl Addition<'_> {
     /// The new records. A domain that the same command has begun to add needs none.
-    fn records(&self, hosts: &Hosts, earlier: &[DomainRecord]) -> Result<Vec<DomainRecord>, ControlError> {
+    fn records(&self, hosts: &Hosts, earlier: &[DomainRecord]) -> Answer<Vec<DomainRecord>> {
         let (mut table, mut records) = (hosts.domains.clone(), Vec::new());
         for domain in self.domains {
             let mut record = DomainRecord::new(domain, self.profile, self.tenant);
@@ -206,28 +186,23 @@ impl Addition<'_> {
             }
             for name in Host::stored(&record).names() {
                 if prepare_domainpart(&name).ok().as_deref() != Some(&*name) {
-                    return Err(error(
-                        ControlErrorKind::Refused,
-                        format!("{domain} cannot be added: {name} is no domain"),
-                    ));
+                    return Err(ControlError::refused(format!(
+                        "{domain} cannot be added: {name} is no domain"
+                    )));
                 }
                 let component =
                     hosts.components.contains_key(&name).then(|| format!("{name} is a component"));
                 if let Some(why) = component.or_else(|| Some(taken(&name, table.taken_by(&name)?))) {
-                    return Err(error(
-                        ControlErrorKind::Conflict,
-                        format!("{domain} cannot be added: {why}"),
-                    ));
+                    return Err(ControlError::conflict(format!("{domain} cannot be added: {why}")));
                 }
             }
             table.store(&record);
             records.push(record);
         }
         if table.stored_count() > STORED_DOMAINS_MAX {
-            return Err(error(
-                ControlErrorKind::Refused,
-                format!("a server can have {STORED_DOMAINS_MAX} stored domains"),
-            ));
+            return Err(ControlError::refused(format!(
+                "a server can have {STORED_DOMAINS_MAX} stored domains"
+            )));
         }
         Ok(records)
     }
@@ -245,7 +220,7 @@ fn not_stored(hosts: &Hosts, domain: &str) -> ControlError {
     if hosts.get(domain).is_some() {
         let message =
             format!("{domain} is a [[host]] of the configuration: change it there, and run `stentor reload`");
-        return error(ControlErrorKind::Refused, message);
+        return ControlError::refused(message);
     }
-    error(ControlErrorKind::NotFound, format!("there is no domain {domain}"))
+    ControlError::not_found(format!("there is no domain {domain}"))
 }

@@ -10,7 +10,7 @@ use tokio::sync::{Mutex, Notify, broadcast};
 
 use super::catalog::{self, Changes};
 use super::members::Member;
-use crate::ControlError;
+use crate::Answer;
 use crate::certificates::CHANGED_NAMES_MAX;
 
 /// Applies the catalog to this member's table of domains, and changes the catalog.
@@ -66,7 +66,7 @@ impl Keeper {
     }
 
     /// Applies all changes that the store has.
-    pub(super) async fn catch_up(&self) -> Result<Known, ControlError> {
+    pub(super) async fn catch_up(&self) -> Answer<Known> {
         let mut known = self.known.lock().await;
         let changes = catalog::read_after(self.administration.store(), known.position).await?;
         let (position, domains, salt) = (changes.position, &changes.domains, changes.salt);

@@ -4,18 +4,15 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stentor_engine::MemberId;
 use stentor_runtime::cluster::{ClusterHandle, Joined};
-use tokio::time::{sleep, timeout};
 
 use super::Keeper;
 use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE};
-use crate::members::Question;
-use crate::{ControlError, ControlErrorKind};
+use crate::members::{Question, ask_all};
+use crate::{Answer, ControlError};
 
 /// This process as a member of a cluster.
 pub struct Member {
-    id: MemberId,
     pub(super) cluster: ClusterHandle,
     /// The digest of its settings in the routing table. It stays the same while members run.
     pub joined_with: u64,
@@ -25,7 +22,7 @@ impl Member {
     /// The member that has joined.
     pub fn of(joined: &Joined) -> Self {
         let joined_with = joined.table().member(joined.member()).map_or(0, |member| member.info.settings);
-        Self { id: joined.member(), cluster: joined.handle(), joined_with }
+        Self { cluster: joined.handle(), joined_with }
     }
 }
 
@@ -43,7 +40,7 @@ pub(super) struct Unannounced<'a>(Option<&'a Keeper>);
 
 impl Unannounced<'_> {
     /// See [`Keeper::ask_members`].
-    pub(super) async fn announce(mut self) -> Result<Vec<(Box<str>, Standing)>, ControlError> {
+    pub(super) async fn announce(mut self) -> Answer<Vec<(Box<str>, Standing)>> {
         let Some(keeper) = self.0 else { return Ok(Vec::new()) };
         let standings = keeper.ask_members().await?;
         self.0 = None;
@@ -82,41 +79,11 @@ impl Keeper {
     ///
     /// # Errors
     /// A member did not answer in time, and is still a member.
-    pub(super) async fn ask_members(&self) -> Result<Vec<(Box<str>, Standing)>, ControlError> {
+    pub(super) async fn ask_members(&self) -> Answer<Vec<(Box<str>, Standing)>> {
         let Some(member) = &self.member else { return Ok(Vec::new()) };
-        let mut silent = "the store".to_owned();
-        let ask = async {
-            loop {
-                match self.ask_once(member).await {
-                    Ok(standings) => return standings,
-                    Err(who) => silent = who,
-                }
-                sleep(DOMAIN_RETRY_PAUSE).await;
-            }
-        };
-        let answered = timeout(DOMAIN_CHANGE_TIME, ask).await;
-        answered.map_err(|_| {
-            let message =
-                format!("{silent} does not answer; the server goes on by itself once it does, or has left");
-            ControlError::new(ControlErrorKind::TimedOut, message)
-        })
-    }
-
-    /// The error names who did not answer.
-    async fn ask_once(&self, member: &Member) -> Result<Vec<(Box<str>, Standing)>, String> {
-        // A member that is not in this table joins after the last change, and reads the catalog after that.
-        let table = member.cluster.fresh_table().await.ok_or("the store")?;
-        let others = || table.members().iter().filter(|(id, _)| **id != member.id);
-        let answers = self
-            .administration
-            .ask_each(others().map(|(id, _)| (*id, Question::Domains.encode())).collect())
-            .await;
-        let mut standings = Vec::new();
-        for ((_, other), answer) in others().zip(answers) {
-            let standing = answer.and_then(|answer| serde_json::from_slice(&answer).ok());
-            let name = &other.info.name;
-            standings.push((name.clone(), standing.ok_or_else(|| format!("the member {name}"))?));
-        }
-        Ok(standings)
+        let times = (DOMAIN_RETRY_PAUSE, DOMAIN_CHANGE_TIME);
+        let answers = ask_all(&self.administration, &member.cluster, Question::Domains, |_| true, times);
+        let then = "the server goes on by itself once it does, or has left";
+        answers.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not answer; {then}")))
     }
 }

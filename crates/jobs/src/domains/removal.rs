@@ -4,12 +4,12 @@
 //! pass asks it again. The catalog stores the next step when a whole pass has found nothing left. So a restart, or
 //! another member, continues there.
 
+use futures_util::{StreamExt, stream};
 use stentor_engine::{Command, Key, LogId, Query, Reply, Rows};
 use stentor_entities::catalog::ADDRESS;
 use stentor_entities::{Host, RemovalStep, State, erasure};
 use stentor_runtime::Administration;
 use stentor_xmpp::BareJid;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::Keeper;
@@ -17,11 +17,11 @@ use super::catalog::{page, read};
 use crate::certificates;
 use crate::job::is_in_charge;
 use crate::limits::{ERASED_PAGE, ERASING_ATTEMPTS_MAX, ERASING_MAX, ERASING_PAUSES};
-use crate::{ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 impl Keeper {
     /// Continues the removal of a host, as far as it can go now. All members must know its state.
-    pub(super) async fn erase(&self, host: &Host) -> Result<(), ControlError> {
+    pub(super) async fn erase(&self, host: &Host) -> Answer<()> {
         let (domain, mut state) = (&*host.domain, host.state);
         while let State::Removing(step) = state {
             let (is_done, next) = match step {
@@ -48,23 +48,22 @@ impl Keeper {
         Ok(())
     }
 
-    async fn erase_accounts(&self, domain: &str) -> Result<bool, ControlError> {
+    async fn erase_accounts(&self, domain: &str) -> Answer<bool> {
         let (mut after, mut is_done) = (None, true);
         while is_in_charge(&self.administration, ADDRESS).await {
             let owners = self.administration.accounts(Some(domain), after, ERASED_PAGE as usize).await;
-            let owners = owners
-                .map_err(|fault| ControlError::new(ControlErrorKind::Unavailable, fault.to_string()))?;
+            let owners = owners.map_err(ControlError::unavailable)?;
             let keys: Vec<_> =
                 owners.iter().filter_map(|owner| Key::from_parts(owner.kind, &owner.address)).collect();
             let Some(last) = keys.last() else { return Ok(is_done) };
             after = Some(last.jid().clone());
-            is_done &= self.for_each(keys, erase).await;
+            is_done &= all(keys.into_iter().map(|key| erase(&self.administration, key))).await;
         }
         Ok(false)
     }
 
     /// Erases the rooms or the nodes in the directory of a service.
-    async fn erase_listed(&self, host: &Host, service: &str) -> Result<bool, ControlError> {
+    async fn erase_listed(&self, host: &Host, service: &str) -> Answer<bool> {
         let Ok(service) = BareJid::parse(service) else { return Ok(true) };
         let (mut after, mut is_done) = (None, true);
         while is_in_charge(&self.administration, ADDRESS).await {
@@ -73,47 +72,35 @@ impl Keeper {
             let Some(last) = records.last() else { return Ok(is_done) };
             after = Some(last.key.clone());
             let keys = records.iter().filter_map(|record| erasure::listed_in(host, &service, &record.key));
-            is_done &= self.for_each(keys.collect(), erase).await;
+            is_done &= all(keys.map(|key| erase(&self.administration, key))).await;
         }
         Ok(false)
     }
 
-    async fn erase_services(&self, host: &Host) -> Result<bool, ControlError> {
+    async fn erase_services(&self, host: &Host) -> Answer<bool> {
         // Something that was created just before the domain closed may have reached the disk after its step began.
         Ok(self.erase_accounts(&host.domain).await?
             && self.erase_listed(host, &host.rooms).await?
             && self.erase_listed(host, &host.nodes).await?
             && certificates::erase(&self.administration, &host.domain).await?
             && crate::providers::ldap::erase(&self.administration, &host.domain).await
-            && self.for_each(erasure::services(host), erase_service).await)
+            && all(erasure::services(host).into_iter().map(|key| erase_service(&self.administration, key)))
+                .await)
     }
+}
 
-    /// Runs `work` for each entity, a few at a time. Returns true if it did for all.
-    async fn for_each<F>(&self, keys: Vec<Key>, work: fn(Administration, Key) -> F) -> bool
-    where
-        F: Future<Output = bool> + Send + 'static,
-    {
-        let (mut running, mut is_done) = (JoinSet::new(), true);
-        for key in keys {
-            if running.len() >= ERASING_MAX {
-                is_done &= matches!(running.join_next().await, Some(Ok(true)));
-            }
-            running.spawn(work(self.administration.clone(), key));
-        }
-        while let Some(result) = running.join_next().await {
-            is_done &= matches!(result, Ok(true));
-        }
-        is_done
-    }
+/// Runs this work, a few pieces at a time. Returns true if all did.
+async fn all(work: impl Iterator<Item = impl Future<Output = bool>>) -> bool {
+    stream::iter(work).buffer_unordered(ERASING_MAX).fold(true, |all, one| async move { all && one }).await
 }
 
 /// Erases an entity. False if it has something left.
-async fn erase(administration: Administration, key: Key) -> bool {
-    repeat(&administration, &key, erasure::all()).await
+async fn erase(administration: &Administration, key: Key) -> bool {
+    repeat(administration, &key, erasure::all()).await
 }
 
 /// The same for a service. Its large collections go first, in portions.
-async fn erase_service(administration: Administration, key: Key) -> bool {
+async fn erase_service(administration: &Administration, key: Key) -> bool {
     // Most parts of a publish-subscribe service have nothing, and are not loaded.
     let mut is_used = key.jid().local().is_none();
     loop {
@@ -129,7 +116,7 @@ async fn erase_service(administration: Administration, key: Key) -> bool {
         });
         is_used |= portion.is_some() || rows.last() != Some(&Rows::Tail(LogId(0)));
         match portion {
-            Some(portion) if repeat(&administration, &key, portion.clone()).await => {}
+            Some(portion) if repeat(administration, &key, portion.clone()).await => {}
             Some(_) => return false,
             None => return !is_used || erase(administration, key).await,
         }

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::Keeper;
 use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE, RULES_BYTES_MAX};
-use crate::{Answer, ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 impl Keeper {
     /// Changes the rules of a host, or of all. Returns the earlier ones when all members have the new ones. `change` is
@@ -32,10 +32,7 @@ impl Keeper {
                 break earlier;
             }
             if begun.elapsed() >= DOMAIN_CHANGE_TIME {
-                return Err(ControlError::new(
-                    ControlErrorKind::TimedOut,
-                    "the change was not confirmed in time; repeat it",
-                ));
+                return Err(ControlError::timed_out("the change was not confirmed in time; repeat it"));
             }
             sleep(DOMAIN_RETRY_PAUSE).await;
         };

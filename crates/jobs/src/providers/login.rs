@@ -8,7 +8,7 @@ use stentor_xmpp::BareJid;
 
 use super::{Admission, Gate, Outcome, Providers};
 use crate::limits::TRUSTED_IN_OUTAGE;
-use crate::{Context, ControlError};
+use crate::{Answer, Context, ControlError};
 
 impl LoginProviders for Providers {
     fn has_provider(&self, domain: &str) -> bool {
@@ -106,7 +106,7 @@ impl Providers {
     }
 
     /// See [`LoginProviders::confirm`]. If the provider says no, the account is disabled.
-    pub async fn still_admits(&self, account: &BareJid, seen: u64) -> Result<bool, ControlError> {
+    pub async fn still_admits(&self, account: &BareJid, seen: u64) -> Answer<bool> {
         let Some(gate) = self.of(account.domain()) else { return Ok(true) };
         if let Provider::Jwt(jwt) = &gate.provider {
             return Ok(self
