@@ -39,6 +39,18 @@ impl Metric {
         Self { name, help, kind: Kind::Gauge, samples: vec![(None, value)] }
     }
 
+    /// A counter with a sample for each value of a label.
+    pub fn counters<T: ToString>(
+        name: &'static str,
+        help: &'static str,
+        label: &'static str,
+        counts: impl IntoIterator<Item = (T, u64)>,
+    ) -> Self {
+        let samples =
+            counts.into_iter().map(|(value, count)| (Some((label, value.to_string())), count as f64));
+        Self { name, help, kind: Kind::Counter, samples: samples.collect() }
+    }
+
     /// A histogram. Each bucket is a bound, and the number of all values up to it. The last bound must be infinite.
     pub fn histogram(
         name: &'static str,

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_config::Config;
 use stentor_entities::Host;
-use stentor_http::{Kind, Metric};
+use stentor_http::Metric;
 use stentor_logins::{LoginSettings, Provider};
 use stentor_runtime::Administration;
 use stentor_xmpp::BareJid;
@@ -134,13 +134,11 @@ impl Providers {
             return Vec::new();
         }
         let counter = |name, help, outcomes: &[(&str, Outcome)]| {
-            let sample = |(label, outcome): &(&str, Outcome)| {
-                let count = self.counts.get(*outcome as usize).map_or(0, |it| it.load(Ordering::Relaxed));
-                (Some(("outcome", (*label).to_owned())), count as f64)
-            };
-            Metric { name, help, kind: Kind::Counter, samples: outcomes.iter().map(sample).collect() }
+            let count = |it: Outcome| self.counts.get(it as usize).map_or(0, |it| it.load(Ordering::Relaxed));
+            Metric::counters(name, help, "outcome", outcomes.iter().map(|(label, it)| (label, count(*it))))
         };
         let calls: usize = table.0.values().map(|gate| gate.under_way()).sum();
+        let waiting = "Calls to login providers that are under way, or wait for their turn";
         let mut metrics = vec![
             counter(
                 "stentor_provider_logins_total",
@@ -156,12 +154,7 @@ impl Providers {
                 "Searches for people whom a provider has disabled",
                 &[("done", Outcome::Rechecked), ("failed", Outcome::RecheckFailed)],
             ),
-            Metric {
-                name: "stentor_provider_calls",
-                help: "Calls to login providers that are under way, or wait for their turn",
-                kind: Kind::Gauge,
-                samples: vec![(None, calls as f64)],
-            },
+            Metric::gauge("stentor_provider_calls", waiting, calls as f64),
         ];
         metrics.extend(self.ldap_changes.metrics(table.0.values().filter_map(|gate| gate.ldap())));
         metrics

@@ -9,7 +9,7 @@ use stentor_http::{Challenges, HttpServer, Told};
 use stentor_jobs::certificates::Keystore;
 
 use super::error::ServeError;
-use super::ports::is_without_ipv6;
+use super::ports::{is_without_ipv6, log_listening};
 
 const SETTING: &str = "acme.listen";
 
@@ -34,9 +34,7 @@ pub(crate) fn answer_challenges(
     if listeners.is_empty() {
         return Ok(None);
     }
-    for address in listeners.iter().filter_map(|listener| listener.local_addr().ok()) {
-        tracing::info!(%address, setting = SETTING, "listening");
-    }
+    log_listening(SETTING, &listeners);
     HttpServer::for_challenges(listeners, Arc::new(Open(Arc::clone(keystore))))
         .map(Some)
         .map_err(ServeError::Http)

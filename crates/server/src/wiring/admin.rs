@@ -5,26 +5,20 @@ use std::sync::Arc;
 
 use stentor_admin::{Context, listener};
 use stentor_config::Config;
-use stentor_http::limits::BACKLOG;
 
 use super::error::ServeError;
+use super::ports::{bind_http, log_listening};
 
 const SETTING: &str = "admin.listen";
 
 /// Binds the port on each of its addresses. Connections wait until the server runs.
 pub(crate) fn bind_admin_ports(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
-    let bind = |&address| {
-        let failed = |source| ServeError::Listen { setting: SETTING, address, source };
-        stentor_net::listen(address, BACKLOG).map_err(failed)
-    };
-    config.admin.listen.iter().map(bind).collect()
+    bind_http(SETTING, &config.admin.listen)
 }
 
 /// Answers requests on these ports, until the process ends.
 pub(crate) fn accept_admin(ports: Vec<TcpListener>, context: &Context) -> Result<(), ServeError> {
-    for address in ports.iter().filter_map(|port| port.local_addr().ok()) {
-        tracing::info!(%address, setting = SETTING, "listening");
-    }
+    log_listening(SETTING, &ports);
     let mut routes: Vec<listener::Routes> = Vec::new();
     if !ports.is_empty() && context.config().admin.console {
         routes.push(Arc::new(stentor_console::routes));

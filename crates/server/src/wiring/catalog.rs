@@ -1,6 +1,6 @@
 //! The format level and the stored domains at the start. The runtime needs them before it loads an entity.
 
-use stentor_admin::ControlErrorKind;
+use stentor_admin::{Answer, ControlErrorKind};
 use stentor_config::{Config, settings_digest};
 use stentor_engine::FormatLevel;
 use stentor_entities::Hosts;
@@ -30,13 +30,18 @@ pub(crate) async fn read_level(store: &Store) -> Result<FormatLevel, ServeError>
 
 /// Reads the catalog. This waits as long as the store does not answer.
 pub(crate) async fn read_catalog(store: &Store) -> Result<Changes, ServeError> {
+    patiently("domains", || domains::read_all(store)).await.map_err(ServeError::Domains)
+}
+
+/// Repeats a reading as long as the store does not answer.
+pub(super) async fn patiently<T>(subject: &str, read: impl AsyncFn() -> Answer<T>) -> Result<T, String> {
     loop {
-        match domains::read_all(store).await {
+        match read().await {
             Err(error) if error.kind == ControlErrorKind::Unavailable => {
-                tracing::warn!(%error, "could not read the stored domains; trying again");
+                tracing::warn!(%error, "could not read the stored {subject}; trying again");
                 sleep(DOMAIN_WORK_PAUSE).await;
             }
-            read => return read.map_err(|error| ServeError::Domains(error.message)),
+            read => return read.map_err(|error| error.message),
         }
     }
 }

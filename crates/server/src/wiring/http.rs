@@ -1,12 +1,11 @@
 //! The server's state over HTTP: readiness and metrics.
 
-use std::net::TcpListener;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use stentor_admin::Phase;
 use stentor_config::Config;
-use stentor_http::limits::BACKLOG;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
 use stentor_net::Services;
 use stentor_net::federation::Federation;
@@ -16,6 +15,7 @@ use tokio::sync::watch;
 
 use super::error::ServeError;
 use super::metrics;
+use super::ports::{bind_http, log_listening};
 use crate::limits::READY_TIME;
 
 const SETTING: &str = "http.listen";
@@ -37,7 +37,9 @@ impl Http {
             return Ok(None);
         }
         let told = Arc::new(Teller { started: Instant::now(), running: OnceLock::new() });
-        let server = HttpServer::start(open(config)?, Arc::clone(&told) as Arc<dyn Source>);
+        let listeners = bind_http(SETTING, &config.http.listen)?;
+        log_listening(SETTING, &listeners);
+        let server = HttpServer::start(listeners, Arc::clone(&told) as Arc<dyn Source>);
         Ok(Some(Self { server: server.map_err(ServeError::Http)?, told }))
     }
 
@@ -51,19 +53,6 @@ impl Http {
     pub(crate) async fn stop(&self) {
         self.server.stop().await;
     }
-}
-
-fn open(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
-    let mut listeners = Vec::new();
-    for &address in &config.http.listen {
-        let listener = stentor_net::listen(address, BACKLOG);
-        let listener = listener.map_err(|source| ServeError::Listen { setting: SETTING, address, source })?;
-        if let Ok(address) = listener.local_addr() {
-            tracing::info!(%address, setting = SETTING, "listening");
-        }
-        listeners.push(listener);
-    }
-    Ok(listeners)
 }
 
 /// The parts that exist once clients are served.
@@ -157,15 +146,8 @@ fn of_cluster(status: &ClusterStatus) -> Vec<Metric> {
     let waiting = status.members.iter().map(|member| member.waiting_bytes).sum();
     let unlinked = status.members.iter().filter(|member| !member.is_linked).count();
     let lease = status.lease_ms as f64 / 1_000.0;
-    let refused = |name, help, counts: &std::collections::BTreeMap<&'static str, u64>| Metric {
-        name,
-        help,
-        kind: Kind::Counter,
-        samples: counts
-            .iter()
-            .map(|(why, count)| (Some(("why", (*why).to_owned())), *count as f64))
-            .collect(),
-    };
+    let refused =
+        |name, help, counts: &BTreeMap<&str, u64>| Metric::counters(name, help, "why", counts.clone());
     vec![
         gauge("stentor_cluster_members", "Members of the cluster, including this one", status.members.len()),
         gauge("stentor_cluster_members_unlinked", "Members without a link to this one", unlinked),

@@ -8,14 +8,12 @@ use std::time::{Instant, SystemTime};
 
 use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
-use stentor_admin::ControlErrorKind;
 use stentor_config::{Config, ProfileConfig, expiry};
 use stentor_jobs::certificates::{self, Keystore, Settings};
-use stentor_jobs::limits::DOMAIN_WORK_PAUSE;
 use stentor_net::{CertificateSource, Certificates};
 use stentor_store::Store;
-use tokio::time::sleep;
 
+use super::catalog::patiently;
 use super::error::{ServeError, Unusable, unusable};
 use super::served::Table;
 use super::settings::{certificates, identity, oldest_tls};
@@ -26,15 +24,8 @@ pub(crate) async fn read_keystore(
     config: &Config,
     store: &Store,
 ) -> Result<(certificates::Table, Settings), ServeError> {
-    let table = loop {
-        match certificates::Table::read(store).await {
-            Err(error) if error.kind == ControlErrorKind::Unavailable => {
-                tracing::warn!(%error, "could not read the stored certificates; trying again");
-                sleep(DOMAIN_WORK_PAUSE).await;
-            }
-            read => break read.map_err(|error| ServeError::Keystore(error.message))?,
-        }
-    };
+    let table = patiently("certificates", || certificates::Table::read(store)).await;
+    let table = table.map_err(ServeError::Keystore)?;
     let settings = Settings::new(config, &table).map_err(ServeError::Keystore)?;
     Ok((table, settings))
 }

@@ -98,20 +98,13 @@ const OF_CLUSTER: &[Row] = &[
 /// All metrics. The metrics of a cluster are included only if this is a member.
 pub(crate) fn metrics(administration: &Administration, is_member: bool) -> Vec<Metric> {
     let rows = ROWS.iter().chain(OF_CLUSTER.iter().filter(|_| is_member));
-    rows.map(|(name, help, label, figures)| Metric {
-        name,
-        help,
-        kind: Kind::Counter,
-        samples: figures
-            .iter()
-            .map(|(value, figure)| {
-                let label = label.map(|label| (label, (*value).to_owned()));
-                (label, administration.figure(*figure) as f64)
-            })
-            .collect(),
-    })
-    .chain(histograms(administration))
-    .collect()
+    let counter = |&(name, help, label, figures): &Row| {
+        let sample = |&(value, figure): &(&str, Figure)| {
+            (label.map(|label| (label, value.to_owned())), administration.figure(figure) as f64)
+        };
+        Metric { name, help, kind: Kind::Counter, samples: figures.iter().map(sample).collect() }
+    };
+    rows.map(counter).chain(histograms(administration)).collect()
 }
 
 fn histograms(administration: &Administration) -> [Metric; 3] {

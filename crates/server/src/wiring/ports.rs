@@ -1,10 +1,11 @@
 //! The ports for clients. They are bound as configured, or the reason is reported.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use rustix::io::Errno;
 use stentor_config::{Config, FederationConfig, PublicPort};
+use stentor_http::limits::BACKLOG;
 use stentor_net::{Port, Security};
 
 use super::error::ServeError;
@@ -78,6 +79,22 @@ pub(crate) fn bind_component_ports(config: &Config) -> Result<Vec<Bound>, ServeE
         Err(source) => Err(ServeError::Listen { setting, address, source }),
     };
     clear.chain(tls).map(bind).collect()
+}
+
+/// Binds a port for HTTP on each of its addresses. Connections wait until the server runs.
+pub(crate) fn bind_http(
+    setting: &'static str,
+    addresses: &[SocketAddr],
+) -> Result<Vec<TcpListener>, ServeError> {
+    let failed = |address, source| ServeError::Listen { setting, address, source };
+    addresses.iter().map(|&it| stentor_net::listen(it, BACKLOG).map_err(|error| failed(it, error))).collect()
+}
+
+/// Logs the addresses of such a port.
+pub(super) fn log_listening(setting: &str, listeners: &[TcpListener]) {
+    for address in listeners.iter().filter_map(|listener| listener.local_addr().ok()) {
+        tracing::info!(%address, setting, "listening");
+    }
 }
 
 /// True if an address is missing only because the kernel has no IPv6, while the server listens on all of IPv4 at the

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use stentor_http::{Kind, Metric};
+use stentor_http::Metric;
 use stentor_logins::Ldap;
 
 use super::Report;
@@ -17,22 +17,13 @@ impl Changes {
         let Some(down) = directories.map(Ldap::servers_down).reduce(|sum, down| sum + down) else {
             return Vec::new();
         };
-        let changes = ["created", "enabled", "disabled"].into_iter().zip(&self.0);
-        let sample = |(change, count): (&str, &AtomicU64)| {
-            (Some(("change", change.to_owned())), count.load(Ordering::Relaxed) as f64)
-        };
+        let counts = self.0.iter().map(|count| count.load(Ordering::Relaxed));
+        let changes = ["created", "enabled", "disabled"].into_iter().zip(counts);
+        let failed = "LDAP servers whose last question has failed";
+        let changed = "Accounts that were changed to follow a directory";
         vec![
-            Metric::gauge(
-                "stentor_ldap_servers_down",
-                "LDAP servers whose last question has failed",
-                down as f64,
-            ),
-            Metric {
-                name: "stentor_ldap_changes_total",
-                help: "Accounts that were changed to follow a directory",
-                kind: Kind::Counter,
-                samples: changes.map(sample).collect(),
-            },
+            Metric::gauge("stentor_ldap_servers_down", failed, down as f64),
+            Metric::counters("stentor_ldap_changes_total", changed, "change", changes),
         ]
     }
 
