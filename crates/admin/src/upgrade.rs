@@ -29,5 +29,14 @@ pub async fn follow(administration: Administration, cluster: Option<ClusterHandl
 pub(crate) async fn announce(administration: &Administration, cluster: &ClusterHandle) -> Result<(), String> {
     let is_newest = |level: &FormatLevel| *level >= FormatLevel::NEWEST;
     let times = (LEVEL_RETRY_PAUSE, LEVEL_CHANGE_TIME);
-    ask_all(administration, cluster, Question::Level, is_newest, times).await.map(drop)
+    ask_all(
+        administration,
+        cluster,
+        |it| *it.1.info.name != *cluster.name(),
+        Question::Level,
+        is_newest,
+        times,
+    )
+    .await
+    .map(drop)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Key, Reply};
+use stentor_engine::{Command, Key, Member, MemberId, Reply};
 use stentor_runtime::Administration;
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_xmpp::BareJid;
@@ -47,6 +47,7 @@ impl Question {
 pub async fn ask_all<T: DeserializeOwned>(
     administration: &Administration,
     cluster: &ClusterHandle,
+    is_other: impl Fn(&(&MemberId, &Member)) -> bool,
     question: Question,
     fits: fn(&T) -> bool,
     (pause, time): (Duration, Duration),
@@ -54,7 +55,7 @@ pub async fn ask_all<T: DeserializeOwned>(
     let ask_once = || async {
         // A member that is not in this table joins after the change, and reads the store after that.
         let table = cluster.fresh_table().await.ok_or("the store")?;
-        let others = || table.members().iter().filter(|(_, other)| *other.info.name != *cluster.name());
+        let others = || table.members().iter().filter(&is_other);
         let answers =
             administration.ask_each(others().map(|(id, _)| (*id, question.encode())).collect()).await;
         let named = others().zip(answers).map(|((_, other), answer)| {
@@ -126,10 +127,8 @@ pub async fn loaded(
     let mut users: BTreeSet<_> = administration.loaded(after, limit).await.into_iter().collect();
     for (name, answer) in administration.ask_members(question.encode()).await {
         let there = answer.and_then(|answer| serde_json::from_slice::<Vec<String>>(&answer).ok());
-        let there = there.ok_or_else(|| {
-            let message = format!("the member {name} does not answer; try again when it does or has left");
-            ControlError::unavailable(message)
-        })?;
+        let silent = || format!("the member {name} does not answer; try again when it does or has left");
+        let there = there.ok_or_else(|| ControlError::unavailable(silent()))?;
         users.extend(there.iter().filter_map(|user| BareJid::parse(user).ok()));
     }
     Ok(users.into_iter().take(limit).collect())

@@ -70,7 +70,7 @@ impl<'a> Walk<'a> {
     }
 
     async fn users(&mut self) -> Answer<Vec<Key>> {
-        let (administration, after) = (&self.administration, self.after.as_deref().and_then(address));
+        let (administration, after) = (&self.context.administration, self.after.as_deref().and_then(address));
         let mut attempts = Attempts::default();
         let listed = loop {
             let listed = match self.owners {

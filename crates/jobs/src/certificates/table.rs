@@ -14,7 +14,7 @@ use super::limits::KEYSTORE_PAGE;
 use super::record::{Base64, Record};
 use super::secrets::Secrets;
 use crate::domains::{page, read};
-use crate::{Answer, ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 /// All records of the keystore, at one position of its log.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use stentor_store::{Fault, LaneId, Question, Shared, Store};
 use tokio::sync::oneshot;
 
 use crate::limits::{CATALOG_CHANGES_PAGE, CATALOG_PAGE};
-use crate::{Answer, ControlError, ControlErrorKind};
+use crate::{Answer, ControlError};
 
 /// What the catalog has after a position.
 #[derive(Debug, Default)]

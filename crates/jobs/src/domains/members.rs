@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use stentor_engine::MemberId;
 use stentor_runtime::cluster::{ClusterHandle, Joined};
 
 use super::Keeper;
@@ -13,6 +14,7 @@ use crate::{Answer, ControlError};
 
 /// This process as a member of a cluster.
 pub struct Member {
+    id: MemberId,
     pub(super) cluster: ClusterHandle,
     /// The digest of its settings in the routing table. It stays the same while members run.
     pub joined_with: u64,
@@ -22,7 +24,7 @@ impl Member {
     /// The member that has joined.
     pub fn of(joined: &Joined) -> Self {
         let joined_with = joined.table().member(joined.member()).map_or(0, |member| member.info.settings);
-        Self { cluster: joined.handle(), joined_with }
+        Self { id: joined.member(), cluster: joined.handle(), joined_with }
     }
 }
 
@@ -82,7 +84,8 @@ impl Keeper {
     pub(super) async fn ask_members(&self) -> Answer<Vec<(Box<str>, Standing)>> {
         let Some(member) = &self.member else { return Ok(Vec::new()) };
         let times = (DOMAIN_RETRY_PAUSE, DOMAIN_CHANGE_TIME);
-        let answers = ask_all(&self.administration, &member.cluster, Question::Domains, |_| true, times);
+        let (administration, Member { id, cluster, .. }) = (&self.administration, member);
+        let answers = ask_all(administration, cluster, |it| it.0 != id, Question::Domains, |_| true, times);
         let then = "the server goes on by itself once it does, or has left";
         answers.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not answer; {then}")))
     }
