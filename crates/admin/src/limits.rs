@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 pub use stentor_jobs::limits::{
-    CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_PAUSE, DOMAINS_AT_ONCE_MAX, WALK_ATTEMPTS_MAX, WALK_PAGE,
-    WALK_RETRY_PAUSE,
+    CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_PAUSE, DOMAINS_AT_ONCE_MAX, LOADED_PAGE, WALK_ATTEMPTS_MAX,
+    WALK_PAGE, WALK_RETRY_PAUSE,
 };
 
 /// Connections at the same time. People or scripts start commands, so there are only a few. More wait in the
@@ -33,9 +33,6 @@ pub const GROUPS_OF_INVITATION_MAX: usize = 50;
 /// Bytes of messages at which a page of an archive ends. One stanza has at most 256 KiB, unless `stanza_bytes_max` is
 /// greater.
 pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;
-
-/// Users whose sessions are read at once for a page.
-pub const LOADED_PAGE: usize = 500;
 
 /// The time limit for the next request, and for writing a reply.
 pub const CONTROL_IDLE: Duration = Duration::from_secs(30);

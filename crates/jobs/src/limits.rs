@@ -7,6 +7,9 @@ use stentor_engine::Backoff;
 /// Entries of one page of a list.
 pub const CONTROL_PAGE_ENTRIES_MAX: usize = 500;
 
+/// Users whose sessions are read at once for a page.
+pub const LOADED_PAGE: usize = 500;
+
 /// Bytes of a group's id, of its name, and of the name of a member.
 pub const GROUP_NAME_BYTES_MAX: usize = 256;
 

@@ -12,7 +12,8 @@ use stentor_runtime::cluster::ClusterHandle;
 use stentor_xmpp::BareJid;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::{Answer, ControlError};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
+use crate::{Answer, Context, ControlError};
 
 /// A question. A member of an older version does not answer one that it does not know.
 #[derive(Debug, Serialize, Deserialize)]
@@ -21,7 +22,7 @@ use crate::{Answer, ControlError};
 pub enum Question {
     /// See [`Administration::loaded`]; the answer is a list of addresses.
     Loaded { after: Option<String>, limit: usize },
-    /// See [`count_here`]; the answer is a list of numbers and nulls.
+    /// Asks for the number of sessions of each account; the answer is a list of numbers and nulls.
     Sessions { accounts: Vec<String> },
     /// Makes the member apply the changes of domains.
     Domains,
@@ -37,6 +38,31 @@ impl Question {
     /// The question as it is sent.
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
+    }
+}
+
+impl Context {
+    /// Answers another member. `report` makes this member's part of the overview. An empty answer is none.
+    pub async fn answer_member(&self, question: Bytes, report: impl Future<Output: Serialize>) -> Bytes {
+        let Ok(question) = serde_json::from_slice(&question) else { return Bytes::new() };
+        let administration = &self.administration;
+        let answer = match question {
+            Question::Loaded { after, limit } => {
+                let after = after.and_then(|after| BareJid::parse(&after).ok());
+                let users = administration.loaded(after, limit.min(LOADED_PAGE)).await;
+                serde_json::to_vec(&users.iter().map(BareJid::as_str).collect::<Vec<_>>())
+            }
+            Question::Sessions { accounts } => {
+                let accounts = accounts.iter().take(CONTROL_PAGE_ENTRIES_MAX);
+                let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
+                serde_json::to_vec(&count_here(administration, &accounts.unwrap_or_default()).await)
+            }
+            Question::Report => serde_json::to_vec(&report.await),
+            Question::Domains => return self.keeper.answer_member().await,
+            Question::Level => serde_json::to_vec(&administration.follow_level().await.ok()),
+            Question::Certificates => return self.keystore.answer_member().await,
+        };
+        answer.unwrap_or_default().into()
     }
 }
 
@@ -96,7 +122,7 @@ pub async fn count_sessions(administration: &Administration, accounts: &[BareJid
 }
 
 /// The number of sessions of each account at this member. An account that is not loaded has none.
-pub async fn count_here(administration: &Administration, accounts: &[BareJid]) -> Vec<Option<u64>> {
+async fn count_here(administration: &Administration, accounts: &[BareJid]) -> Vec<Option<u64>> {
     let loaded = administration.loaded_among(accounts).await;
     let mut counts = Vec::with_capacity(accounts.len());
     for account in accounts {
@@ -113,7 +139,7 @@ pub async fn count_here(administration: &Administration, accounts: &[BareJid]) -
     counts
 }
 
-/// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most a page.
+/// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most [`LOADED_PAGE`].
 /// If there are fewer, no more follow. Every user with a session is included, unless the user's slot is moving.
 ///
 /// # Errors

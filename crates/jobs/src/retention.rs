@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
+use futures_util::{StreamExt, stream};
 use stentor_engine::{Command, Key};
 use stentor_entities::{Archive, Hosts, Profile, Served};
 use stentor_runtime::Administration;
 use stentor_runtime::limits::OWNERS_PAGE;
 use stentor_store::{Fault, List};
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::job::{Job, is_in_charge};
@@ -64,26 +64,22 @@ async fn expire_all(
     name: &str,
     list: List,
 ) -> Result<(), Fault> {
-    let (mut expiring, mut after) = (JoinSet::new(), None);
+    let mut after = None;
+    let expire = |key| async move {
+        administration.ask(key, Command::Expire).await;
+        sleep(EXPIRING_PAUSE).await;
+    };
     while is_in_charge(administration, name).await {
         let mut page = administration.marks(list.clone(), after, OWNERS_PAGE).await?;
         let keys = page.iter().filter_map(|mark| Key::from_parts(mark.owner.kind, &mark.owner.address));
-        for key in keys.filter(|key| has_archive(hosts, key)) {
-            if expiring.len() >= EXPIRING_MAX {
-                expiring.join_next().await;
-            }
-            let administration = administration.clone();
-            expiring.spawn(async move {
-                administration.ask(key, Command::Expire).await;
-                sleep(EXPIRING_PAUSE).await;
-            });
-        }
+        stream::iter(keys.filter(|key| has_archive(hosts, key)))
+            .for_each_concurrent(EXPIRING_MAX, expire)
+            .await;
         if page.len() < OWNERS_PAGE {
             break;
         }
         after = page.pop();
     }
-    while expiring.join_next().await.is_some() {}
     Ok(())
 }
 

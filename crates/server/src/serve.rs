@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use stentor_admin::monitor::Monitor;
 use stentor_admin::socket::{ControlServer, Desk};
-use stentor_admin::{Context, Phase, Process, ad_hoc, members};
+use stentor_admin::{Context, Phase, Process, ad_hoc};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
@@ -17,7 +17,6 @@ use stentor_jobs::certificates::Keystore;
 use stentor_jobs::domains::{Keeper, Member};
 use stentor_jobs::providers::{ProviderTable, Providers};
 use stentor_jobs::webhooks::{Endpoints, Webhooks};
-use stentor_net::federation::Federation;
 use stentor_net::{Addresses, Listener, Services};
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{Figure, Membership, Runtime, StoreCredentials};
@@ -94,18 +93,25 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     };
     wiring::warn_of_certificates(&config, &jobs.keystore);
     let monitor = Monitor::new(jobs.clone());
-    runtime.shared().answer_by(members::answer_members(Arc::clone(&monitor)));
+    let asked = Arc::clone(&monitor);
+    runtime.shared().answer_by(move |_, question| Box::pin(Arc::clone(&asked).answer_member(question)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     tokio::spawn(stentor_admin::upgrade::follow(runtime.administration(), cluster.clone()));
     let services = services(&config, &runtime, &jobs, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let serves = format!("serves {}", domains(&config).join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
-    let mut accepting = accept(ports, &runtime, &services)?;
+    let mut accepting = accept(ports, |listener| {
+        let (runtime, services) = (Arc::clone(&runtime), Arc::clone(&services));
+        async move { listener.run(&runtime, &services).await }
+    })?;
     let (accepting_web, files) = wiring::accept_web(web_ports, &config, slots, &runtime, &services)?;
     accepting.extend(accepting_web);
     if let Some(federation) = &federation {
-        accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
+        accepting.extend(accept(peer_ports, |listener| {
+            let (runtime, federation) = (Arc::clone(&runtime), Arc::clone(federation));
+            async move { federation.accept(&listener, &runtime).await }
+        })?);
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
     let _challenges = wiring::answer_challenges(challenge_ports, &jobs.keystore)?;
@@ -115,8 +121,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         Connections { services: Arc::clone(&services), federation: federation.clone(), jobs: jobs.clone() };
     let server = Arc::new(Server::new(config, source, logs, connections, cluster.clone(), sender.clone()));
     let context = Context {
-        jobs: jobs.clone(),
-        services: Arc::clone(&services),
+        jobs,
+        services,
         federation: federation.clone(),
         cluster: cluster.clone(),
         files,
@@ -128,10 +134,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::spawn(Monitor::run(context.clone())));
     runtime.shared().on_call(ad_hoc::receiver(&context));
     wiring::accept_admin(admin_ports, &context)?;
-    desk.open(context);
+    desk.open(context.clone());
     if let (Some(http), Some(somebody)) = (&http, somebody) {
-        let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, jobs, phase, federation, cluster, somebody });
+        http.tell(Running { context, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));
@@ -262,33 +267,15 @@ fn domains(config: &Config) -> Vec<String> {
     config.hosts.iter().map(|host| host.domain.clone()).collect()
 }
 
-fn accept(
+/// Runs `serve` for the listener of each port.
+pub(crate) fn accept<F>(
     ports: Vec<Bound>,
-    runtime: &Arc<Runtime>,
-    services: &Arc<Services>,
-) -> Result<Vec<JoinHandle<()>>, ServeError> {
-    let mut accepting = Vec::new();
-    for bound in ports {
-        let listener = listen(bound)?;
-        let (runtime, services) = (Arc::clone(runtime), Arc::clone(services));
-        accepting.push(tokio::task::spawn_local(async move { listener.run(&runtime, &services).await }));
-    }
-    Ok(accepting)
-}
-
-/// The same for connections from other servers.
-fn accept_peers(
-    ports: Vec<Bound>,
-    runtime: &Arc<Runtime>,
-    federation: &Arc<Federation>,
-) -> Result<Vec<JoinHandle<()>>, ServeError> {
-    let mut accepting = Vec::new();
-    for bound in ports {
-        let listener = listen(bound)?;
-        let (runtime, federation) = (Arc::clone(runtime), Arc::clone(federation));
-        accepting.push(tokio::task::spawn_local(async move { federation.accept(&listener, &runtime).await }));
-    }
-    Ok(accepting)
+    serve: impl Fn(Listener) -> F,
+) -> Result<Vec<JoinHandle<()>>, ServeError>
+where
+    F: Future<Output = ()> + 'static,
+{
+    ports.into_iter().map(|bound| Ok(tokio::task::spawn_local(serve(listen(bound)?)))).collect()
 }
 
 pub(crate) fn listen(Bound { setting, address, port }: Bound) -> Result<Listener, ServeError> {

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stentor_jobs::Status;
 use stentor_runtime::Administration;
@@ -23,7 +24,7 @@ use crate::limits::{HISTORY_STEP, HISTORY_STEPS};
 /// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
 pub struct Monitor {
     started: Instant,
-    pub(crate) jobs: stentor_jobs::Context,
+    jobs: stentor_jobs::Context,
     wanted: Notify,
     state: Mutex<State>,
 }
@@ -62,6 +63,11 @@ impl Monitor {
     /// Begins to record, unless it has begun.
     pub fn begin(&self) {
         self.wanted.notify_one();
+    }
+
+    /// Answers a question of another member.
+    pub async fn answer_member(self: Arc<Self>, question: Bytes) -> Bytes {
+        self.jobs.answer_member(question, self.report(&self.jobs.administration)).await
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -229,7 +229,7 @@ impl Keystore {
     }
 
     /// Answers that question of another member. The answer is empty if the store failed.
-    pub async fn answer_member(&self) -> Bytes {
+    pub(crate) async fn answer_member(&self) -> Bytes {
         if self.catch_up().await.is_err() {
             return Bytes::new();
         }

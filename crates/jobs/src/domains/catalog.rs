@@ -147,12 +147,7 @@ fn domain_in(record: &Record) -> Answer<DomainRecord> {
 }
 
 /// The time up to which the uploaded files of a domain belong to a removed one, in milliseconds since 1970 UTC.
-pub async fn removed_until(administration: &Administration, domain: &str) -> Option<u64> {
-    last_removal(administration, domain).await.ok()?
-}
-
-/// The same, with an error if the store does not answer.
-pub(crate) async fn last_removal(administration: &Administration, domain: &str) -> Answer<Option<u64>> {
+pub async fn last_removal(administration: &Administration, domain: &str) -> Answer<Option<u64>> {
     if administration.hosts().domains.host(domain).is_some_and(|it| it.host.profile_name().is_none()) {
         return Ok(None);
     }

@@ -66,7 +66,7 @@ impl Drop for Unannounced<'_> {
 
 impl Keeper {
     /// Answers [`Self::ask_members`] of another member. The answer is empty if the store failed.
-    pub async fn answer_member(&self) -> Bytes {
+    pub(crate) async fn answer_member(&self) -> Bytes {
         let Ok(known) = self.catch_up().await else { return Bytes::new() };
         let missing_profile =
             self.administration.hosts().domains.missing_profile().map(|(name, _)| name.to_owned());

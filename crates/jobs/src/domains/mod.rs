@@ -13,8 +13,8 @@ mod removal;
 mod rules;
 mod worker;
 
-pub use catalog::{Changes, read_all, removed_until, salt, state_name};
-pub(crate) use catalog::{last_removal, page, read};
+pub use catalog::{Changes, last_removal, read_all, salt, state_name};
+pub(crate) use catalog::{page, read};
 pub use changes::Addition;
 pub use keeper::{Keeper, check_configuration};
 pub use members::Member;

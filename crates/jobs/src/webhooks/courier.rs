@@ -122,12 +122,8 @@ impl Courier {
 impl Job for Courier {
     async fn round(&mut self) -> Answer<Duration> {
         self.rest = None;
-        let silent = || Err("the queue or the store has not answered".to_owned());
-        self.attempt()
-            .await
-            .unwrap_or_else(silent)
-            .map(|()| Duration::ZERO)
-            .map_err(ControlError::unavailable)
+        let attempt = self.attempt().await.ok_or("the queue or the store has not answered".to_owned());
+        attempt.flatten().map(|()| Duration::ZERO).map_err(ControlError::unavailable)
     }
 
     async fn stand_by(&mut self) -> Answer<Duration> {

@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use stentor_admin::Phase;
+use stentor_admin::{Context, Phase};
 use stentor_config::Config;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
-use stentor_net::Services;
-use stentor_net::federation::Federation;
-use stentor_runtime::cluster::{ClusterHandle, ClusterStatus};
+use stentor_runtime::cluster::ClusterStatus;
 use stentor_xmpp::BareJid;
-use tokio::sync::watch;
 
 use super::error::ServeError;
 use super::metrics;
@@ -57,11 +54,7 @@ impl Http {
 
 /// The parts that exist once clients are served.
 pub(crate) struct Running {
-    pub(crate) services: Arc<Services>,
-    pub(crate) jobs: stentor_jobs::Context,
-    pub(crate) phase: watch::Receiver<Phase>,
-    pub(crate) federation: Option<Arc<Federation>>,
-    pub(crate) cluster: Option<ClusterHandle>,
+    pub(crate) context: Context,
     /// The account for which the store is asked, as at a login. It need not exist.
     pub(crate) somebody: BareJid,
 }
@@ -70,14 +63,15 @@ impl Running {
     /// Checks that a load balancer may send clients here. It must not if the server stops. The same holds for a
     /// member that serves no accounts, or may not send anything.
     async fn ready(&self) -> Result<(), String> {
-        if *self.phase.borrow() != Phase::Running {
+        if *self.context.phase.borrow() != Phase::Running {
             return Err("the server ends".to_owned());
         }
-        if let Some(cluster) = &self.cluster {
+        if let Some(cluster) = &self.context.cluster {
             let status = cluster.status().await.ok_or("this server is no member any more")?;
             serves(&status)?;
         }
-        let asked = tokio::time::timeout(READY_TIME, self.services.credentials.credential(&self.somebody));
+        let asked =
+            tokio::time::timeout(READY_TIME, self.context.services.credentials.credential(&self.somebody));
         match asked.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(why)) => Err(format!("the store cannot be read: {why}")),
@@ -86,14 +80,14 @@ impl Running {
     }
 
     async fn metrics(&self) -> Vec<Metric> {
-        let administration = &self.services.administration;
+        let administration = &self.context.services.administration;
         let (entities, _, sessions) = administration.count().await;
         let (sets, queries) = administration.store().waiting();
         let mut metrics = vec![
             gauge(
                 "stentor_connections",
                 "Client connections, with or without a login",
-                self.services.addresses.streams(),
+                self.context.services.addresses.streams(),
             ),
             gauge("stentor_sessions", "Logged-in clients with a resource", sessions),
             gauge(
@@ -113,13 +107,16 @@ impl Running {
                 )
             },
         ];
-        metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
-        metrics.extend(self.jobs.providers.metrics());
+        metrics.extend(metrics::metrics(administration, self.context.cluster.is_some()));
+        metrics.extend(self.context.providers.metrics());
         metrics.extend(super::uploads::metrics(administration));
-        metrics.extend(super::webhooks::metrics(&self.jobs.webhooks));
-        metrics.push(super::federation::metric(self.federation.as_deref()));
-        metrics.extend(super::certificates::metrics(&self.services.certificates, &self.jobs.keystore));
-        if let Some(cluster) = &self.cluster
+        metrics.extend(super::webhooks::metrics(&self.context.webhooks));
+        metrics.push(super::federation::metric(self.context.federation.as_deref()));
+        metrics.extend(super::certificates::metrics(
+            &self.context.services.certificates,
+            &self.context.keystore,
+        ));
+        if let Some(cluster) = &self.context.cluster
             && let Some(status) = cluster.status().await
         {
             metrics.extend(of_cluster(&status));

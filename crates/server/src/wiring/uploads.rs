@@ -7,6 +7,7 @@ use std::time::Duration;
 use stentor_admin::operations::server::UploadStatus;
 use stentor_config::Config;
 use stentor_http::{Kind, Metric, ReadKey, RemovedAccounts, UploadPlace, UploadSettings};
+use stentor_jobs::domains::last_removal;
 use stentor_runtime::Administration;
 use stentor_upload::SlotKey;
 use stentor_xmpp::BareJid;
@@ -46,7 +47,7 @@ fn removed_accounts(administration: Administration) -> RemovedAccounts {
         let (administration, account) = (administration.clone(), BareJid::parse(account).ok());
         Box::pin(async move {
             let account = account?;
-            let with_domain = stentor_jobs::domains::removed_until(&administration, account.domain()).await;
+            let with_domain = last_removal(&administration, account.domain()).await.ok().flatten();
             administration.removed_until(account).await.max(with_domain).map(Duration::from_millis)
         })
     }))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use stentor_config::{Config, PublicPort, WebConfig};
 use stentor_http::{BoshRequests, Connection, Files, PublicServer, Site, Visit};
-use stentor_net::{Bosh, Listener, Passed, Port, Security, Services, Web, WebLimits};
+use stentor_net::{Bosh, Passed, Port, Security, Services, Web, WebLimits};
 use stentor_runtime::{AnswerRelayed, Runtime};
 use stentor_upload::SlotKey;
 use tokio::task::JoinHandle;
@@ -67,14 +67,10 @@ pub(crate) fn accept_web(
         pages.take(passed.address(), visit, Box::new(move || arrive(passed)));
     };
     let web = Arc::new(Web::new(Arc::clone(services), config.web.proxies.clone(), limits, pass_on));
-    let mut accepting = Vec::new();
-    for Bound { setting, address, port } in ports {
-        let listener = port.listen().map_err(|source| ServeError::Listen { setting, address, source })?;
-        if let Ok(address) = listener.address() {
-            tracing::info!(%address, setting, "listening");
-        }
-        accepting.push(run(listener, Arc::clone(&web), Arc::clone(runtime)));
-    }
+    let accepting = crate::serve::accept(ports, |listener| {
+        let (web, runtime) = (Arc::clone(&web), Arc::clone(runtime));
+        async move { web.run(&listener, &runtime).await }
+    })?;
     Ok((accepting, Some(uploaded)))
 }
 
@@ -88,10 +84,6 @@ fn limits(config: &WebConfig, streams: u64) -> (WebLimits, usize) {
     // Each client has a request that waits. It counts at the member where it arrived, and at that of its session.
     let relayed = or(config.relayed_requests_max, 2 * sessions);
     (WebLimits { connections_max: count(connections), bosh_sessions_max: count(sessions) }, count(relayed))
-}
-
-fn run(listener: Listener, web: Arc<Web>, runtime: Arc<Runtime>) -> JoinHandle<()> {
-    tokio::task::spawn_local(async move { web.run(&listener, &runtime).await })
 }
 
 fn arrive(passed: Passed) -> io::Result<Box<dyn Connection>> {

@@ -36,14 +36,8 @@ pub(super) struct Gathering {
 impl Gathering {
     /// An interval of zero turns the waiting off.
     pub(super) fn new(interval: Duration, now: Instant) -> Self {
-        Self {
-            interval,
-            window: (now, 0, 0),
-            since: None,
-            fruitless: 0,
-            suspended_until: now,
-            suspensions: 0,
-        }
+        let (window, suspensions) = ((now, 0, 0), 0);
+        Self { interval, window, since: None, fruitless: 0, suspended_until: now, suspensions }
     }
 
     /// Counts new sets.
