@@ -1,12 +1,12 @@
 //! Creates many accounts at once: writes a backup that contains them, for `stentor restore`.
 
-use crate::server::DOMAIN;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
 use pbkdf2::pbkdf2_hmac_array;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use stentor_testkit::server::DOMAIN;
 
 /// The password of every account.
 pub const PASSWORD: &str = "secret";

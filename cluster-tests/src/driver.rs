@@ -1,7 +1,5 @@
 //! Runs one third-party client through the commands and events that `clients/README.md` describes.
 
-use crate::process::{Process, bound_to_us, last_lines};
-use crate::server::Tls;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -11,6 +9,8 @@ use std::process::{ChildStdin, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
+use stentor_testkit::process::{Process, bound_to_us, last_lines};
+use stentor_testkit::server::Tls;
 use tempfile::TempDir;
 
 /// The time after which waiting for an event fails. On a busy machine, a client with windows takes half a minute to start.

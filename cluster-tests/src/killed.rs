@@ -2,9 +2,9 @@
 
 use crate::driver::Program;
 use crate::scenario::{Outcome, Side, befriend, leave, log_in, say};
-use crate::server::{Cluster, Tls};
 use serde_json::json;
 use std::thread;
+use stentor_testkit::server::{Cluster, Tls};
 
 /// The first client of each pair connects to the first member, the second client to the second one. The third member
 /// serves the account of the first client.

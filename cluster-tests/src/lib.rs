@@ -1,9 +1,6 @@
-//! Runs real servers and real clients as child processes, and causes faults between them.
+//! Runs the clients of other projects, and the load generator, against the servers of `stentor-testkit`.
 //!
-//! - [`server`] starts the server under test in a temporary folder, on free ports.
-//! - [`proxy`] stands between a client and the server, and cuts the connection on request.
 //! - [`driver`] controls any client with the protocol that `clients/README.md` describes.
-//! - [`client`] is a simple client of our own, which sends and reads [`element`]s without changing them.
 //! - [`install`] installs the third-party clients into the target folder.
 //! - [`load`] runs many clients that chat in a cluster, with accounts that [`accounts`] creates.
 //! - [`scenario`] runs one story with two clients, and counts its steps.
@@ -14,15 +11,10 @@
 //! Everything waits for a condition with a deadline. A child process dies with the thread that started it.
 
 pub mod accounts;
-pub mod client;
 pub mod driver;
-pub mod element;
 pub mod install;
 pub mod killed;
 pub mod load;
-pub mod process;
-pub mod proxy;
 pub mod scenario;
-pub mod server;
 pub mod story;
 pub mod verdict;

@@ -2,14 +2,14 @@
 //! faults.
 
 use crate::accounts::PASSWORD;
-use crate::process::{self, Process};
-use crate::server::{Cluster, DOMAIN, Server, Tls};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{ChildStdin, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
+use stentor_testkit::process::{self, Process};
+use stentor_testkit::server::{Cluster, DOMAIN, Server, Tls};
 
 /// The time after which waiting fails. It only stops tests that would hang.
 const DEADLINE: Duration = Duration::from_secs(120);

@@ -2,11 +2,11 @@
 //! resume, log out.
 
 use crate::driver::{Driver, Login, Program};
-use crate::proxy::{Cut, Proxy};
-use crate::server::{DOMAIN, Server, Tls};
 use serde_json::json;
 use std::fmt;
 use std::net::SocketAddr;
+use stentor_testkit::proxy::{Cut, Proxy};
+use stentor_testkit::server::{DOMAIN, Server, Tls};
 
 /// The outcome of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]

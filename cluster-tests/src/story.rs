@@ -1,10 +1,10 @@
 //! Runs test stories that are written in another language. A story can ask for operator commands while it runs.
 
 use crate::driver::DEADLINE;
-use crate::process::{Process, last_lines};
-use crate::server::Stentor;
 use std::io::{BufRead, BufReader, Read, Seek, Write};
 use std::process::{Command, Stdio};
+use stentor_testkit::process::{Process, last_lines};
+use stentor_testkit::server::Stentor;
 
 /// The number of log lines that are shown when a story fails.
 const LINES: usize = 60;

@@ -14,9 +14,9 @@ use std::time::Instant;
 use stentor_cluster_tests::driver::Program;
 use stentor_cluster_tests::install::{CLIENTS, Client, Missing};
 use stentor_cluster_tests::killed;
-use stentor_cluster_tests::process;
 use stentor_cluster_tests::scenario::{self, Outcome};
-use stentor_cluster_tests::server::{self, Cluster, Mechanisms, NoCluster, Server};
+use stentor_testkit::process;
+use stentor_testkit::server::{self, Cluster, Mechanisms, NoCluster, Server};
 
 /// The pairs of clients. All libraries are paired with each other, and each program with two clients that behave
 /// differently.

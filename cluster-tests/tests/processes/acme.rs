@@ -13,11 +13,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::install::debian_package;
-use stentor_cluster_tests::process::{Process, bound_to_us, free_address};
-use stentor_cluster_tests::proxy::{Cut, Proxy};
-use stentor_cluster_tests::server::{self, Cluster, Server, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::process::{Process, bound_to_us, free_address};
+use stentor_testkit::proxy::{Cut, Proxy};
+use stentor_testkit::server::{self, Cluster, Server, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::thread;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::process::free_address;
-use stentor_cluster_tests::server::{self, Cluster, DOMAIN, Server, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::process::free_address;
+use stentor_testkit::server::{self, Cluster, DOMAIN, Server, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -88,7 +88,7 @@ fn role_holds_at_each_member(cluster: &Cluster) -> Result {
     for member in MEMBERS {
         let address = cluster.address_of(member, Tls::Direct);
         let mut client = Client::log_in_at(DOMAIN, address, cluster.authority(), ("boss", PASSWORD), member)?;
-        client.send(&format!(
+        client.try_send(&format!(
             "<iq type='set' id='1' to='{DOMAIN}'><command xmlns='http://jabber.org/protocol/commands' \
              node='http://jabber.org/protocol/admin#get-registered-users-list'>\
              <x xmlns='jabber:x:data' type='submit'/></command></iq>"

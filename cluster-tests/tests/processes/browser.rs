@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use stentor_cluster_tests::install::{Missing, browser, libraries};
-use stentor_cluster_tests::process::{bound_to_us, free_address, run};
-use stentor_cluster_tests::server::{DOMAIN, Server, Stentor, cluster};
 use stentor_cluster_tests::story;
+use stentor_testkit::process::{bound_to_us, free_address, run};
+use stentor_testkit::server::{DOMAIN, Server, Stentor, cluster};
 
 const PASSWORD: &str = "a-plague-on-both-your-houses";
 

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
-use stentor_cluster_tests::process::{self, Process};
+use stentor_testkit::process::{self, Process};
 use tempfile::TempDir;
 
 type Result<T = ()> = std::result::Result<T, String>;

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use std::fs;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::server::{self, Cluster, DOMAIN, Server as _, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::server::{self, Cluster, DOMAIN, Server as _, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -36,7 +36,8 @@ fn chores_reach_all_members() -> Result {
             ask(&cluster, "a", &format!("room show r{number}@rooms.DOMAIN"), "/settings/membersonly")?,
             "1"
         );
-        spammer.send(&format!("<message to='u{number}@{DOMAIN}' type='chat'><body>spam</body></message>"))?;
+        spammer
+            .try_send(&format!("<message to='u{number}@{DOMAIN}' type='chat'><body>spam</body></message>"))?;
     }
     for number in 1..=COUNT {
         cluster.until("the message waits for its recipient", |cluster| {

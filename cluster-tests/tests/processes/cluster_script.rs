@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use stentor_cluster_tests::install::debian_package;
-use stentor_cluster_tests::process::{self, Process, until};
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::process::{self, Process, until};
 use tempfile::{NamedTempFile, TempDir};
 
 type Result<T = ()> = std::result::Result<T, String>;

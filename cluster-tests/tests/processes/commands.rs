@@ -8,9 +8,9 @@ use std::path::Path;
 use std::process::Command;
 
 use stentor_cluster_tests::install::{CLIENTS, Missing};
-use stentor_cluster_tests::process::{bound_to_us, free_address};
-use stentor_cluster_tests::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
 use stentor_cluster_tests::story;
+use stentor_testkit::process::{bound_to_us, free_address};
+use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use std::fs;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::server::{self, Cluster, Engine, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::server::{self, Cluster, Engine, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -55,7 +55,7 @@ fn chat(cluster: &Cluster, domain: &str) -> Result {
         let mut clients =
             [log_in(cluster, member, number, domain)?, log_in(cluster, "a", number, "s.example")?];
         for to in ["s.example", domain] {
-            clients[0].send(&format!(
+            clients[0].try_send(&format!(
                 "<message to='u{number}@{to}/x' type='chat'><body>{domain}</body></message>"
             ))?;
             let got = clients[1].receive()?;

@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 use std::path::Path;
-use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::driver::{Driver, Login, Program};
 use stentor_cluster_tests::install::{CLIENTS, Missing};
-use stentor_cluster_tests::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -121,7 +121,7 @@ fn say(text: &str, from: &mut Person, to: &mut Person, command: impl Fn(&str) ->
 fn archive(server: &Stentor, room: &str) -> Result<String> {
     let address = server.address(Tls::Direct);
     let mut client = Client::log_in(address, server.authority(), "bob", "bob", "reader")?;
-    client.send(&format!("<iq type='set' id='q' to='{room}'><query xmlns='urn:xmpp:mam:2'/></iq>"))?;
+    client.try_send(&format!("<iq type='set' id='q' to='{room}'><query xmlns='urn:xmpp:mam:2'/></iq>"))?;
     let mut messages = String::new();
     loop {
         let stanza = client.receive()?;

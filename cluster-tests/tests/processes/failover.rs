@@ -8,9 +8,9 @@
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use stentor_cluster_tests::process::{self, Process};
-use stentor_cluster_tests::proxy::{Cut, Proxy};
-use stentor_cluster_tests::server::{self, DOMAIN, Mechanisms, Tls};
+use stentor_testkit::process::{self, Process};
+use stentor_testkit::proxy::{Cut, Proxy};
+use stentor_testkit::server::{self, DOMAIN, Mechanisms, Tls};
 
 const CLIENTS: u32 = 8;
 

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 use stentor_cluster_tests::accounts;
 use stentor_cluster_tests::load::Load;
-use stentor_cluster_tests::server::{Cluster, DOMAIN, cluster};
 use stentor_cluster_tests::verdict::{self, FAILED, RESUMED};
+use stentor_testkit::server::{Cluster, DOMAIN, cluster};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::install::CLIENTS;
-use stentor_cluster_tests::process::{
+use stentor_testkit::client::Client;
+use stentor_testkit::process::{
     Process, THREADS, bound_to_us, built, free_address, last_lines, run, run_with_input,
 };
-use stentor_cluster_tests::server::{self, Cluster, DOMAIN, Server, Tls};
+use stentor_testkit::server::{self, Cluster, DOMAIN, Server, Tls};
 use tempfile::TempDir;
 
 type Result<T = ()> = std::result::Result<T, String>;
@@ -77,12 +77,14 @@ fn killing_the_connected_member_loses_no_message() -> Result {
     ));
     cluster.start(&MEMBERS)?;
     let mut romeo = far.log_in()?;
-    romeo.send("<presence/>")?;
+    romeo.try_send("<presence/>")?;
 
     // The first message makes the connection. Then the test can find out which member has it.
     cluster.add_user("scout", "secret")?;
     let mut scout = log_in(&cluster, "a", "scout")?;
-    scout.send(&format!("<message to='romeo@{FAR}' type='chat' id='scout'><body>scout</body></message>"))?;
+    scout.try_send(&format!(
+        "<message to='romeo@{FAR}' type='chat' id='scout'><body>scout</body></message>"
+    ))?;
     let mut came = BTreeMap::new();
     bodies(&mut romeo, &mut came, 1)?;
     let has_connection = |member: &&&str| {
@@ -94,7 +96,7 @@ fn killing_the_connected_member_loses_no_message() -> Result {
     let mut senders = Vec::new();
     for member in MEMBERS {
         let mut sender = juliet_at(&cluster, member)?;
-        sender.send("<enable xmlns='urn:xmpp:sm:3'/>")?;
+        sender.try_send("<enable xmlns='urn:xmpp:sm:3'/>")?;
         senders.push((member, sender));
     }
     let (mut refused, mut sent) = (BTreeSet::new(), 1);
@@ -107,7 +109,7 @@ fn killing_the_connected_member_loses_no_message() -> Result {
         }
         for (member, sender) in &mut senders {
             let id = format!("{member}{number}");
-            sender.send(&format!(
+            sender.try_send(&format!(
                 "<message to='romeo@{FAR}' type='chat' id='{id}'><body>{id}</body></message>"
             ))?;
             sent += 1;
@@ -158,10 +160,10 @@ fn a_component_connects_to_any_member() -> Result {
     }
     cluster.settled(&MEMBERS)?;
     let mut juliet = juliet_at(&cluster, "a")?;
-    juliet.send("<presence/>")?;
+    juliet.try_send("<presence/>")?;
     let mut came = BTreeMap::new();
     let mut ask = |body: &str| {
-        juliet.send(&format!(
+        juliet.try_send(&format!(
             "<message to='bot@{domain}' type='chat' id='{body}'><body>{body}</body></message>"
         ))?;
         let count = came.len() + 1;
@@ -201,7 +203,7 @@ fn log_in(cluster: &Cluster, member: &str, account: &str) -> Result<Client> {
 fn acknowledged(client: &mut Client, count: usize) -> Result<BTreeSet<String>> {
     let (begun, mut refused) = (Instant::now(), BTreeSet::new());
     while begun.elapsed() < DEADLINE {
-        client.send("<r xmlns='urn:xmpp:sm:3'/>")?;
+        client.try_send("<r xmlns='urn:xmpp:sm:3'/>")?;
         while let Ok(came) = client.receive() {
             if came.name == "message" && came.attribute("type") == Some("error") {
                 let id = came.attribute("id").unwrap_or_default().to_owned();

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use std::fs;
-use stentor_cluster_tests::server::{self, Cluster, DOMAIN};
+use stentor_testkit::server::{self, Cluster, DOMAIN};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use stentor_cluster_tests::driver::{Driver, Login, Program};
 use stentor_cluster_tests::install::{CLIENTS, Missing};
-use stentor_cluster_tests::process::{self, Process, bound_to_us, built, run};
-use stentor_cluster_tests::server::{self, DOMAIN, Mechanisms, Server, Tls};
+use stentor_testkit::process::{self, Process, bound_to_us, built, run};
+use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use stentor_cluster_tests::process::{self, Process, until};
+use stentor_testkit::process::{self, Process, until};
 use tempfile::TempDir;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");

@@ -8,10 +8,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::install::{Missing, debian_package, libraries};
-use stentor_cluster_tests::process::{Process, bound_to_us, free_address, run};
-use stentor_cluster_tests::server::{Cluster, DOMAIN, NoCluster, Server, Tls};
+use stentor_cluster_tests::install::{Missing, libraries};
+use stentor_testkit::client::Client;
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::process::{Process, bound_to_us, free_address, run};
+use stentor_testkit::server::{Cluster, DOMAIN, NoCluster, Server, Tls};
 
 const MANUAL: &str = include_str!("../../../docs/load-balancer.md");
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
@@ -143,7 +144,9 @@ fn clients_chat_from_their_own_addresses(cluster: &Cluster, front: Ports) {
         |address, resource| Client::log_in(address, cluster.authority(), "romeo", PASSWORD, resource);
     // The load balancer gives each member one of them.
     let mut clients = ["0", "1", "2"].map(|resource| log_in(elsewhere(front.direct), resource).expect("in"));
-    clients[0].send(&format!("<message to='romeo@{DOMAIN}/2'><body>hello</body></message>")).expect("sent");
+    clients[0]
+        .try_send(&format!("<message to='romeo@{DOMAIN}/2'><body>hello</body></message>"))
+        .expect("sent");
     assert_eq!(clients[2].receive().expect("a message").child("body").expect("a body").text, "hello");
     let sessions = cluster.ask("a", &["session", "list"]).expect("a list").to_string();
     assert_eq!(sessions.matches(&ELSEWHERE.to_string()).count(), 3, "{sessions}");

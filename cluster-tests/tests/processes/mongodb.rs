@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use stentor_cluster_tests::accounts;
 use stentor_cluster_tests::load::Load;
-use stentor_cluster_tests::server::{Cluster, Engine, cluster, cluster_on};
+use stentor_testkit::server::{Cluster, Engine, cluster, cluster_on};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

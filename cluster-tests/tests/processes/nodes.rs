@@ -9,8 +9,8 @@ use std::path::Path;
 use std::process::Stdio;
 use stentor_cluster_tests::driver::{DEADLINE, Program};
 use stentor_cluster_tests::install::{CLIENTS, Missing};
-use stentor_cluster_tests::process::{Process, bound_to_us, last_lines, run, until};
-use stentor_cluster_tests::server::{self, DOMAIN, Mechanisms, Server, Tls};
+use stentor_testkit::process::{Process, bound_to_us, last_lines, run, until};
+use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

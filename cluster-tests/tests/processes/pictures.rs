@@ -6,10 +6,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use std::path::Path;
-use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::driver::{Driver, Login};
 use stentor_cluster_tests::install::{CLIENTS, Missing};
-use stentor_cluster_tests::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
 
 /// The people, their pictures and the SHA-1 of these. Each picture is a PNG of one pixel.
 const PEOPLE: [(&str, &str, &str); 2] = [
@@ -38,7 +38,7 @@ fn publish(server: &Stentor, (name, picture, sha1): (&str, &str, &str)) -> Resul
     let info = format!("<info bytes='{size}' id='{sha1}' type='image/png' width='1' height='1'/>");
     let metadata = format!("<metadata xmlns='urn:xmpp:avatar:metadata'>{info}</metadata>");
     for (node, payload) in [("data", data), ("metadata", metadata)] {
-        client.send(&format!(
+        client.try_send(&format!(
             "<iq type='set' id='{node}'><pubsub xmlns='http://jabber.org/protocol/pubsub'>\
              <publish node='urn:xmpp:avatar:{node}'><item id='{sha1}'>{payload}</item></publish></pubsub></iq>"
         ))?;

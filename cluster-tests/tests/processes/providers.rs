@@ -1,12 +1,8 @@
 //! A web service checks the logins of a cluster. Any member creates accounts, and ends the sessions of disabled people.
 
-#[path = "../../../crates/logins/src/mock_service.rs"]
-#[allow(dead_code, reason = "other tests use the rest")]
-mod mock_service;
-
-use mock_service::MockService;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::server::{self, Server, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::mock_service::MockService;
+use stentor_testkit::server::{self, Server, Tls};
 
 const MEMBERS: [&str; 2] = ["a", "b"];
 /// So both members serve some of them.

@@ -7,10 +7,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::install::{Missing, debian_package, libraries};
-use stentor_cluster_tests::process::{Process, bound_to_us, free_address, run};
-use stentor_cluster_tests::server::{DOMAIN, Server, Stentor, Tls};
+use stentor_cluster_tests::install::{Missing, libraries};
+use stentor_testkit::client::Client;
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::process::{Process, bound_to_us, free_address, run};
+use stentor_testkit::server::{DOMAIN, Server, Stentor, Tls};
 use tempfile::TempDir;
 
 const PASSWORD: &str = "parting-is-such-sweet-sorrow";
@@ -135,7 +136,7 @@ fn coturn_accepts_the_passwords_for_calls() {
     let mut romeo =
         Client::log_in(server.address(Tls::Direct), server.authority(), "romeo", PASSWORD, "x").expect("in");
     romeo
-        .send("<iq type='get' id='1' to='chat.example'><services xmlns='urn:xmpp:extdisco:2'/></iq>")
+        .try_send("<iq type='get' id='1' to='chat.example'><services xmlns='urn:xmpp:extdisco:2'/></iq>")
         .expect("sent");
     let answer = romeo.receive().expect("an answer");
     let turn = answer.child("services").and_then(|services| services.child("service")).expect("a server");

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use stentor_cluster_tests::accounts;
-use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::load::Load;
-use stentor_cluster_tests::server::{self, Cluster, MADE, Server, Tls};
 use stentor_cluster_tests::verdict;
+use stentor_testkit::client::Client;
+use stentor_testkit::server::{self, Cluster, MADE, Server, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -1,15 +1,15 @@
 //! `stentor-load seed` shares no code with the server. This test shows that the server understands what it writes.
 
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::element::Element;
-use stentor_cluster_tests::process::{bound_to_us, built, run};
-use stentor_cluster_tests::server::{DOMAIN, Server, Stentor, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::element::Element;
+use stentor_testkit::process::{bound_to_us, built, run};
+use stentor_testkit::server::{DOMAIN, Server, Stentor, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 /// Sends a request. Returns the messages that arrive before the result, and the result's payload.
 fn ask(client: &mut Client, kind: &str, to: &str, payload: &str) -> Result<(Vec<Element>, Element)> {
-    client.send(&format!("<iq type='{kind}' id='asked' to='{to}'>{payload}</iq>"))?;
+    client.try_send(&format!("<iq type='{kind}' id='asked' to='{to}'>{payload}</iq>"))?;
     let mut messages = Vec::new();
     loop {
         let stanza = client.receive()?;

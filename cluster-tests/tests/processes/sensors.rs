@@ -10,10 +10,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use stentor_cluster_tests::accounts::{self, PASSWORD};
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::element::Element;
-use stentor_cluster_tests::process::until;
-use stentor_cluster_tests::server::{self, DOMAIN, Server as _, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::element::Element;
+use stentor_testkit::process::until;
+use stentor_testkit::server::{self, DOMAIN, Server as _, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -95,7 +95,7 @@ impl Sensor {
                 Some(client) => client,
                 none => none.insert(world.log_in(self.number, self.number)?),
             };
-            match client.send(&request).and_then(|()| answer(client, id)) {
+            match client.try_send(&request).and_then(|()| answer(client, id)) {
                 Ok(Some(answer)) if answer.attribute("type") == Some("result") => return Ok(()),
                 Ok(Some(error)) if !error.children.iter().any(is_temporary) => {
                     return Err(format!("{error} to {request}"));
@@ -170,14 +170,14 @@ impl Subscriber {
     /// Logs in at a member that is not killed.
     fn log_in(&mut self, world: &World) -> Result {
         let mut client = world.log_in(self.account, self.account % STAYING.len() as u32)?;
-        client.send("<enable xmlns='urn:xmpp:sm:3'/>")?;
+        client.try_send("<enable xmlns='urn:xmpp:sm:3'/>")?;
         while client.receive()?.name != "enabled" {}
         self.handled = 0;
-        self.client.insert(client).send("<presence/>")
+        self.client.insert(client).try_send("<presence/>")
     }
 
     fn send(&mut self, text: &str) -> Result {
-        self.client.as_mut().ok_or("no client")?.send(text)
+        self.client.as_mut().ok_or("no client")?.try_send(text)
     }
 
     /// The next stanza, if one comes in time.
@@ -189,7 +189,7 @@ impl Subscriber {
                 return Ok(Some(element));
             }
             if element.name == "r" {
-                client.send(&format!("<a xmlns='urn:xmpp:sm:3' h='{}'/>", self.handled))?;
+                client.try_send(&format!("<a xmlns='urn:xmpp:sm:3' h='{}'/>", self.handled))?;
             }
         }
         Ok(None)

@@ -3,7 +3,7 @@
 
 #![allow(clippy::expect_used, reason = "a failed expectation is a failed test")]
 
-use stentor_cluster_tests::server::{Cluster, DOMAIN, cluster};
+use stentor_testkit::server::{Cluster, DOMAIN, cluster};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

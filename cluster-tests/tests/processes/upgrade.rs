@@ -1,7 +1,8 @@
 //! Members on a store of the previous format level. `scripts/test.d/upgrade` runs them beside the previous program.
 
 use std::fs;
-use stentor_cluster_tests::{accounts, server};
+use stentor_cluster_tests::accounts;
+use stentor_testkit::server;
 
 const MEMBERS: [&str; 2] = ["a", "b"];
 const FINISH: &str = "`stentor cluster upgrade finish`";

@@ -7,7 +7,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Sender, channel};
 
 use serde_json::Value;
-use stentor_cluster_tests::server::{self, Cluster, Engine};
+use stentor_testkit::server::{self, Cluster, Engine};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

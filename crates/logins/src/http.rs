@@ -207,7 +207,7 @@ impl WebService {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mock_service::MockService;
+    use stentor_testkit::mock_service::MockService;
 
     fn client(service: &MockService, protocol: HttpProtocol) -> WebService {
         let file = tempfile::NamedTempFile::new().unwrap();

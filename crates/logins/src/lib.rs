@@ -8,8 +8,6 @@ mod http;
 mod jwt;
 pub mod ldap;
 mod limits;
-#[cfg(test)]
-mod mock_service;
 mod provider;
 mod settings;
 mod steps;

@@ -14,8 +14,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::process::{Process, THREADS, bound_to_us, last_lines, run, run_with_input, until};
+use stentor_testkit::client::Client;
+use stentor_testkit::process::{Process, THREADS, bound_to_us, last_lines, run, run_with_input, until};
 use tempfile::TempDir;
 
 /// This server's domain, and its address.

@@ -30,7 +30,7 @@ fn story(bench: &Bench) -> Result {
     }
     bench.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let mut juliet = bench.log_in(OURS, "juliet")?;
-    juliet.send("<presence/>")?;
+    juliet.try_send("<presence/>")?;
     message(&mut juliet, "romeo@nowhere.test", "hello")?;
     until(
         &mut juliet,
@@ -38,7 +38,7 @@ fn story(bench: &Bench) -> Result {
          <text>there is no such domain.</text></error></message>",
     )?;
     message(&mut juliet, "romeo@dead.test", "hello")?;
-    juliet.send("<iq type='get' id='p' to='dead.test'><ping xmlns='urn:xmpp:ping'/></iq>")?;
+    juliet.try_send("<iq type='get' id='p' to='dead.test'><ping xmlns='urn:xmpp:ping'/></iq>")?;
     until(&mut juliet, "<iq type='error' id='p' from='dead.test'/>")?;
     let shown = bench.command(&["s2s", "show", "dead.test"], "")?;
     let expected =

@@ -7,9 +7,9 @@ use super::{Result, message, until};
 use std::env;
 use std::ffi::OsString;
 use std::path::Path;
-use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::install::CLIENTS;
-use stentor_cluster_tests::process::{Process, bound_to_us};
+use stentor_testkit::client::Client;
+use stentor_testkit::process::{Process, bound_to_us};
 
 /// This variable passes the path of the Python with slixmpp to the process in the isolated network.
 const PYTHON: &str = "STENTOR_FEDERATION_PYTHON";
@@ -52,8 +52,8 @@ fn story(bench: &Bench) -> Result {
     }
     let mut juliet = bench.log_in(OURS, "juliet")?;
     let mut nurse = bench.log_in(OURS, "nurse")?;
-    juliet.send("<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq><presence/>")?;
-    nurse.send("<presence/>")?;
+    juliet.try_send("<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq><presence/>")?;
+    nurse.try_send("<presence/>")?;
     until(&mut nurse, "<presence/>")?;
 
     let echo = format!("echo@{COMPONENT}");
@@ -70,7 +70,7 @@ fn story(bench: &Bench) -> Result {
     message(&mut juliet, &echo, "speak for me to nurse@our.test")?;
     until(&mut nurse, "<message from='juliet@our.test' type='chat'><body>said for me</body></message>")?;
     answers(&mut juliet, "spoken")?;
-    juliet.send(
+    juliet.try_send(
         "<iq type='set' id='b'><pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='urn:xmpp:bookmarks:1'>\
          <item id='hall@rooms.our.test'><conference xmlns='urn:xmpp:bookmarks:1'/></item></publish></pubsub></iq>",
     )?;
@@ -91,7 +91,7 @@ fn story(bench: &Bench) -> Result {
     // The second component serves only users of this server. They find both among its services.
     message(&mut romeo, &format!("somebody@{BRIDGE}"), "from afar")?;
     until(&mut romeo, &format!("<message type='error' from='somebody@{BRIDGE}'/>"))?;
-    juliet.send(
+    juliet.try_send(
         "<iq type='get' id='i' to='our.test'><query xmlns='http://jabber.org/protocol/disco#items'/></iq>",
     )?;
     until(

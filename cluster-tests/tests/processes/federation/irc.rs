@@ -6,8 +6,8 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::Stdio;
-use stentor_cluster_tests::install::debian_package;
-use stentor_cluster_tests::process::{Process, bound_to_us};
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::process::{Process, bound_to_us};
 
 const IRC: &str = "127.0.0.20";
 
@@ -85,18 +85,19 @@ fn story(bench: &Bench) -> Result {
     let _stentor = bench.stentor(Proof::Certificate)?;
     bench.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let mut juliet = bench.log_in(OURS, "juliet")?;
-    juliet.send("<presence/>")?;
+    juliet.try_send("<presence/>")?;
     let mut carol = Carol::join("#test")?;
     let _bridge = bridge(bench)?;
     let channel = format!("#test%{IRC}@{BRIDGE}");
     // The answer comes only after the bridge has connected.
-    juliet.send(&format!(
+    juliet.try_send(&format!(
         "<presence to='{channel}/juliet'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
     ))?;
     until(&mut juliet, &format!("<presence from='{channel}/carol'/>"))?;
     until(&mut juliet, &format!("<presence from='{channel}/juliet'/>"))?;
-    juliet
-        .send(&format!("<message to='{channel}' type='groupchat' id='1'><body>from XMPP</body></message>"))?;
+    juliet.try_send(&format!(
+        "<message to='{channel}' type='groupchat' id='1'><body>from XMPP</body></message>"
+    ))?;
     carol.until("PRIVMSG #test :from XMPP")?;
     carol.send("PRIVMSG #test :from IRC\r\n")?;
     until(

@@ -12,9 +12,9 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
-use stentor_cluster_tests::client::Client;
 use stentor_cluster_tests::install;
-use stentor_cluster_tests::process::{Process, bound_to_us, run};
+use stentor_testkit::client::Client;
+use stentor_testkit::process::{Process, bound_to_us, run};
 
 /// The environment variable that tells the process inside the test network where both programs are.
 const PROGRAMS: &str = "STENTOR_FEDERATION_MATRIX";
@@ -140,7 +140,7 @@ fn story(bench: &Bench) -> Result {
     let log = bench.folder.path().join("matridge.log");
     talk(bench).map_err(|error| {
         let log = fs::read_to_string(log).unwrap_or_default();
-        format!("{error}\n{}", stentor_cluster_tests::process::last_lines(&log, 40))
+        format!("{error}\n{}", stentor_testkit::process::last_lines(&log, 40))
     })
 }
 
@@ -156,14 +156,15 @@ fn talk(bench: &Bench) -> Result {
     ask("POST", &format!("join/{room}"), &alice, &json!({}))?;
 
     let mut juliet = bench.log_in(OURS, "juliet")?;
-    juliet.send("<presence/>")?;
+    juliet.try_send("<presence/>")?;
     register(&mut juliet)?;
     let jid = first_room(&mut juliet)?;
-    juliet.send(&format!(
+    juliet.try_send(&format!(
         "<presence to='{jid}/alice'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
     ))?;
     until(&mut juliet, &format!("<message from='{jid}' type='groupchat'><subject/></message>"))?;
-    juliet.send(&format!("<message to='{jid}' type='groupchat' id='1'><body>from XMPP</body></message>"))?;
+    juliet
+        .try_send(&format!("<message to='{jid}' type='groupchat' id='1'><body>from XMPP</body></message>"))?;
     let sent = json!({ "msgtype": "m.text", "body": "from Matrix" });
     ask("PUT", &format!("rooms/{room}/send/m.room.message/1"), &carol, &sent)?;
     until(&mut juliet, "<message type='groupchat'><body>from Matrix</body></message>")?;
@@ -172,7 +173,7 @@ fn talk(bench: &Bench) -> Result {
             ask("GET", &format!("rooms/{room}/messages?dir=b&limit=20"), &carol, &Value::Null).ok()?;
         messages.to_string().contains("from XMPP").then_some(())
     };
-    let found = stentor_cluster_tests::process::until(super::DEADLINE, is_there);
+    let found = stentor_testkit::process::until(super::DEADLINE, is_there);
     found.ok_or_else(|| "what was said by XMPP is not on Matrix".to_owned())
 }
 
@@ -209,12 +210,12 @@ fn first_room(juliet: &mut Client) -> Result<String> {
 fn asked<T>(
     client: &mut Client,
     request: &str,
-    read: impl Fn(&stentor_cluster_tests::element::Element) -> Option<T>,
+    read: impl Fn(&stentor_testkit::element::Element) -> Option<T>,
 ) -> Result<T> {
     let begun = Instant::now();
     let mut last = String::new();
     while begun.elapsed() < super::DEADLINE {
-        client.send(request)?;
+        client.try_send(request)?;
         let answer = loop {
             let came = client.receive()?;
             if came.name == "iq" && matches!(came.attribute("type"), Some("result" | "error")) {

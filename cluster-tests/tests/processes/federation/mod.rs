@@ -17,10 +17,10 @@ use std::env;
 use std::ffi::OsString;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::element::Element;
-use stentor_cluster_tests::install::debian_package;
-use stentor_cluster_tests::process::{bound_to_us, built, run};
+use stentor_testkit::client::Client;
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::element::Element;
+use stentor_testkit::process::{bound_to_us, built, run};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -150,13 +150,13 @@ fn story(bench: &Bench, [first, second]: [Peer; 2], proof: Proof, proved: &str) 
     drop(romeo);
     peers::end(first, other)?;
     message(&mut juliet, "romeo@their.test", "while you were away")?;
-    juliet.send("<iq type='get' id='kept' to='our.test'><ping xmlns='urn:xmpp:ping'/></iq>")?;
+    juliet.try_send("<iq type='get' id='kept' to='our.test'><ping xmlns='urn:xmpp:ping'/></iq>")?;
     until(&mut juliet, "<iq type='result' id='kept'/>")?;
     drop((juliet, stentor));
     stentor = bench.stentor(proof)?;
     other = second.start(bench, proof)?;
     let mut romeo = bench.log_in(THEIRS, "romeo")?;
-    romeo.send("<presence/>")?;
+    romeo.try_send("<presence/>")?;
     until(
         &mut romeo,
         "<message from='juliet@our.test/home' type='chat'><body>while you were away</body></message>",
@@ -176,7 +176,7 @@ fn story(bench: &Bench, [first, second]: [Peer; 2], proof: Proof, proved: &str) 
 
 /// Juliet has come back and Romeo is online. Each sees the other's presence, because the subscriptions were stored.
 fn they_see_each_other(juliet: &mut Client, romeo: &mut Client) -> Result {
-    juliet.send("<presence><status>back</status></presence>")?;
+    juliet.try_send("<presence><status>back</status></presence>")?;
     until(romeo, "<presence from='juliet@our.test/home'><status>back</status></presence>")?;
     until(juliet, "<presence from='romeo@their.test/home'/>")
 }
@@ -184,20 +184,20 @@ fn they_see_each_other(juliet: &mut Client, romeo: &mut Client) -> Result {
 /// RFC 6121 3.1: subscriptions in both directions, and the presence that follows.
 fn they_subscribe(juliet: &mut Client, romeo: &mut Client) -> Result {
     for client in [&mut *juliet, &mut *romeo] {
-        client.send("<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq><presence/>")?;
+        client.try_send("<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq><presence/>")?;
         until(client, "<iq type='result' id='roster'/>")?;
     }
-    juliet.send("<presence type='subscribe' to='romeo@their.test'/>")?;
+    juliet.try_send("<presence type='subscribe' to='romeo@their.test'/>")?;
     until(romeo, "<presence type='subscribe' from='juliet@our.test'/>")?;
-    romeo.send("<presence type='subscribed' to='juliet@our.test'/>")?;
+    romeo.try_send("<presence type='subscribed' to='juliet@our.test'/>")?;
     until(juliet, "<presence from='romeo@their.test/home'/>")?;
-    romeo.send("<presence type='subscribe' to='juliet@our.test'/>")?;
+    romeo.try_send("<presence type='subscribe' to='juliet@our.test'/>")?;
     until(juliet, "<presence type='subscribe' from='romeo@their.test'/>")?;
-    juliet.send("<presence type='subscribed' to='romeo@their.test'/>")?;
+    juliet.try_send("<presence type='subscribed' to='romeo@their.test'/>")?;
     until(romeo, "<presence from='juliet@our.test/home'/>")?;
-    juliet.send("<presence><show>away</show></presence>")?;
+    juliet.try_send("<presence><show>away</show></presence>")?;
     until(romeo, "<presence from='juliet@our.test/home'><show>away</show></presence>")?;
-    romeo.send("<presence><show>dnd</show></presence>")?;
+    romeo.try_send("<presence><show>dnd</show></presence>")?;
     until(juliet, "<presence from='romeo@their.test/home'><show>dnd</show></presence>")
 }
 
@@ -210,17 +210,17 @@ fn they_chat(juliet: &mut Client, romeo: &mut Client, word: &str) -> Result {
 
 fn requests_are_answered(peer: Peer, juliet: &mut Client, romeo: &mut Client) -> Result {
     let ping = |to: &str| format!("<iq type='get' id='p' to='{to}'><ping xmlns='urn:xmpp:ping'/></iq>");
-    juliet.send(&ping("their.test"))?;
+    juliet.try_send(&ping("their.test"))?;
     until(juliet, "<iq type='result' id='p' from='their.test'/>")?;
     // The Unicode and the ASCII spelling of a name are the same domain, though DNS and certificates have only one of
     // them.
     for books in [BOOKS.0, BOOKS.1].into_iter().filter(|_| peer != Peer::Ejabberd) {
-        juliet.send(&ping(books))?;
+        juliet.try_send(&ping(books))?;
         until(juliet, &format!("<iq type='result' id='p' from='{}'/>", BOOKS.0))?;
     }
-    romeo.send(&ping("our.test"))?;
+    romeo.try_send(&ping("our.test"))?;
     until(romeo, "<iq type='result' id='p' from='our.test'/>")?;
-    juliet.send("<iq type='get' id='p' to='nobody@their.test'><query xmlns='jabber:iq:roster'/></iq>")?;
+    juliet.try_send("<iq type='get' id='p' to='nobody@their.test'><query xmlns='jabber:iq:roster'/></iq>")?;
     until(juliet, "<iq type='error' id='p' from='nobody@their.test'/>")
 }
 
@@ -230,12 +230,12 @@ fn they_share_a_node(juliet: &mut Client, romeo: &mut Client) -> Result {
         let pubsub = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{verb}</pubsub>");
         format!("<iq type='set' id='{id}' to='pubsub.our.test'>{pubsub}</iq>")
     };
-    juliet.send(&set("create", "<create node='weather'/>"))?;
+    juliet.try_send(&set("create", "<create node='weather'/>"))?;
     until(juliet, "<iq type='result' id='create' from='pubsub.our.test'/>")?;
-    romeo.send(&set("subscribe", "<subscribe node='weather' jid='romeo@their.test'/>"))?;
+    romeo.try_send(&set("subscribe", "<subscribe node='weather' jid='romeo@their.test'/>"))?;
     until(romeo, "<iq type='result' id='subscribe' from='pubsub.our.test'/>")?;
     let item = "<item id='noon'><weather xmlns='urn:example:weather'>fair</weather></item>";
-    juliet.send(&set("publish", &format!("<publish node='weather'>{item}</publish>")))?;
+    juliet.try_send(&set("publish", &format!("<publish node='weather'>{item}</publish>")))?;
     let items = "<items node='weather'><item id='noon'/></items>";
     until(romeo, &format!("<message from='pubsub.our.test' type='headline'><event>{items}</event></message>"))
 }
@@ -243,7 +243,7 @@ fn they_share_a_node(juliet: &mut Client, romeo: &mut Client) -> Result {
 /// Romeo's client wants to know what Juliet listens to, and nothing else about her (XEP-0163 4.3.2). It says so when
 /// her server asks.
 fn he_gets_what_he_wants(juliet: &mut Client, romeo: &mut Client) -> Result {
-    romeo.send(
+    romeo.try_send(
         "<presence><c xmlns='http://jabber.org/protocol/caps' hash='sha-1' node='urn:example:client' \
          ver='unknown'/></presence>",
     )?;
@@ -258,7 +258,7 @@ fn he_gets_what_he_wants(juliet: &mut Client, romeo: &mut Client) -> Result {
         // His own server asks too.
         let (from, id) =
             (asked.attribute("from").unwrap_or_default(), asked.attribute("id").unwrap_or_default());
-        romeo.send(&format!(
+        romeo.try_send(&format!(
             "<iq type='result' to='{from}' id='{id}'><query xmlns='http://jabber.org/protocol/disco#info'>\
              <identity category='client' type='pc'/><feature var='{TUNE}+notify'/></query></iq>"
         ))?;
@@ -270,7 +270,7 @@ fn he_gets_what_he_wants(juliet: &mut Client, romeo: &mut Client) -> Result {
     until(juliet, "<message from='romeo@their.test/home' type='chat'><body>tell me</body></message>")?;
     for (id, node) in [("mood", "http://jabber.org/protocol/mood"), ("tune", TUNE)] {
         let item = format!("<item id='current'><{id} xmlns='{node}'/></item>");
-        juliet.send(&format!(
+        juliet.try_send(&format!(
             "<iq type='set' id='{id}'><pubsub xmlns='http://jabber.org/protocol/pubsub'><publish \
              node='{node}'>{item}</publish></pubsub></iq>"
         ))?;
@@ -303,21 +303,21 @@ fn they_share_a_room(juliet: &mut Client, romeo: &mut Client) -> Result {
     let said = |nick: &str, body: &str| {
         format!("<message from='hall@rooms.our.test/{nick}' type='groupchat'><body>{body}</body></message>")
     };
-    juliet.send(&enter("juliet"))?;
+    juliet.try_send(&enter("juliet"))?;
     until(juliet, "<presence from='hall@rooms.our.test/juliet'/>")?;
-    juliet.send(&say("before"))?;
+    juliet.try_send(&say("before"))?;
     until(juliet, &said("juliet", "before"))?;
-    romeo.send(&enter("romeo"))?;
+    romeo.try_send(&enter("romeo"))?;
     until(romeo, "<presence from='hall@rooms.our.test/juliet'/>")?;
     until(romeo, &said("juliet", "before"))?;
     until(juliet, "<presence from='hall@rooms.our.test/romeo'/>")?;
-    romeo.send(&say("after"))?;
+    romeo.try_send(&say("after"))?;
     until(juliet, &said("romeo", "after"))?;
     until(romeo, &said("romeo", "after"))
 }
 
 fn message(client: &mut Client, to: &str, body: &str) -> Result {
-    client.send(&format!("<message to='{to}' type='chat' id='{body}'><body>{body}</body></message>"))
+    client.try_send(&format!("<message to='{to}' type='chat' id='{body}'><body>{body}</body></message>"))
 }
 
 /// Reads stanzas until one matches the pattern. An error is a failure, unless it matches or is presence that says

@@ -3,7 +3,7 @@
 use super::bench::{Bench, OURS, Proof, THEIRS};
 use super::peers::Peer;
 use super::{Result, message, they_subscribe, until};
-use stentor_cluster_tests::client::Client;
+use stentor_testkit::client::Client;
 
 #[test]
 fn one_refused_message_and_an_outage_do_no_harm() -> Result {
@@ -23,7 +23,7 @@ fn story(bench: &Bench) -> Result {
             they_subscribe(&mut juliet, &mut romeo)?;
             only_the_large_message_returns(&mut juliet, &mut romeo)?;
         } else {
-            romeo.send("<presence/>")?;
+            romeo.try_send("<presence/>")?;
             until(&mut juliet, "<presence from='romeo@their.test/home'/>")?;
         }
         // Romeo does not return after the outage.
@@ -42,7 +42,7 @@ fn only_the_large_message_returns(juliet: &mut Client, romeo: &mut Client) -> Re
     };
     let large = "x".repeat(20_000);
     message(juliet, "romeo@their.test", "before")?;
-    juliet.send(&format!(
+    juliet.try_send(&format!(
         "<message to='romeo@their.test' type='chat' id='large'><body>{large}</body></message>"
     ))?;
     message(juliet, "romeo@their.test", "after")?;

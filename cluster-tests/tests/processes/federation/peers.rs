@@ -4,7 +4,7 @@ use super::bench::{BOOKS, Bench, CLIENTS, Proof, SERVERS, START_TIME, THEIRS, st
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use stentor_cluster_tests::process::{Process, bound_to_us, run, until};
+use stentor_testkit::process::{Process, bound_to_us, run, until};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

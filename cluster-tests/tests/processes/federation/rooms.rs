@@ -3,7 +3,7 @@
 use super::bench::{Bench, OURS, Proof, THEIRS};
 use super::peers::Peer;
 use super::{Result, inside, until};
-use stentor_cluster_tests::client::Client;
+use stentor_testkit::client::Client;
 
 #[test]
 fn rooms_survive_the_crash_of_one_server() -> Result {
@@ -65,8 +65,9 @@ fn hears_next(client: &mut Client, room: &str, text: &str) -> Result {
 }
 
 fn ask_to_enter(client: &mut Client, room: &str, nick: &str) -> Result {
-    client
-        .send(&format!("<presence to='{room}/{nick}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"))
+    client.try_send(&format!(
+        "<presence to='{room}/{nick}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
+    ))
 }
 
 fn enter(client: &mut Client, room: &str, nick: &str) -> Result {
@@ -75,7 +76,8 @@ fn enter(client: &mut Client, room: &str, nick: &str) -> Result {
 }
 
 fn say(client: &mut Client, room: &str, body: &str) -> Result {
-    client.send(&format!("<message to='{room}' type='groupchat' id='{body}'><body>{body}</body></message>"))
+    client
+        .try_send(&format!("<message to='{room}' type='groupchat' id='{body}'><body>{body}</body></message>"))
 }
 
 /// A message as the occupants of the room get it.

@@ -7,7 +7,7 @@ use super::*;
 #[track_caller]
 fn expect_contacts(juliet: &mut Client, expected: &[&str]) {
     let contacts = || {
-        juliet.send("<iq type='get' id='contacts'><query xmlns='jabber:iq:roster'/></iq>").unwrap();
+        juliet.try_send("<iq type='get' id='contacts'><query xmlns='jabber:iq:roster'/></iq>").unwrap();
         let mut stanzas = std::iter::repeat_with(|| juliet.receive().unwrap());
         let answer = stanzas.find(|stanza| stanza.attribute("id") == Some("contacts")).unwrap();
         let items = answer.child("query").unwrap().children.iter().map(|item| {

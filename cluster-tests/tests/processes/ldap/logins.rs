@@ -79,7 +79,7 @@ fn logins_pass_stopped_and_hanging_servers() {
         assert_eq!(outcome(&server, "juliet", password), "internal-server-error");
     }
     juliet
-        .send(&format!("<message type='chat' to='romeo@{DOMAIN}/r'><body>still here</body></message>"))
+        .try_send(&format!("<message type='chat' to='romeo@{DOMAIN}/r'><body>still here</body></message>"))
         .unwrap();
     receive(&mut romeo, "still here");
 

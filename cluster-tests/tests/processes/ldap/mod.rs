@@ -10,9 +10,9 @@ mod slapd;
 use serde_json::Value;
 use std::fmt::Debug;
 use std::time::Duration;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::process::until;
-use stentor_cluster_tests::server::{DOMAIN, Server, Stentor, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::process::until;
+use stentor_testkit::server::{DOMAIN, Server, Stentor, Tls};
 
 use slapd::Slapd;
 

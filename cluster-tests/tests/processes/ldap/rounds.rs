@@ -1,6 +1,6 @@
 //! Accounts follow the directory.
 
-use stentor_cluster_tests::server;
+use stentor_testkit::server;
 
 use super::slapd::{Slapd, delete, dn, lock, person, person_with};
 use super::*;
@@ -26,9 +26,11 @@ fn cluster_follows_the_directory_through_a_crash() {
     // Romeo gets a message before his first login.
     eventually(|| cluster.ask("a", &["user", "show", &format!("romeo@{DOMAIN}")]), Result::is_ok).unwrap();
     let mut juliet = online(&cluster, "a", "juliet");
-    juliet.send(&format!("<message type='chat' to='romeo@{DOMAIN}'><body>welcome</body></message>")).unwrap();
+    juliet
+        .try_send(&format!("<message type='chat' to='romeo@{DOMAIN}'><body>welcome</body></message>"))
+        .unwrap();
     let mut romeo = online(&cluster, "b", "romeo");
-    romeo.send("<presence/>").unwrap();
+    romeo.try_send("<presence/>").unwrap();
     receive(&mut romeo, "welcome");
 
     slapd.change(&lock("romeo", true));

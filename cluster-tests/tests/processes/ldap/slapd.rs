@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
-use stentor_cluster_tests::process::{Process, bound_to_us, free_address, run, run_with_input};
+use stentor_testkit::process::{Process, bound_to_us, free_address, run, run_with_input};
 use tempfile::TempDir;
 
 use super::{DEADLINE, PASSWORD};

@@ -10,7 +10,7 @@ mod subscriptions;
 
 use scene::{Accounts, MEMBERS, Scene};
 use stentor_cluster_tests::accounts;
-use stentor_cluster_tests::server;
+use stentor_testkit::server;
 
 type Result<T = ()> = std::result::Result<T, String>;
 

@@ -3,9 +3,9 @@
 use super::Result;
 use std::collections::BTreeMap;
 use stentor_cluster_tests::accounts;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::element::Element;
-use stentor_cluster_tests::server::{Cluster, Server, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::element::Element;
+use stentor_testkit::server::{Cluster, Server, Tls};
 
 pub(crate) const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
@@ -133,7 +133,7 @@ impl<'a> Scene<'a> {
             }
             Act::Sends(name, text) => {
                 let text = self.with_addresses(text);
-                self.present(name)?.client.send(&text)
+                self.present(name)?.client.try_send(&text)
             }
             Act::Leaves(name) => self.clients.remove(name).ok_or("it is not there")?.client.leave(),
         }
@@ -202,7 +202,7 @@ impl<'a> Scene<'a> {
     /// One client of each connected person sends the stanza to each of these addresses.
     fn everybody_sends(&mut self, to: &[String], text: &str) -> Result {
         let texts: String = to.iter().map(|to| text.replace("{}", to)).collect();
-        self.speakers().try_for_each(|present| present.client.send(&texts))
+        self.speakers().try_for_each(|present| present.client.try_send(&texts))
     }
 
     /// One client of each connected person.

@@ -3,8 +3,8 @@
 
 use super::{PEOPLE, Person, Result, alone, room, show_log, talk};
 use serde_json::json;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::server::{Mechanisms, Server, Stentor, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::server::{Mechanisms, Server, Stentor, Tls};
 
 const GAJIM: &str = "gajim";
 
@@ -73,7 +73,7 @@ fn bookmark(server: &Stentor, nick: &str, password: &str) -> Result {
         Client::log_in(server.address(Tls::Direct), server.authority(), nick, password, "phone")?;
     let conference =
         format!("<conference xmlns='urn:xmpp:bookmarks:1' autojoin='true'><nick>{nick}</nick></conference>");
-    client.send(&format!(
+    client.try_send(&format!(
         "<iq type='set' id='b'><pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='urn:xmpp:bookmarks:1'>\
          <item id='{}'>{conference}</item></publish></pubsub></iq>",
         room()

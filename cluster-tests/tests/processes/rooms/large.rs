@@ -3,8 +3,8 @@
 
 use super::{Result, alone, room};
 use std::collections::BTreeSet;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::server::{self, Mechanisms, Tls};
+use stentor_testkit::client::Client;
+use stentor_testkit::server::{self, Mechanisms, Tls};
 
 /// The number of accounts, and the number of clients of each. Each client has its own nickname.
 const PEOPLE: (usize, usize) = (8, 15);
@@ -30,7 +30,7 @@ fn who_enters_a_large_room_sees_everybody() -> Result {
                 // Accepts the room's default configuration. This unlocks the room, so others may enter.
                 let form = "<x xmlns='jabber:x:data' type='submit'/>";
                 let query = format!("<query xmlns='http://jabber.org/protocol/muc#owner'>{form}</query>");
-                client.send(&format!("<iq type='set' id='c' to='{}'>{query}</iq>", room()))?;
+                client.try_send(&format!("<iq type='set' id='c' to='{}'>{query}</iq>", room()))?;
                 while client.receive()?.attribute("id") != Some("c") {}
             }
             nicks.insert(nick);
@@ -43,7 +43,7 @@ fn who_enters_a_large_room_sees_everybody() -> Result {
 /// Enters a room. Returns the occupants that the room shows before the client's own presence.
 fn enter(client: &mut Client, nick: &str) -> Result<BTreeSet<String>> {
     let x = "<x xmlns='http://jabber.org/protocol/muc'/>";
-    client.send(&format!("<presence to='{}/{nick}'>{x}</presence>", room()))?;
+    client.try_send(&format!("<presence to='{}/{nick}'>{x}</presence>", room()))?;
     let mut shown = BTreeSet::new();
     loop {
         let stanza = client.receive()?;

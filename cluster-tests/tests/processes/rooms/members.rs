@@ -5,9 +5,9 @@
 use super::{Result, alone};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use stentor_cluster_tests::client::Client;
-use stentor_cluster_tests::element::Element;
-use stentor_cluster_tests::server::{Cluster, DOMAIN, Server, Tls, cluster};
+use stentor_testkit::client::Client;
+use stentor_testkit::element::Element;
+use stentor_testkit::server::{Cluster, DOMAIN, Server, Tls, cluster};
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 /// The number of occupants. The room is on the last of [`MEMBERS`]. The occupants are spread evenly over the members.
@@ -50,7 +50,7 @@ impl Person {
         let mut person = Self { nick, member, client, writes, heard: Vec::new(), gone: Vec::new() };
         let history = format!("<history maxstanzas='{history}'/>");
         let x = format!("<x xmlns='http://jabber.org/protocol/muc'>{history}</x>");
-        person.client.send(&format!("<presence to='{room}/{}'>{x}</presence>", person.nick))?;
+        person.client.try_send(&format!("<presence to='{room}/{}'>{x}</presence>", person.nick))?;
         person.reads(|_, stanza| stanza.child("subject").is_some())?;
         Ok(person)
     }
@@ -60,7 +60,7 @@ impl Person {
         let message =
             format!("<message to='{room}' type='groupchat' id='{count}'><body>{count}</body></message>");
         *count += 1;
-        self.client.send(&message)
+        self.client.try_send(&message)
     }
 
     /// Reads until the condition holds. Stores the messages, and the occupants who have left.
@@ -222,7 +222,7 @@ fn archive(client: &mut Client, room: &str) -> Result<Vec<Said>> {
         let after = archived.last().map(|(id, _)| format!("<after>{id}</after>")).unwrap_or_default();
         let set = format!("<set xmlns='http://jabber.org/protocol/rsm'><max>50</max>{after}</set>");
         let query = format!("<query xmlns='urn:xmpp:mam:2'>{set}</query>");
-        client.send(&format!("<iq type='set' id='q' to='{room}'>{query}</iq>"))?;
+        client.try_send(&format!("<iq type='set' id='q' to='{room}'>{query}</iq>"))?;
         let fin = loop {
             let stanza = client.receive()?;
             if stanza.attribute("id") == Some("q") {

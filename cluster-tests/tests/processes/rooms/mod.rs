@@ -10,8 +10,8 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use stentor_cluster_tests::driver::{Driver, Login, Program};
 use stentor_cluster_tests::install::{CLIENTS, Missing};
-use stentor_cluster_tests::process;
-use stentor_cluster_tests::server::{self, DOMAIN, Mechanisms, Server, Tls};
+use stentor_testkit::process;
+use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
 
 type Result<T = ()> = std::result::Result<T, String>;
 

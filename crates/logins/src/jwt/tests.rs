@@ -8,7 +8,7 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyP
 use serde_json::json;
 
 use super::*;
-use crate::mock_service::MockService;
+use stentor_testkit::mock_service::MockService;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::process::{initialised, stentor};
+use stentor_testkit::program::{initialised, stentor};
 
 /// A server must not stop to start because its system has lost its list. So this is only a warning.
 #[test]

@@ -1,13 +1,10 @@
 //! Settings for a bucket of an S3 server.
 
-#[path = "../../../http/tests/it/public/s3.rs"]
-mod s3;
-
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use crate::process::{Server, initialised, stentor};
-use s3::S3;
+use crate::s3::S3;
+use stentor_testkit::program::{Instance, initialised, stentor};
 
 #[test]
 fn unusable_bucket_is_reported() {
@@ -52,7 +49,7 @@ fn unusable_bucket_is_reported() {
     serve
         .env("STENTOR__S3__CREDENTIALS_FILE", "s3.credentials")
         .env("STENTOR__WEB__LISTEN", "['127.0.0.1:0']");
-    let mut server = Server::of(&mut serve);
+    let mut server = Instance::of(&mut serve);
     let event = server.wait_for("could not look for old uploads");
     assert!(event["error"].as_str().is_some_and(|error| error.contains("NoSuchBucket")), "{event}");
     drop(server);

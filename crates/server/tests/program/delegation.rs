@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use sha1::{Digest, Sha1};
 
-use crate::process::{Server, initialised, stentor};
+use stentor_testkit::program::{Instance, initialised, stentor};
 
 /// The connection of a component, and the text that was received but not read yet.
 struct Component(TcpStream, String);
@@ -65,7 +65,7 @@ fn component_answers_in_place_of_the_server() {
     command.env("STENTOR__COMPONENTS__DELEGATED", "{ 'echo.example.org' = ['urn:example:echo'] }");
     let names: Vec<_> = (0..16).map(|number| format!("'echo{number}.example.org'")).collect();
     command.env("STENTOR__COMPONENTS__NAMES", format!("{{ 'echo.example.org' = [{}] }}", names.join(", ")));
-    let mut server = Server::of(&mut command);
+    let mut server = Instance::of(&mut command);
     let listening = server.wait_for("listening");
     let address = listening["address"].as_str().expect("an address");
 
@@ -107,7 +107,7 @@ fn second_connection_takes_over_from_the_first() {
     let secrets = format!("{{ 'pool.example.org' = {secret:?}, 'bot.example.org' = {secret:?} }}");
     command.env("STENTOR__COMPONENTS__SECRETS", secrets);
     command.env("STENTOR__COMPONENTS__CONNECTIONS_MAX", "{ 'pool.example.org' = 2 }");
-    let mut server = Server::of(&mut command);
+    let mut server = Instance::of(&mut command);
     let listening = server.wait_for("listening");
     let address = listening["address"].as_str().expect("an address");
 

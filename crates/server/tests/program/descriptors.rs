@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::process::{Server, initialised, run, stentor};
+use stentor_testkit::program::{Instance, initialised, run, stentor};
 
 /// The program with these limits, in the words of the shell's `ulimit`.
 fn limited(folder: &Path, limits: &str) -> Command {
@@ -24,7 +24,7 @@ fn limited(folder: &Path, limits: &str) -> Command {
 #[test]
 fn default_number_of_streams_causes_no_warning() {
     let folder = initialised();
-    let mut server = Server::of(&mut limited(folder.path(), "ulimit -Sn 256 && ulimit -Hn 1024"));
+    let mut server = Instance::of(&mut limited(folder.path(), "ulimit -Sn 256 && ulimit -Hn 1024"));
     let events = server.until("ready");
     let about_streams: Vec<_> = events.iter().filter(|event| event.get("streams_max").is_some()).collect();
     assert!(about_streams.is_empty(), "{about_streams:?}");
@@ -38,7 +38,7 @@ fn operator_is_served_despite_few_descriptors() {
     limited.env("STENTOR__LISTEN__C2S", "['127.0.0.1:0']");
     limited.env("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "1000");
     limited.env("STENTOR__LIMITS__STREAMS_MAX", "100000");
-    let mut server = Server::of(&mut limited);
+    let mut server = Instance::of(&mut limited);
     let message = "too few file descriptors for limits.streams_max: raise the hard limit (LimitNOFILE= of systemd, ulimit \
                    -Hn), or lower the setting";
     let warning = server.wait_for(message);

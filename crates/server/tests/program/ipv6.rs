@@ -1,10 +1,10 @@
 //! Clients can connect by IPv6 as well as by IPv4.
 
-use crate::process::{Server, initialised, stentor};
 use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
+use stentor_testkit::program::{Instance, initialised, stentor};
 
 #[test]
 fn clients_connect_by_ipv6() {
@@ -15,7 +15,7 @@ fn clients_connect_by_ipv6() {
     let folder = initialised();
     let mut command = stentor(folder.path(), &["serve"]);
     command.env("STENTOR__LISTEN__C2S", r#"["127.0.0.1:0", "[::1]:0"]"#);
-    let mut server = Server::of(&mut command);
+    let mut server = Instance::of(&mut command);
     let mut families = Vec::new();
     for _ in 0..2 {
         let listening = server.wait_for("listening");

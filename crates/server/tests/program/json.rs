@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::process::{Server, initialised, run};
+use stentor_testkit::program::{Instance, initialised, run};
 
 /// The exit code of a command, and the JSON objects on its standard error.
 fn told(folder: &Path, arguments: &[&str]) -> (Option<i32>, Vec<Value>) {
@@ -49,7 +49,7 @@ fn failure_is_a_json_object_with_kind() {
     ] {
         assert_eq!(check(folder, arguments, code, kind, expected).len(), 1, "{arguments:?}");
     }
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     for (arguments, kind, expected) in [
         (&["serve"][..], "conflict", "a server is already running"),
         (&["restore", "stentor.toml"], "conflict", "the server is running"),
@@ -70,7 +70,7 @@ fn failure_is_a_json_object_with_kind() {
 fn mistakes_are_always_json_objects() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     let file = folder.join("stentor.toml");
     let text = std::fs::read_to_string(&file).expect("it is there");
     std::fs::write(&file, format!("oops = 1\n{text}")).expect("written");

@@ -1,6 +1,6 @@
 //! The ports of a configuration that has no section `[web]` or `[federation]`.
 
-use crate::process::{initialised, stentor};
+use stentor_testkit::program::{initialised, stentor};
 
 #[test]
 fn check_lists_the_ports_of_a_private_server() {

@@ -12,8 +12,9 @@ mod json;
 mod listeners;
 mod names;
 mod postgres;
-mod process;
 mod rooms;
+#[path = "../../../http/tests/it/public/s3.rs"]
+mod s3;
 mod saved;
 mod service;
 mod settings;
@@ -22,8 +23,8 @@ mod threads;
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
-use process::{Server, initialised, run, stentor};
 use rustix::process::Signal;
+use stentor_testkit::program::{Instance, initialised, run, stentor};
 
 #[test]
 fn server_starts_reloads_and_stops() {
@@ -46,7 +47,7 @@ fn server_starts_reloads_and_stops() {
         "environment STENTOR__LISTEN__C2S_TLS: warning: listen: has no address: no client can connect";
     assert!(told.contains(warning), "{told}");
 
-    let mut server = Server::start(folder);
+    let mut server = Instance::start(folder);
     let status = run(folder, &["status", "--json"]);
     let status: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
     assert_eq!(status["hosts"], serde_json::json!(["example.org"]));
@@ -91,7 +92,7 @@ fn server_starts_reloads_and_stops() {
     assert_eq!(server.end(), Some(0));
 
     std::fs::write(&file, text).expect("written");
-    let mut server = Server::start(folder);
+    let mut server = Instance::start(folder);
     // Nothing has changed, except perhaps the certificate.
     server.signal(Signal::HUP);
     assert_eq!(server.wait_for(reloaded).get("needs_restart"), None);
@@ -131,7 +132,7 @@ fn log_explains_why_the_start_fails() {
     let checked = run(folder.path(), &["check"]);
     let told = String::from_utf8_lossy(&checked.stderr);
     assert!(checked.status.code() == Some(3) && told.contains("data cannot be written to"), "{told}");
-    let mut server = Server::of(&mut stentor(folder.path(), &["serve"]));
+    let mut server = Instance::of(&mut stentor(folder.path(), &["serve"]));
     let why = server.wait_for("the server has to stop");
     assert_eq!(why["level"], "ERROR");
     assert!(why["error"].as_str().is_some_and(|error| error.contains("data: ")), "{why}");
@@ -210,11 +211,11 @@ fn init_writes_all_or_nothing() {
 #[test]
 fn server_starts_again_after_a_kill() {
     let folder = initialised();
-    let mut killed = Server::start(folder.path());
-    killed.process.kill().expect("it runs");
-    killed.process.wait().expect("it ends");
+    let mut killed = Instance::start(folder.path());
+    killed.process.child().kill().expect("it runs");
+    killed.process.child().wait().expect("it ends");
     assert_eq!(run(folder.path(), &["status"]).status.code(), Some(4));
-    let server = Server::start(folder.path());
+    let server = Instance::start(folder.path());
     assert!(run(folder.path(), &["stop", "--now"]).status.success());
     assert_eq!(server.end(), Some(0));
 }
@@ -225,7 +226,7 @@ fn server_starts_again_after_a_kill() {
 fn ctrl_c_cancels_the_password_prompt() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     let program = stentor(folder, &[]).get_program().to_string_lossy().into_owned();
     let line = format!("{program} user add juliet@example.org; echo ended $?; stty -a");
     let mut terminal = Command::new("script");
@@ -260,7 +261,7 @@ fn ctrl_c_cancels_the_password_prompt() {
 fn only_existing_accounts_become_contacts() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     for account in ["juliet@example.org", "romeo@example.org"] {
         let added = run(folder, &["user", "add", account, "--password", "secret"]);
         assert!(added.status.success());
@@ -296,7 +297,7 @@ fn only_existing_accounts_become_contacts() {
 fn single_server_refuses_cluster_commands() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     let commands = [
         &["drain"][..],
         &["status"],
@@ -335,7 +336,7 @@ fn completions_are_written_for_every_shell() {
 fn a_backup_is_restored_into_an_empty_store() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     let code = |arguments: &[&str]| run(folder, arguments).status.code();
     assert_eq!(code(&["backup", "kept.jsonl"]), Some(0));
     let again = run(folder, &["backup", "kept.jsonl"]);
@@ -370,7 +371,7 @@ fn a_backup_is_restored_into_an_empty_store() {
         .output()
         .expect("it runs");
     assert!(other.status.success(), "another engine");
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     assert!(run(folder, &["stop"]).status.success());
     assert_eq!(server.end(), Some(0));
 }

@@ -1,25 +1,22 @@
 //! The program with PostgreSQL, as a single server and as a member of a cluster.
 
-#[path = "../support/postgres.rs"]
-mod database;
-
-use crate::process::{Server, initialised, run, stentor};
-use database::{MEMBER, Postgres, SCRIPT};
 use rustix::process::Signal;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
+use stentor_testkit::database::{Database, MEMBER, SCRIPT};
+use stentor_testkit::program::{Instance, initialised, run, stentor};
 
 /// The program with this database and further settings.
-fn on(postgres: &Postgres, folder: &Path, arguments: &[&str], more: &[(&str, &str)]) -> Command {
+fn on(postgres: &Database, folder: &Path, arguments: &[&str], more: &[(&str, &str)]) -> Command {
     let mut command = stentor(folder, arguments);
     command.envs(postgres.settings(folder)).envs(more.iter().copied());
     command
 }
 
 /// Changes a setting of the database, and waits until new connections have it.
-fn set(postgres: &Postgres, name: &str, value: &str) {
+fn set(postgres: &Database, name: &str, value: &str) {
     let sql = |statement: &str| {
         let output =
             Command::new("psql").args([&postgres.url, "-XAtc", statement]).output().expect("it runs");
@@ -56,7 +53,7 @@ fn member_reports_that_it_waits_for_the_store() {
     let address = free.local_addr().expect("it has one");
     drop(free);
     let listen = format!("['{address}']");
-    let mut server = Server::of(waiting(folder.path()).env("STENTOR__LISTEN__C2S", listen));
+    let mut server = Instance::of(waiting(folder.path()).env("STENTOR__LISTEN__C2S", listen));
     server.wait_for("opening the store");
     for command in [&["status"][..], &["cluster", "status"], &["cluster", "drain"], &["user", "list"]] {
         let told = run(folder.path(), command);
@@ -74,7 +71,7 @@ fn member_reports_that_it_waits_for_the_store() {
 #[test]
 fn member_waiting_for_the_store_can_stop() {
     let folder = with_certificates();
-    let mut server = Server::of(waiting(folder.path()).env("STENTOR__HTTP__LISTEN", "['127.0.0.1:0']"));
+    let mut server = Instance::of(waiting(folder.path()).env("STENTOR__HTTP__LISTEN", "['127.0.0.1:0']"));
     let listening = server.wait_for("listening");
     server.wait_for("opening the store");
     let mut http = TcpStream::connect(listening["address"].as_str().expect("text")).expect("it is there");
@@ -92,11 +89,11 @@ fn member_waiting_for_the_store_can_stop() {
 /// The member ends whatever the state of its database. A second signal ends it at once.
 #[test]
 fn member_stops_without_its_database() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let folder = with_certificates();
     let mut settings = MEMBER.to_vec();
     settings.push(("STENTOR__CONTROL__DRAIN_SECONDS", "1"));
-    let mut server = Server::of(&mut on(&postgres, folder.path(), &["serve"], &settings));
+    let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], &settings));
     server.wait_for("ready");
     drop(postgres);
     server.signal(Signal::TERM);
@@ -109,7 +106,7 @@ fn member_stops_without_its_database() {
 /// The accounts stay when a single server becomes a member of a cluster, and when it becomes a single server again.
 #[test]
 fn accounts_survive_joining_and_leaving_a_cluster() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let folder = with_certificates();
     let folder = folder.path();
     let accounts = |expected: &[&str]| {
@@ -120,7 +117,7 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
     };
     let mut expected = Vec::new();
     for (name, settings) in [("a@example.org", &[][..]), ("b@example.org", MEMBER), ("c@example.org", &[])] {
-        let mut server = Server::of(&mut on(&postgres, folder, &["serve"], settings));
+        let mut server = Instance::of(&mut on(&postgres, folder, &["serve"], settings));
         server.wait_for("ready");
         accounts(&expected);
         let added = run(folder, &["user", "add", name, "--password", "secret"]);
@@ -136,15 +133,15 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
 /// The first server has to stop, and a new start explains why.
 #[test]
 fn single_server_stops_when_a_member_joins() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let (one, other) = (initialised(), with_certificates());
-    let mut first = Server::of(&mut on(&postgres, one.path(), &["serve"], &[]));
+    let mut first = Instance::of(&mut on(&postgres, one.path(), &["serve"], &[]));
     first.wait_for("ready");
-    let mut second = Server::of(&mut on(&postgres, other.path(), &["serve"], MEMBER));
+    let mut second = Instance::of(&mut on(&postgres, other.path(), &["serve"], MEMBER));
     second.wait_for("ready");
     let added = run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]);
     assert!(!added.status.success());
-    assert_ne!(first.process.wait().expect("it ends").code(), Some(0));
+    assert_ne!(first.process.child().wait().expect("it ends").code(), Some(0));
     let third = on(&postgres, one.path(), &["serve"], &[]).output().expect("it runs");
     assert_eq!(third.status.code(), Some(1));
     let why = String::from_utf8_lossy(&third.stderr);
@@ -160,13 +157,13 @@ fn single_server_stops_when_a_member_joins() {
 /// there.
 #[test]
 fn single_server_continues_on_a_promoted_standby() {
-    let Some(first) = Postgres::start() else { return };
-    let second = Postgres::run("follow", Some(&first)).expect("the first one runs too");
+    let Some(first) = Database::postgres() else { return };
+    let second = first.standby().expect("the first one runs too");
     let folder = initialised();
     let folder = folder.path();
     let [one, other] = [&first, &second].map(|server| server.url.split(['@', '/']).nth(3).expect("a port"));
     let url = format!("postgresql://stentor@{one},{other}/postgres");
-    let mut server = Server::of(&mut on(&first, folder, &["serve"], &[("STENTOR__STORE__URL", &url)]));
+    let mut server = Instance::of(&mut on(&first, folder, &["serve"], &[("STENTOR__STORE__URL", &url)]));
     server.wait_for("ready");
     let add = |name: &str| run(folder, &["user", "add", name, "--password", "secret"]).status.success();
     let change = |how: &str, folders: &[&Path]| {
@@ -189,9 +186,9 @@ fn single_server_continues_on_a_promoted_standby() {
 /// A machine without a server only reads the database, so the running server must stay connected.
 #[test]
 fn a_backup_from_elsewhere_shuts_nobody_out() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let (one, other) = (initialised(), initialised());
-    let mut server = Server::of(&mut on(&postgres, one.path(), &["serve"], &[]));
+    let mut server = Instance::of(&mut on(&postgres, one.path(), &["serve"], &[]));
     server.wait_for("ready");
     let kept = on(&postgres, other.path(), &["backup", "kept"], &[]).output().expect("it runs");
     assert!(kept.status.success(), "{}", String::from_utf8_lossy(&kept.stderr));
@@ -204,10 +201,10 @@ fn a_backup_from_elsewhere_shuts_nobody_out() {
 /// The store has the accounts of another cluster, even while none of its members runs.
 #[test]
 fn store_of_another_cluster_is_refused() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let folder = with_certificates();
     let serves = |settings: &[(&str, &str)]| {
-        let mut server = Server::of(&mut on(&postgres, folder.path(), &["serve"], settings));
+        let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], settings));
         server.wait_for("ready");
         server
     };
@@ -231,7 +228,7 @@ fn store_of_another_cluster_is_refused() {
 /// Quotes and blanks around the password may be a decoration, or belong to it.
 #[test]
 fn both_readings_of_the_password_file_work() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let folder = initialised();
     let settings = postgres.settings(folder.path());
     let file = folder.path().join("password");
@@ -251,7 +248,7 @@ fn both_readings_of_the_password_file_work() {
 /// The database of the tests allows 60 connections, of which 3 are for its administrators.
 #[test]
 fn too_few_connections_are_reported() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let folder = with_certificates();
     let run_with = |arguments: &[&str], readers, name| {
         let more = [("STENTOR__STORE__READERS", readers), ("STENTOR__CLUSTER__NAME", name)];
@@ -267,7 +264,7 @@ fn too_few_connections_are_reported() {
     let fine =
         "this server opens up to 15 connections to the database; it allows 57, which is enough for 3\n";
     assert_eq!(check("4", "a"), (Some(0), fine.to_owned()));
-    let mut server = Server::of(&mut run_with(&["serve"], "40", "a"));
+    let mut server = Instance::of(&mut run_with(&["serve"], "40", "a"));
     let log = format!("{:?}", server.until("ready"));
     assert!(log.contains("Raise max_connections by at least 12"), "{log}");
     let (code, told) = check("14", "b");
@@ -283,9 +280,9 @@ fn too_few_connections_are_reported() {
 /// As in a failover, no host accepts writes for longer than a lease. Each connection tries again many times.
 #[test]
 fn outage_logs_three_lines() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let folder = with_certificates();
-    let mut server = Server::of(&mut on(&postgres, folder.path(), &["serve"], MEMBER));
+    let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], MEMBER));
     server.wait_for("ready");
     let add =
         |name: &str| run(folder.path(), &["user", "add", name, "--password", "secret"]).status.success();
@@ -310,7 +307,7 @@ fn outage_logs_three_lines() {
 /// The warnings change no exit code, and the server starts.
 #[test]
 fn database_that_could_lose_writes_is_reported() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let folder = initialised();
     let warnings = |arguments: &[&str], more: &[(&str, &str)]| {
         let checked = on(&postgres, folder.path(), arguments, more).output().expect("it runs");
@@ -331,7 +328,7 @@ fn database_that_could_lose_writes_is_reported() {
         );
     }
     assert!(warnings(&["check", "--json"], &[]).starts_with(r#"{"warning":"database: fsync is off"#));
-    let mut server = Server::of(&mut on(&postgres, folder.path(), &["serve"], &[]));
+    let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], &[]));
     let log = format!("{:?}", server.until("ready"));
     assert!(log.contains("could lose acknowledged messages") && log.contains("fsync is off"), "{log}");
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::process::{Server, initialised, run};
+use stentor_testkit::program::{Instance, initialised, run};
 
 const ROOM: &str = "lounge@rooms.example.org";
 
@@ -36,7 +36,7 @@ fn is_listed(folder: &Path, expected: &Value) {
 fn operator_creates_changes_and_destroys_a_room() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     assert_eq!(told(folder, &["list"]), json!([]));
     refused(folder, &["show", ROOM], "there is no room lounge@rooms.example.org");
     refused(folder, &["create", "lounge@example.org", "--owner", "juliet@example.org"], "is no room service");

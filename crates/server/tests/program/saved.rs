@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::process::{Server, initialised, run, stentor};
+use stentor_testkit::program::{Instance, initialised, run, stentor};
 
 /// A backup with an account of example.org.
 fn backup(folder: &Path) -> String {
-    let server = Server::start(folder);
+    let server = Instance::start(folder);
     let added = run(folder, &["user", "add", "romeo@example.org", "--password", "grün"]);
     assert!(added.status.success());
     assert!(run(folder, &["backup", "kept"]).status.success());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::process::{Server, initialised, run, stentor};
+use stentor_testkit::program::{Instance, initialised, run, stentor};
 
 /// Only a limit against hanging.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ fn service_manager_is_notified_of_each_state() {
         String::from_utf8_lossy(&bytes[..length]).into_owned()
     };
 
-    let mut server = Server::of(stentor(folder, &["serve"]).env("NOTIFY_SOCKET", &socket));
+    let mut server = Instance::of(stentor(folder, &["serve"]).env("NOTIFY_SOCKET", &socket));
     assert_eq!(told(), "STATUS=the server is starting: it opens its store");
     assert_eq!(told(), "READY=1\nSTATUS=serves example.org");
     server.wait_for("ready");

@@ -4,9 +4,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::Row;
-use crate::client::Client;
-use crate::scram::{self, Binding};
-use crate::server::{PASSWORD, Server, address};
+use stentor_testkit::checked::{PASSWORD, Server, address};
+use stentor_testkit::client::Client;
+use stentor_testkit::scram::{self, Binding};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S063 binding", binding),
@@ -44,7 +44,7 @@ fn binding(server: &Server) {
     assert!(end.contains("<conflict") && end.ends_with("</stream:stream>"), "{end}");
     // A client that binds the same resource again and again only replaces itself. It does not affect the other
     // resources.
-    for _ in 0..crate::server::many(50, 1_000) {
+    for _ in 0..stentor_testkit::checked::many(50, 1_000) {
         new = Client::online(server, from, &long);
     }
     new.settle();
@@ -54,7 +54,7 @@ fn binding(server: &Server) {
     let answer = more.bind("twenty-first");
     assert!(answer.contains("<resource-constraint"), "{answer}");
     drop(held.pop());
-    crate::server::wait_for("room for another resource", || {
+    stentor_testkit::checked::wait_for("room for another resource", || {
         let mut again = Client::authenticated(server, from, "s063@example.org");
         again.bind("again").contains("<jid>")
     });
@@ -69,7 +69,7 @@ fn password_from_a_file(server: &Server) {
         let add = ["user", "add", &format!("{name}@example.org"), "--password-stdin"];
         assert!(server.command_with(&add, bytes).status.success(), "{name}");
         let (mut client, _) = Client::starttls(server, address("saved"), "example.org");
-        client.log_in("SCRAM-SHA-256", &name, PASSWORD, &Binding::None).unwrap();
+        client.authenticate("SCRAM-SHA-256", &name, PASSWORD, &Binding::None).unwrap();
     }
 }
 
@@ -85,7 +85,7 @@ fn password_changed(server: &Server) {
     assert!(end.contains("<stream:error"), "{end}");
     let log_in = |password: &str| {
         let (mut client, _) = Client::starttls(server, from, "example.org");
-        client.log_in("SCRAM-SHA-256", "s066", password, &Binding::None).map(|()| client)
+        client.authenticate("SCRAM-SHA-256", "s066", password, &Binding::None).map(|()| client)
     };
     assert!(log_in(PASSWORD).is_err_and(|failure| failure.contains("<not-authorized")));
     let mut new = log_in("new-4711").unwrap_or_else(|failure| panic!("{failure}"));
@@ -196,7 +196,7 @@ fn registration(server: &Server) {
     let answer = client.until("</iq>");
     assert!(answer.contains("<service-unavailable"), "{answer}");
     assert!(register(&mut client, "new", PASSWORD).contains("<service-unavailable"));
-    assert!(client.log_in("SCRAM-SHA-256", "new", PASSWORD, &Binding::None).is_err());
+    assert!(client.authenticate("SCRAM-SHA-256", "new", PASSWORD, &Binding::None).is_err());
 
     let from = address("0077 on");
     let (mut client, features) = Client::starttls(server, from, "example.net");
@@ -209,7 +209,7 @@ fn registration(server: &Server) {
     );
     let answer = register(&mut client, "new", PASSWORD);
     assert!(answer.contains("type='result'"), "{answer}");
-    client.log_in("SCRAM-SHA-256", "new", PASSWORD, &Binding::None).unwrap();
+    client.authenticate("SCRAM-SHA-256", "new", PASSWORD, &Binding::None).unwrap();
     client.bind("a");
 
     let (mut client, _) = Client::starttls(server, from, "example.net");
@@ -232,7 +232,7 @@ fn registration(server: &Server) {
     let answer = client.until("</iq>");
     assert!(answer.contains("<unexpected-request"), "nobody is registered on this stream: {answer}");
     // The account with this name still has its password.
-    client.log_in("SCRAM-SHA-256", "new", PASSWORD, &Binding::None).unwrap();
+    client.authenticate("SCRAM-SHA-256", "new", PASSWORD, &Binding::None).unwrap();
 }
 
 fn invitation(server: &Server) {
@@ -265,7 +265,7 @@ fn invitation(server: &Server) {
     let answer = ask(&mut client, &register("guest0445"));
     assert!(answer.contains("type='result'"), "{answer}");
     assert!(!ask(&mut client, &register("second0445")).contains("type='result'"));
-    client.log_in("SCRAM-SHA-256", "guest0445", PASSWORD, &Binding::None).unwrap();
+    client.authenticate("SCRAM-SHA-256", "guest0445", PASSWORD, &Binding::None).unwrap();
     client.bind("a");
     client.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
     let roster = client.until("</iq>");

@@ -1,7 +1,7 @@
 //! `stentor archive` exports and deletes messages.
 
-use crate::client::Client;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::Client;
 
 /// The texts of the messages in an account's archive.
 fn texts(server: &Server, jid: &str) -> Vec<String> {

@@ -5,9 +5,9 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
 use crate::Row;
-use crate::client::{Client, TlsSetup};
-use crate::scram::{self, Binding};
-use crate::server::{PASSWORD, Server, address};
+use stentor_testkit::checked::{PASSWORD, Server, address};
+use stentor_testkit::client::{Client, SASL, TlsSetup};
+use stentor_testkit::scram::{self, Binding};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S050 PLAIN for somebody else", plain_for_another),
@@ -19,8 +19,6 @@ pub(crate) const ROWS: &[Row] = &[
     ("S059 SASL out of order and out of size", out_of_order),
     ("S060 brute force", brute_force),
 ];
-
-pub(crate) const SASL: &str = "urn:ietf:params:xml:ns:xmpp-sasl";
 
 fn plain(client: &mut Client, authzid: &str, authcid: &str, password: &str) -> Result<String, String> {
     let text = BASE64.encode(format!("{authzid}\0{authcid}\0{password}"));
@@ -154,26 +152,26 @@ fn channel_binding(server: &Server) {
     }
     assert!(!features.contains("tls-unique"), "{features}");
     let bound = Binding::exporter(&mut client);
-    client.log_in("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
+    client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
     let (mut client, _) = open(&setup);
     let bound = Binding::end_point(&mut client);
-    client.log_in("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
+    client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
     // S058: a channel binding of one connection is not valid on another.
     let (mut other, _) = open(&setup);
     let bound = Binding::exporter(&mut other);
     let (mut client, _) = open(&setup);
-    client.log_in("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap_err();
+    client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap_err();
     // With TLS 1.2, clients would bind to tls-unique. The server does not support that, so it offers no mechanism
     // with channel binding.
     const TLS12: &[&rustls::SupportedProtocolVersion] = &[&rustls::version::TLS12];
     let (mut client, features) = open(&TlsSetup { versions: TLS12, ..setup });
     assert!(!features.contains("-PLUS<") && !features.contains("urn:xmpp:sasl-cb:0"), "{features}");
-    client.log_in("SCRAM-SHA-256", "s056", PASSWORD, &Binding::Unused).unwrap();
+    client.authenticate("SCRAM-SHA-256", "s056", PASSWORD, &Binding::Unused).unwrap();
     // The same over STARTTLS, on the second host.
     server.account("s056@example.net");
     let (mut client, _) = Client::starttls(server, address("S056"), "example.net");
     let bound = Binding::end_point(&mut client);
-    client.log_in("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
+    client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
 }
 
 /// XEP-0474: the server signs a hash of its offer. If somebody shortens the list on the way, the client notices.
@@ -263,7 +261,7 @@ fn brute_force(server: &Server) {
     let (stranger, user) = (address("S060 stranger"), address("S060 user"));
     let attempt = |from, local: &str, password: &str| {
         let (mut client, _) = Client::starttls(server, from, "example.org");
-        client.log_in("SCRAM-SHA-256", local, password, &Binding::None)
+        client.authenticate("SCRAM-SHA-256", local, password, &Binding::None)
     };
     for _ in 0..10 {
         let failure = attempt(stranger, "s060", "wrong").unwrap_err();

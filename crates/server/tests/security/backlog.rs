@@ -3,10 +3,9 @@
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use crate::client::Client;
-use crate::healthy::Healthy;
-use crate::server::{Server, address, wait_for};
-use crate::told::figures;
+use stentor_testkit::checked::{Healthy, Server, address, wait_for};
+use stentor_testkit::client::Client;
+use stentor_testkit::metrics::figures;
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 

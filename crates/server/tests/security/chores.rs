@@ -3,9 +3,9 @@
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::client::Client;
-use crate::server::{PASSWORD, Server, address, wait_for};
-use crate::web::{is_served, start, upload};
+use stentor_testkit::checked::web::{is_served, start, upload};
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::Client;
 
 const ROOM: &str = "den@rooms.example.org";
 

@@ -1,8 +1,8 @@
 //! S112: impossible counts of stream management.
 
 use crate::Row;
-use crate::client::Client;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::Client;
 
 pub(crate) const ROWS: &[Row] = &[
     ("S112 counts that cannot be", impossible_counts),

@@ -4,10 +4,9 @@
 use std::io::Write as _;
 
 use crate::Row;
-use crate::client::{Client, TlsSetup, connect};
-use crate::healthy::Healthy;
-use crate::scram;
-use crate::server::{Server, address, many, wait_for};
+use stentor_testkit::checked::{Healthy, Server, address, many, wait_for};
+use stentor_testkit::client::{Client, TlsSetup, connect};
+use stentor_testkit::scram;
 
 pub(crate) const ROWS: &[Row] = &[("S020 connections that come and go", come_and_go)];
 

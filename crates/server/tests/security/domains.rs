@@ -8,9 +8,10 @@ use rustix::process::Signal;
 use serde_json::{Map, Value, json};
 use socket2::{Domain, Socket, Type};
 
-use crate::client::{Client, TlsSetup};
-use crate::server::{Server, address, certificate, wait_for, write_certificate};
-use crate::told::figures;
+use stentor_testkit::certificates::{certificate, write_certificate};
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::{Client, TlsSetup};
+use stentor_testkit::metrics::figures;
 
 /// The files of the default profile are beside those of the hosts.
 const PROFILE: &str = "\n[[profile]]\ncertificate = '{domain}.crt'\nkey = '{domain}.key'\n";

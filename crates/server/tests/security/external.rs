@@ -1,14 +1,10 @@
 //! Login by certificate.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
-
 use crate::Row;
-use crate::auth::SASL;
-use crate::certificates::Certified;
-use crate::client::{Client, TlsSetup};
-use crate::scram::Binding;
-use crate::server::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::certificates::Certified;
+use stentor_testkit::checked::{PASSWORD, Server, address, external, wait_for};
+use stentor_testkit::client::{Client, TlsSetup};
+use stentor_testkit::scram::Binding;
 
 pub(crate) const ROWS: &[Row] = &[
     ("S061 S062 certificates of clients", certificates_of_clients),
@@ -56,7 +52,7 @@ fn certificates_of_clients(server: &Server) {
         p.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth];
     };
     check(by.user(&["s061@example.org"], for_servers), "example.org", "", false);
-    let stranger = crate::certificates::Authority::new();
+    let stranger = stentor_testkit::certificates::Authority::generate();
     check(stranger.user(&["s061@example.org"], |_| {}), "example.org", "", false);
     // A client with an unusable certificate can still log in by password.
     let expired = by.user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1));
@@ -66,7 +62,7 @@ fn certificates_of_clients(server: &Server) {
         let mut client = Client::direct(server, address("S061"), &setup).unwrap();
         client.open();
         client.until("</stream:features>");
-        client.log_in("SCRAM-SHA-256", "s061", PASSWORD, &Binding::None).unwrap();
+        client.authenticate("SCRAM-SHA-256", "s061", PASSWORD, &Binding::None).unwrap();
     }
 }
 
@@ -99,7 +95,7 @@ fn revoked_certificates(server: &Server) {
     check(&other, true);
     // A list from another authority does not cover these certificates, so both are refused. If the file contains no
     // list, the reload fails and the last one stays in force.
-    crate::certificates::Authority::new().write_crl(&list, &[4_712], 2090);
+    stentor_testkit::certificates::Authority::generate().write_crl(&list, &[4_712], 2090);
     assert!(server.command(&["reload"]).status.success());
     check(&one, false);
     check(&other, false);
@@ -121,28 +117,4 @@ fn revoked_certificates(server: &Server) {
         let setup = TlsSetup { certificate, ..TlsSetup::new("example.org") };
         external(server, address("S062"), &setup, "example.org", "").is_ok()
     });
-}
-
-pub(crate) fn external(
-    server: &Server,
-    from: std::net::IpAddr,
-    setup: &TlsSetup,
-    domain: &str,
-    authzid: &str,
-) -> Result<(), String> {
-    let mut client = Client::direct(server, from, setup).map_err(|error| error.to_string())?;
-    client.domain = domain.to_owned();
-    // The server can refuse the certificate only after the client has finished its part of the handshake.
-    client.send_bytes(crate::client::header(domain).as_bytes()).map_err(|error| error.to_string())?;
-    if !client.has_features() {
-        return Err("no features".to_owned());
-    }
-    let features = client.until("</stream:features>");
-    if !features.contains("<mechanism>EXTERNAL<") {
-        return Err(features);
-    }
-    let text = if authzid.is_empty() { "=".to_owned() } else { BASE64.encode(authzid) };
-    client.send(&format!("<auth xmlns='{SASL}' mechanism='EXTERNAL'>{text}</auth>"));
-    let tag = client.until(">");
-    if tag.contains("<success") { Ok(()) } else { Err(tag + &client.until("</failure>")) }
 }

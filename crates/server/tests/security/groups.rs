@@ -7,8 +7,8 @@ use std::path::Path;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::client::Client;
-use crate::server::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::Client;
 
 const SALES: &str = "sales@example.org";
 const ROOM: &str = "sales@rooms.example.org";

@@ -2,9 +2,9 @@
 
 use std::io::ErrorKind;
 
-use crate::client::Client;
-use crate::server::{Server, address, wait_for};
-use crate::told::get;
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::Client;
+use stentor_testkit::metrics::get;
 
 /// Number of stanzas that were sent to clients or wait in their output.
 fn sent(server: &Server) -> u32 {

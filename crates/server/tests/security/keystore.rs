@@ -18,10 +18,11 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::client::{Client, TlsSetup};
 use crate::domains::{change_file, costs, fails, is_shown, runs, stop};
-use crate::server::{Server, address, certificate, wait_for, write_certificate};
-use crate::told::figures;
+use stentor_testkit::certificates::{certificate, write_certificate};
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::{Client, TlsSetup};
+use stentor_testkit::metrics::figures;
 
 const SETTING: &str = "\n[tls]\nsecret_file = 'secrets'\n";
 

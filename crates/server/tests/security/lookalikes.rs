@@ -1,8 +1,7 @@
 //! S091: names that look like existing ones.
 
-use crate::client::Client;
-use crate::healthy::Healthy;
-use crate::server::{PASSWORD, Server, address};
+use stentor_testkit::checked::{Healthy, PASSWORD, Server, address};
+use stentor_testkit::client::Client;
 
 fn register(server: &Server, username: &str) -> String {
     // Each registration comes from a new address, because an address may register only a few accounts in an hour.

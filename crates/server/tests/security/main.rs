@@ -1,7 +1,7 @@
 //! Rows of `docs/security.md` that need a process and sockets. Clients can send anything. Most rows share one server. A
 //! row has its own server if it needs other settings, a signal or `kill -9`.
 //!
-//! The number of a row stands with its test. `baseline.rs` checks each server after each row. Times are only lower
+//! The number of a row stands with its test. The test kit checks each server after each row. Times are only lower
 //! bounds, or limits against hanging. With `STENTOR_FULL=1`, the tests use many more connections and stanzas (S020:
 //! 100,000, S022: 1,000, S043: a million).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
@@ -11,17 +11,13 @@ mod api;
 mod archives;
 mod auth;
 mod backlog;
-mod baseline;
-mod certificates;
 mod chores;
-mod client;
 mod console;
 mod counts;
 mod crowds;
 mod domains;
 mod external;
 mod groups;
-mod healthy;
 mod inactive;
 mod keystore;
 mod lookalikes;
@@ -44,9 +40,7 @@ mod s3;
 #[path = "../../../xml/tests/support/said.rs"]
 mod said;
 mod scan;
-mod scram;
 mod secrets;
-mod server;
 mod spoofs;
 mod stores;
 mod storms;
@@ -57,7 +51,6 @@ mod support;
 mod text;
 mod tls;
 mod tokens;
-mod told;
 mod unoffered;
 mod upgrade;
 mod web;
@@ -66,8 +59,7 @@ mod xml;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use healthy::Healthy;
-use server::Server;
+use stentor_testkit::checked::{Healthy, Server};
 
 /// A row of docs/security.md: its number with its subject, and its test.
 type Row = (&'static str, fn(&Server));
@@ -105,7 +97,7 @@ fn rows() {
         if catch_unwind(AssertUnwindSafe(|| test(&server))).is_err() {
             failed.push(*row);
         }
-        assert!(server.is_alive(), "the server did not outlive {row}: {:#?}", server.log());
+        assert!(server.runs(), "the server did not outlive {row}: {:#?}", server.log());
         baseline.returns(&server, 1);
         let within = healthy.has_talked(1);
         let kept = baseline.kept(&server) / 1_024;

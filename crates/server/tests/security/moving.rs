@@ -10,11 +10,10 @@ use stentor_admin::cli::{Output, Terminal};
 use stentor_admin::operations::transfer;
 use stentor_import::{Error, Options, Source};
 
-use crate::client::Client;
-use crate::nodes::ask;
 use crate::s3::S3;
-use crate::server::{PASSWORD, Server, address, wait_for};
-use crate::web::{exchange, request};
+use stentor_testkit::checked::web::{exchange, request};
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::{Client, ask};
 
 const HALL: &str = "hall@rooms.example.org";
 /// The keys of the password "pencil".

@@ -1,8 +1,8 @@
 //! Nodes with restricted access, and invalid requests.
 
 use crate::Row;
-use crate::client::Client;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::{Client, ask};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S135 a node that is not for everybody", whitelisted),
@@ -16,16 +16,6 @@ const PUBSUB: &str = "http://jabber.org/protocol/pubsub";
 fn person(server: &Server, account: &str) -> Client {
     server.account(account);
     Client::online(server, address(account), &format!("{account}/a"))
-}
-
-/// Sends a request, and returns its answer without other stanzas. Without an address, it goes to the own account.
-pub(crate) fn ask(client: &mut Client, to: &str, kind: &str, payload: &str) -> String {
-    let to = if to.is_empty() { String::new() } else { format!(" to='{to}'") };
-    client.send(&format!("<iq type='{kind}' id='asked'{to}>{payload}</iq>"));
-    let all = client.until("id='asked'") + &client.until(">");
-    let answer = all.rsplit("<iq").next().unwrap().to_owned();
-    // An answer without a payload has no end tag.
-    if answer.ends_with("/>") { answer } else { answer + &client.until("</iq>") }
 }
 
 fn form(kind: &str, fields: &[(&str, &str)]) -> String {

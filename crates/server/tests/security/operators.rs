@@ -5,10 +5,9 @@ use std::net::TcpStream;
 
 use rustix::process::Signal;
 
-use crate::client::Client;
-use crate::healthy::Healthy;
-use crate::server::{Server, address, wait_for};
-use crate::told::{figures, get};
+use stentor_testkit::checked::{Healthy, Server, address, wait_for};
+use stentor_testkit::client::Client;
+use stentor_testkit::metrics::{figures, get};
 
 /// Number of entities that are loaded.
 fn entities(server: &Server) -> f64 {

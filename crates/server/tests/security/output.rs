@@ -5,12 +5,12 @@ use roxmltree::Document;
 use stentor_xml::{Frame, Framer, Limits};
 
 use crate::Row;
-use crate::client::Client;
 use crate::programs::{PARSERS, line_of, read, takes};
 use crate::said::{Said, roxmltree, walk};
-use crate::scram::{self, Binding};
-use crate::server::{PASSWORD, Server, address};
 use crate::support::{HEADER, Random, damage, stanza};
+use stentor_testkit::checked::{PASSWORD, Server, address};
+use stentor_testkit::client::Client;
+use stentor_testkit::scram::{self, Binding};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S010 what is sent on, as clients read it", sent_on),

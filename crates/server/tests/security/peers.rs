@@ -6,11 +6,10 @@ use rcgen::{CertificateParams, KeyPair};
 use rustls_pki_types::PrivateKeyDer;
 use tempfile::TempPath;
 
-use crate::client::{Client, TlsSetup};
-use crate::server::{Server, address, certificate, write_certificate};
-
-pub(crate) const DOMAIN: &str = "capulet.example";
-const ROMEO: &str = "romeo@example.org/a";
+use stentor_testkit::certificates::{certificate, write_certificate};
+use stentor_testkit::checked::peer::{DOMAIN, ROMEO, header, message, proved};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::{Client, TlsSetup};
 
 /// Starts a server that trusts one certificate of [`DOMAIN`], and that cannot connect to that domain. The file has
 /// the certificate of the authority.
@@ -35,35 +34,6 @@ fn start(settings: &[(&'static str, &str)]) -> (Server, TlsSetup, TempPath) {
     setup.certificate = Some((certified.der().clone(), Arc::new(key)));
     server.account("romeo@example.org");
     (server, setup, authority.into_temp_path())
-}
-
-/// The header with which a domain opens a stream.
-pub(crate) fn header(domain: &str) -> String {
-    format!(
-        "<stream:stream xmlns='jabber:server' xmlns:db='jabber:server:dialback' \
-         xmlns:stream='http://etherx.jabber.org/streams' from='{domain}' to='example.org' version='1.0'>"
-    )
-}
-
-/// A stream on which the domain was proved. `first` is sent before the proof.
-pub(crate) fn proved(server: &Server, setup: &TlsSetup, first: &str) -> Client {
-    let mut peer = Client::peer(server, address("peer"), setup);
-    let header = header(DOMAIN);
-    peer.send(&header);
-    assert!(peer.until("</stream:features>").contains("<bidi xmlns='urn:xmpp:features:bidi'/>"));
-    peer.send(&format!(
-        "{first}<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='EXTERNAL'>=</auth>"
-    ));
-    peer.until("<success");
-    peer.send(&header);
-    peer.until("</stream:features>");
-    peer
-}
-
-pub(crate) fn message(body: &str) -> String {
-    format!(
-        "<message from='juliet@{DOMAIN}/b' to='{ROMEO}' type='chat' id='{body:.9}'><body>{body}</body></message>"
-    )
 }
 
 /// Answers the server's ping, so that its messages count as delivered.
@@ -144,7 +114,7 @@ fn acknowledgements_do_not_wait_for_the_store() {
     assert!(first.contains("h='1'"), "{first}");
     while !peer.until("/>").contains("h='2'") {}
     drop(peer);
-    assert!(server.is_alive());
+    assert!(server.runs());
 }
 
 /// A renewed certificate is used for new connections. Open streams stay.

@@ -4,10 +4,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::client::{Client, TlsSetup, connect, header};
-use crate::healthy::Healthy;
-use crate::scram::Binding;
-use crate::server::{DEADLINE, Server, address, wait_for};
+use stentor_testkit::checked::{Healthy, Server, address, wait_for};
+use stentor_testkit::client::{Client, DEADLINE, TlsSetup, connect, header};
+use stentor_testkit::scram::Binding;
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
@@ -179,8 +178,8 @@ fn configured_limits_take_effect() {
 
     let (mut client, features) = Client::starttls(&server, from, "example.org");
     assert!(features.contains("<max-bytes>4096<") && features.contains("<idle-seconds>30<"), "{features}");
-    assert!(client.log_in("SCRAM-SHA-256", "configured", "wrong", &Binding::None).is_err());
-    assert!(client.log_in("SCRAM-SHA-256", "configured", "wrong", &Binding::None).is_err());
+    assert!(client.authenticate("SCRAM-SHA-256", "configured", "wrong", &Binding::None).is_err());
+    assert!(client.authenticate("SCRAM-SHA-256", "configured", "wrong", &Binding::None).is_err());
     let end = client.rest();
     assert!(end.contains("<policy-violation"), "{end}");
     for text in ["<a/>".repeat(9), "x".repeat(5_000)] {
@@ -200,7 +199,7 @@ fn configured_limits_take_effect() {
     held.pop();
     wait_for("room for a stream", || {
         let mut again = Client::clear(&server, from);
-        again.send_bytes(header("example.org").as_bytes()).is_ok() && again.has_features()
+        again.send_bytes(header("example.org").as_bytes()).is_ok() && again.gets_features()
     });
 }
 

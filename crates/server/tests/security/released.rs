@@ -6,9 +6,9 @@ use std::process::Command;
 
 use rustix::process::Signal;
 
-use crate::client::Client;
-use crate::server::{Server, address};
-use crate::told::figures;
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::Client;
+use stentor_testkit::metrics::figures;
 
 const HALL: &str = "hall@rooms.example.org";
 const NODES: &str = "pubsub.example.org";

@@ -4,9 +4,8 @@ use std::fmt::Write as _;
 
 use sha2::{Digest, Sha256};
 
-use crate::client::Client;
-use crate::healthy::Healthy;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Healthy, Server, address};
+use stentor_testkit::client::Client;
 
 /// Replacements for the bodies of messages in an export.
 const HOSTILE: &[&str] = &[

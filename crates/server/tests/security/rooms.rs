@@ -1,9 +1,8 @@
 //! Things that people in a room must not be able to do or to learn.
 
 use crate::Row;
-use crate::client::Client;
-use crate::nodes::ask;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::{Client, ask};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S120 S121 S122 powers that somebody does not have", powers),

@@ -2,9 +2,9 @@
 //! subscription tables of RFC 6121. The tests here need a stream of the real server.
 
 use crate::Row;
-use crate::client::Client;
-use crate::scram::Binding;
-use crate::server::{PASSWORD, Server, address};
+use stentor_testkit::checked::{PASSWORD, Server, address};
+use stentor_testkit::client::Client;
+use stentor_testkit::scram::Binding;
 
 pub(crate) const ROWS: &[Row] = &[
     ("S090 S092 spellings of an address", spellings),
@@ -29,7 +29,7 @@ fn spellings(server: &Server) {
     // All spellings name the same account: at login, in commands, on a roster and as a contact.
     for (n, name) in ["S090", "s\u{ff10}90", "\u{ff33}090"].into_iter().enumerate() {
         let (mut other, _) = Client::starttls(server, address(&format!("S090 {n}")), "example.org");
-        other.log_in("SCRAM-SHA-256", name, PASSWORD, &Binding::None).unwrap();
+        other.authenticate("SCRAM-SHA-256", name, PASSWORD, &Binding::None).unwrap();
         let bound = other.bind("b");
         assert!(bound.contains(">s090@example.org/b<"), "{name}: {bound}");
         let jid = format!("{name}@EXAMPLE.org");
@@ -116,7 +116,7 @@ fn limits_and_keys(server: &Server) {
         .enumerate()
     {
         let (mut client, _) = Client::starttls(server, address(&format!("S094 login {n}")), "example.org");
-        let failure = client.log_in("SCRAM-SHA-256", name, PASSWORD, &Binding::None).unwrap_err();
+        let failure = client.authenticate("SCRAM-SHA-256", name, PASSWORD, &Binding::None).unwrap_err();
         assert!(
             failure.contains("<not-authorized") || failure.contains("<malformed-request"),
             "{name}: {failure}"
@@ -164,7 +164,7 @@ fn log_injection(server: &Server) {
     let from = address("S096");
     let (mut client, _) = Client::starttls(server, from, "example.org");
     let name = "a\u{1b}[31m\n{\"level\":\"FORGED\"}";
-    let failure = client.log_in("SCRAM-SHA-256", name, "x", &Binding::None);
+    let failure = client.authenticate("SCRAM-SHA-256", name, "x", &Binding::None);
     assert!(failure.is_err());
     server.account("s096@example.org");
     let mut client = Client::online(server, from, "s096@example.org/a");

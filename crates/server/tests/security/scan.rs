@@ -4,8 +4,8 @@
 use std::io::{Read, Write};
 use std::net::IpAddr;
 
-use crate::client::connect;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::connect;
 
 /// The permitted cipher suites of TLS 1.2: AEAD with forward secrecy, of RFC 5289 and RFC 7905. The first three are
 /// for ECDSA certificates, as in these tests. The others are for RSA.

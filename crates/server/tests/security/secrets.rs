@@ -7,9 +7,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rustix::process::Signal;
 
-use crate::client::Client;
-use crate::scram::{self, Binding};
-use crate::server::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::Client;
+use stentor_testkit::scram::{self, Binding};
 
 const SASL: &str = "urn:ietf:params:xml:ns:xmpp-sasl";
 const NEW: &str = "crayon-51d7e2";
@@ -36,7 +36,7 @@ fn s046_secrets_are_not_logged() {
     ));
     stranger.until("type='result'");
     stranger.until(">");
-    stranger.log_in("SCRAM-SHA-256", "secret", PASSWORD, &Binding::None).unwrap();
+    stranger.authenticate("SCRAM-SHA-256", "secret", PASSWORD, &Binding::None).unwrap();
     stranger.bind("a");
     stranger.send(&format!(
         "<iq type='set' id='change'><query xmlns='jabber:iq:register'><username>secret</username>\

@@ -1,8 +1,8 @@
 //! Stanzas with forged senders, and answers without a request.
 
 use crate::Row;
-use crate::client::Client;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::Client;
 
 pub(crate) const ROWS: &[Row] = &[
     ("S102 answers that nobody asked for", unasked_answers),

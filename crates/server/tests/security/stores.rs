@@ -1,16 +1,12 @@
 //! Stores that refuse writes while the server runs, and a backup that is restored into a database.
 
-#[path = "../support/postgres.rs"]
-pub(crate) mod database;
-
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use database::{MEMBER, Postgres};
-
-use crate::client::Client;
-use crate::server::{Server, address, wait_for};
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::Client;
+use stentor_testkit::database::{Database, MEMBER};
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
@@ -73,7 +69,7 @@ fn full_disk_loses_no_acknowledged_message() {
 /// No message is acknowledged before it is stored, and clients notice nothing else.
 #[test]
 fn database_outage_loses_no_acknowledged_message() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let server = Server::start(&[]);
     let from = address("database");
     server.account("writer@example.org");
@@ -127,7 +123,7 @@ fn accounts(export: &Path) -> Vec<String> {
 }
 
 /// Runs a statement, and makes the database reload its settings.
-fn execute(postgres: &Postgres, statement: &str) {
+fn execute(postgres: &Database, statement: &str) {
     for sql in [statement, "SELECT pg_reload_conf()"] {
         let output =
             Command::new("psql").args([&*postgres.url, "--quiet", "--command", sql]).output().unwrap();

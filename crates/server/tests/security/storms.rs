@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 use stentor_net::limits::STANZA_TURNS;
 use stentor_runtime::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX};
 
-use crate::client::Client;
-use crate::server::{DEADLINE, PASSWORD, Server, address, wait_for};
-use crate::stores::database::{MEMBER, Postgres};
-use crate::told::{figures, get};
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::{Client, DEADLINE};
+use stentor_testkit::database::{Database, MEMBER};
+use stentor_testkit::metrics::{figures, get};
 
 const ACCOUNTS: usize = 48;
 
 /// A member with these settings, and with accounts of which none is loaded.
-fn member(postgres: &Postgres, more: &[(&'static str, &str)]) -> Server {
+fn member(postgres: &Database, more: &[(&'static str, &str)]) -> Server {
     let server = Server::start(&[("STENTOR__RUNTIME__THREADS", "1")]);
     (0..ACCOUNTS).for_each(|n| server.account(&format!("u{n}@example.org")));
     let backup = server.folder().join("backup");
@@ -40,7 +40,7 @@ fn figure(server: &Server, name: &str) -> usize {
 struct Locked(Child);
 
 impl Locked {
-    fn table(postgres: &Postgres, table: &str) -> Self {
+    fn table(postgres: &Database, table: &str) -> Self {
         let mut psql = Command::new("psql");
         psql.args([&*postgres.url, "-qtA"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut psql = psql.spawn().unwrap();
@@ -86,7 +86,7 @@ fn storm(server: &Server, accounts: std::ops::Range<usize>, meanwhile: impl FnOn
 
 #[test]
 fn storm_is_admitted_with_few_statements() {
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let limits = [
         ("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "6"),
         ("STENTOR__LIMITS__LOGIN_SECONDS_MAX", "5"),
@@ -150,7 +150,7 @@ fn overload_slows_senders_and_drops_nobody() {
     /// Each message counts twice, for its size. A turn hands over one read, which has four of them.
     const ACCEPTED_MAX: usize = BACKLOG_MAX / 2 + 2 * 4 * STANZA_TURNS;
     const _: () = assert!(ACCEPTED_MAX < (ACCOUNTS - 2) * MESSAGES);
-    let Some(postgres) = Postgres::start() else { return };
+    let Some(postgres) = Database::postgres() else { return };
     let limits = [("STENTOR__LIMITS__IDLE_SECONDS", "5"), ("STENTOR__LIMITS__ANSWER_SECONDS_MAX", "3")];
     let server = member(&postgres, &limits);
     let accepted = || figure(&server, "stentor_stanzas_received_total{kind=\"message\"}");

@@ -4,8 +4,8 @@
 use std::time::Instant;
 
 use crate::Row;
-use crate::client::Client;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::Client;
 
 pub(crate) const ROWS: &[Row] = &[("S109 what a stranger learns", stranger_learns_nothing)];
 

@@ -6,8 +6,8 @@ use std::time::Instant;
 use socket2::SockRef;
 
 use crate::Row;
-use crate::client::Client;
-use crate::server::{DEADLINE, Server, address, many};
+use stentor_testkit::checked::{Server, address, many};
+use stentor_testkit::client::{Client, DEADLINE};
 
 pub(crate) const ROWS: &[Row] = &[
     ("XEP-0198 4: acknowledged", acknowledged),

@@ -1,8 +1,8 @@
 //! The characters that text and attribute values may contain, and how the server writes them.
 
 use crate::Row;
-use crate::client::{Client, header};
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::{Client, header};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S004 S006 characters", characters),

@@ -8,10 +8,11 @@ use rustls::ClientConnection;
 use rustls_pki_types::ServerName;
 
 use crate::Row;
-use crate::client::{Client, TlsSetup, connect, header};
 use crate::scan;
-use crate::scram::{self, Binding};
-use crate::server::{PASSWORD, Server, address, certificate, wait_for, write_certificate};
+use stentor_testkit::certificates::{certificate, write_certificate};
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::{Client, TlsSetup, connect, header};
+use stentor_testkit::scram::{self, Binding};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S030 STARTTLS injection", starttls_injection),
@@ -47,7 +48,7 @@ fn starttls_injection(server: &Server) {
     assert_eq!(first.matches("<stream:stream").count(), 1, "{first}");
     assert!(first.contains("<mechanisms"), "{first}");
     // The injected bytes are not answered later either.
-    client.log_in("SCRAM-SHA-256", "s030", PASSWORD, &Binding::None).unwrap();
+    client.authenticate("SCRAM-SHA-256", "s030", PASSWORD, &Binding::None).unwrap();
 }
 
 fn state_is_forgotten(server: &Server) {
@@ -62,7 +63,7 @@ fn state_is_forgotten(server: &Server) {
     client.secure(&TlsSetup::new("example.org")).unwrap();
     client.open();
     let second = client.until("</stream:features>");
-    client.log_in("SCRAM-SHA-256", "s031", PASSWORD, &Binding::None).unwrap();
+    client.authenticate("SCRAM-SHA-256", "s031", PASSWORD, &Binding::None).unwrap();
     client.bind("a");
     client.send("<message to='s031@example.org/a'><body>hi</body></message>");
     let message = client.until("</message>");
@@ -89,7 +90,7 @@ fn state_is_forgotten(server: &Server) {
     let mut client = Client::direct(server, from, &TlsSetup::new("example.org")).unwrap();
     client.send(&of_before);
     client.until("</stream:features>");
-    client.log_in("SCRAM-SHA-256", "s031", PASSWORD, &Binding::None).unwrap();
+    client.authenticate("SCRAM-SHA-256", "s031", PASSWORD, &Binding::None).unwrap();
     client.bind("b");
     client.send("<message to='s031@example.org/b'><body>hi</body></message>");
     let message = client.until("</message>");
@@ -311,12 +312,12 @@ fn connections_of_one_address(server: &Server) {
     // Thirty people behind one router log in at once.
     let mut class: Vec<Client> = (0..30).map(|_| Client::starttls(server, other, "example.org").0).collect();
     for client in &mut class {
-        client.log_in("SCRAM-SHA-256", "s041", PASSWORD, &Binding::None).unwrap();
+        client.authenticate("SCRAM-SHA-256", "s041", PASSWORD, &Binding::None).unwrap();
     }
     drop(open);
     let comes = |from| {
         let mut again = Client::clear(server, from);
-        again.send_bytes(header("example.org").as_bytes()).is_ok() && again.has_features()
+        again.send_bytes(header("example.org").as_bytes()).is_ok() && again.gets_features()
     };
     wait_for("the address has its share again", || comes(one));
     // An address that keeps opening and closing connections is refused after a number of them, until it stops.

@@ -5,10 +5,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::Row;
-use crate::client::{Client, attribute};
-use crate::scram::{Binding, mac};
-use crate::server::{PASSWORD, Server, address, wait_for};
-use crate::stores::database::Postgres;
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::{Client, attribute};
+use stentor_testkit::database::Database;
+use stentor_testkit::scram::{Binding, mac};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S065 a token is its client's own, and ends with the password", tokens),
@@ -125,7 +125,7 @@ fn token_is_valid_after_a_restore() {
     let mut server = Server::start(&[]);
     server.account("s065@example.org");
     let token = by_password(&server, PASSWORD);
-    let postgres = Postgres::start();
+    let postgres = Database::postgres();
     let mut places = vec![None];
     places.extend(postgres.iter().flat_map(|postgres| [Some(postgres), None]));
     let backup = server.folder().join("backup");

@@ -1,9 +1,9 @@
 //! Requests for features that this server does not offer. They change nothing.
 
 use crate::Row;
-use crate::client::{Client, TlsSetup, header};
-use crate::scram::Binding;
-use crate::server::{PASSWORD, Server, address};
+use stentor_testkit::checked::{PASSWORD, Server, address};
+use stentor_testkit::client::{Client, TlsSetup, header};
+use stentor_testkit::scram::Binding;
 
 pub(crate) const ROWS: &[Row] =
     &[("S023 no compression", compression), ("S064 features are the same for all", same_features)];
@@ -48,8 +48,8 @@ fn same_features(server: &Server) {
         let all = client.until("</stream:features>");
         let features = all.split_once("<stream:features>").unwrap().1.to_owned();
         // They are also the same after a failed login.
-        client.log_in("SCRAM-SHA-256", "s064", "wrong", &Binding::None).unwrap_err();
-        client.log_in("SCRAM-SHA-256", "s064", PASSWORD, &Binding::None).unwrap();
+        client.authenticate("SCRAM-SHA-256", "s064", "wrong", &Binding::None).unwrap_err();
+        client.authenticate("SCRAM-SHA-256", "s064", PASSWORD, &Binding::None).unwrap();
         features
     };
     let nobody = features("");

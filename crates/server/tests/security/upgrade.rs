@@ -6,9 +6,9 @@ use std::path::Path;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::client::Client;
-use crate::server::{Server, address};
-use crate::told::figures;
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::Client;
+use stentor_testkit::metrics::figures;
 
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];

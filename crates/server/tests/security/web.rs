@@ -3,57 +3,11 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::client::Client;
 use crate::s3::S3;
-use crate::server::{DEADLINE, PASSWORD, Server, address, wait_for};
-use crate::told::figures;
-
-/// A server behind a proxy on this machine. Its public port does not use TLS.
-pub(crate) fn start() -> Server {
-    Server::start(&[
-        ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
-        ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),
-    ])
-}
-
-/// Sends a request on a new connection, and returns the whole answer.
-pub(crate) fn exchange(server: &Server, request: &[u8]) -> String {
-    let mut socket = TcpStream::connect(server.web.expect("a public port")).expect("it listens");
-    socket.set_read_timeout(Some(DEADLINE)).expect("a socket");
-    // The server may answer and close before it has read everything.
-    let _ = socket.write_all(request);
-    let mut answer = Vec::new();
-    let _ = socket.read_to_end(&mut answer);
-    String::from_utf8_lossy(&answer).into_owned()
-}
-
-fn status(answer: &str) -> &str {
-    answer.split(' ').nth(1).unwrap_or_default()
-}
-
-pub(crate) fn request(method: &str, path: &str, headers: &str, body: &str) -> Vec<u8> {
-    format!("{method} {path} HTTP/1.1\r\nHost: example.org\r\nConnection: close\r\n{headers}\r\n{body}")
-        .into_bytes()
-}
-
-fn put(path: &str, body: &str) -> Vec<u8> {
-    request("PUT", path, &format!("Content-Length: {}\r\n", body.len()), body)
-}
-
-/// The paths to upload and to download a file of this size.
-fn slot(client: &mut Client, name: &str, bytes: usize) -> (String, String) {
-    client.send(&format!(
-        "<iq type='get' id='slot' to='upload.example.org'><request xmlns='urn:xmpp:http:upload:0' filename='{name}' \
-         size='{bytes}'/></iq>"
-    ));
-    let answer = client.until("</iq>");
-    let path = |element: &str| {
-        let rest = answer.split(&format!("<{element} url='")).nth(1).unwrap_or_else(|| panic!("{answer}"));
-        let url = rest.split('\'').next().unwrap();
-        format!("/upload/{}", url.split_once("/upload/").expect("a path").1).replace("&amp;", "&")
-    };
-    (path("put"), path("get"))
-}
+use stentor_testkit::checked::web::{exchange, is_served, put, request, slot, start, status, upload};
+use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
+use stentor_testkit::client::{Client, DEADLINE};
+use stentor_testkit::metrics::figures;
 
 /// S155 to S157: a file can be uploaded once, to its own slot and with the declared size. Browsers show it without
 /// running it.
@@ -281,17 +235,6 @@ fn connections_are_counted_by_purpose() {
     assert_eq!(get("/bosh", "X-Forwarded-For: 192.0.2.2\r\n"), "200");
     assert_eq!(get("/.well-known/host-meta", office), "200");
     wait_for("a warning", || server.log().iter().any(|line| line.contains("too many HTTP connections")));
-}
-
-/// Uploads a small file, and returns the path for its download.
-pub(crate) fn upload(server: &Server, client: &mut Client) -> String {
-    let (upload, download) = slot(client, "a.jpg", 5);
-    assert_eq!(status(&exchange(server, &put(&upload, "hello"))), "201");
-    download
-}
-
-pub(crate) fn is_served(server: &Server, download: &str) -> bool {
-    status(&exchange(server, &request("GET", download, "", ""))) == "200"
 }
 
 /// S158: uploads cannot take the space that the store needs.

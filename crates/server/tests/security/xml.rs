@@ -2,8 +2,8 @@
 //! server must end correctly, before and after authentication.
 
 use crate::Row;
-use crate::client::{Client, TlsSetup, header};
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::{Client, TlsSetup, header};
 
 pub(crate) const ROWS: &[Row] = &[
     ("S001 S002 S003 entities", entities),
@@ -186,12 +186,12 @@ fn prefixes(server: &Server) {
     let from = address("S012");
     server.account("s012@example.org");
     let (mut client, _) = Client::starttls(server, from, "example.org");
-    crate::scram::run(
+    stentor_testkit::scram::run(
         &mut client,
         "SCRAM-SHA-256",
         "s012",
-        crate::server::PASSWORD,
-        &crate::scram::Binding::None,
+        stentor_testkit::checked::PASSWORD,
+        &stentor_testkit::scram::Binding::None,
     )
     .unwrap();
     client.send(
@@ -285,8 +285,15 @@ fn limits_of_strangers(server: &Server) {
     // S022: the default limit for users.
     server.account("s019@example.org");
     let (mut user, _) = Client::starttls(server, from, "example.org");
-    let none = crate::scram::Binding::None;
-    crate::scram::run(&mut user, "SCRAM-SHA-256", "s019", crate::server::PASSWORD, &none).unwrap();
+    let none = stentor_testkit::scram::Binding::None;
+    stentor_testkit::scram::run(
+        &mut user,
+        "SCRAM-SHA-256",
+        "s019",
+        stentor_testkit::checked::PASSWORD,
+        &none,
+    )
+    .unwrap();
     user.open();
     let features = user.until("</stream:features>");
     assert!(features.contains("<max-bytes>262144</max-bytes>"), "{features}");

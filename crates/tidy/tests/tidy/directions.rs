@@ -57,12 +57,20 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("sim", &["auth", "cluster", "engine", "entities", "store", "xml", "xmpp"]),
     // It can test any XMPP server, so it uses no crate of this one.
     ("load", &[]),
-    ("cluster-tests", &[]),
+    // It knows the server only as a process.
+    ("testkit", &[]),
+    ("cluster-tests", &["testkit"]),
     ("tidy", &["entities"]),
 ];
 
 /// Crates that may be used in addition for tests.
-const TESTS_MAY_NEED: &[(&str, &str)] = &[("entities", "store"), ("server", "server"), ("store", "mongodb")];
+const TESTS_MAY_NEED: &[(&str, &str)] = &[
+    ("entities", "store"),
+    ("logins", "testkit"),
+    ("server", "server"),
+    ("server", "testkit"),
+    ("store", "mongodb"),
+];
 
 /// Crates with no I/O, no clock and no randomness.
 const PURE: &[&str] =
@@ -141,6 +149,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
             "runtime",
             "server",
             "store",
+            "testkit",
         ],
         &[],
     ),

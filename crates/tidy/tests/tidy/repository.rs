@@ -91,7 +91,7 @@ impl Text {
 
     /// True if the whole file is a test.
     pub(crate) fn is_test(&self) -> bool {
-        let folders = ["/tests/", "/benches/", "/examples/", "cluster-tests/"];
+        let folders = ["/tests/", "/benches/", "/examples/", "cluster-tests/", "crates/testkit/"];
         folders.iter().any(|folder| self.path.contains(folder))
             || ["/tests.rs", "_tests.rs"].iter().any(|name| self.path.ends_with(name))
     }

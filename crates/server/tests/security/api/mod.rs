@@ -10,8 +10,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::client::{Client, TlsSetup};
-use crate::server::{DEADLINE, PASSWORD, Server, address, write_certificate};
+use stentor_testkit::certificates::write_certificate;
+use stentor_testkit::checked::{PASSWORD, Server, address};
+use stentor_testkit::client::{Client, DEADLINE, TlsSetup};
 
 const JULIET: &str = "juliet@example.org";
 const ROMEO: &str = "romeo@example.org";
@@ -168,7 +169,9 @@ fn lists_have_pages_and_a_prefix() {
             let page = api.call(operation, input);
             column(&page, "jid").join(" ").replace(&format!("@{domain}"), "")
         };
-        crate::server::wait_for("all are listed", || names(json!({})) == "ann jul.a jul juliet zoe");
+        stentor_testkit::checked::wait_for("all are listed", || {
+            names(json!({})) == "ann jul.a jul juliet zoe"
+        });
         assert_eq!(names(json!({ "prefix": "Jul" })), "jul.a jul juliet");
         assert_eq!(names(json!({ "prefix": format!("jul@{domain}") })), "jul");
         assert_eq!(names(json!({ "prefix": "jul", "limit": 2 })), "jul.a jul");

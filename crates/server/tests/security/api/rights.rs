@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use stentor_admin::{Effect, Entry, Field, FieldKind, OPERATIONS, Role};
 
 use super::{Api, JULIET, ROMEO, ROOM, column};
-use crate::server::PASSWORD;
+use stentor_testkit::checked::PASSWORD;
 
 /// An input whose addresses are all of `example.org`. With `is_full`, it has the optional addresses too.
 fn input(entry: &Entry, is_full: bool) -> Value {

@@ -5,9 +5,10 @@ use std::path::Path;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 
-use super::mock_service::MockService;
 use super::*;
-use crate::server::{PASSWORD, write_certificate};
+use stentor_testkit::certificates::write_certificate;
+use stentor_testkit::checked::PASSWORD;
+use stentor_testkit::mock_service::MockService;
 
 const BY_SECRET: &str = "provider = 'jwt'\njwt.secret_file = 'login.secret'\n";
 

@@ -1,8 +1,6 @@
 //! Domains whose logins a provider checks. `example.net` gets one by a reload, and `example.org` keeps its passwords.
 
 mod jwt;
-#[path = "../../../../logins/src/mock_service.rs"]
-pub(crate) mod mock_service;
 mod web_service;
 
 use std::fs;
@@ -12,10 +10,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rustix::process::Signal;
 
-use crate::client::{Client, attribute};
-use crate::scram::mac;
-use crate::server::{Server, address, wait_for};
-use crate::told::figures;
+use stentor_testkit::checked::{CONFIGURATION, Server, address, wait_for};
+use stentor_testkit::client::{Client, attribute};
+use stentor_testkit::metrics::figures;
+use stentor_testkit::scram::mac;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const JULIET: &str = "juliet@example.net";
@@ -28,8 +26,7 @@ pub(crate) fn configure(server: &Server, login: &str, more: &str) {
     let secret = server.folder().join("login.secret");
     fs::write(&secret, SECRET).unwrap();
     fs::set_permissions(secret, fs::Permissions::from_mode(0o600)).unwrap();
-    let text =
-        include_str!("../stentor.toml").replace("registration = \"open\"", &format!("[host.login]\n{login}"));
+    let text = CONFIGURATION.replace("registration = \"open\"", &format!("[host.login]\n{login}"));
     fs::write(server.folder().join("stentor.toml"), text + more).unwrap();
     run(server, "reload").unwrap();
 }

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::mock_service::MockService;
 use super::*;
-use crate::server::PASSWORD;
+use stentor_testkit::checked::PASSWORD;
+use stentor_testkit::mock_service::MockService;
 
 fn start(settings: &str, limits: &str) -> (Server, MockService) {
     let (server, service) = (Server::start(&[]), MockService::start());

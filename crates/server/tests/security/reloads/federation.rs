@@ -2,9 +2,9 @@
 
 use rcgen::SanType;
 
-use crate::client::{Client, TlsSetup};
-use crate::peers::{DOMAIN, header, message, proved};
-use crate::server::address;
+use stentor_testkit::checked::address;
+use stentor_testkit::checked::peer::{DOMAIN, header, message, proved};
+use stentor_testkit::client::{Client, TlsSetup};
 
 use super::{Live, Row};
 
@@ -31,7 +31,7 @@ fn certified(live: &Live) -> TlsSetup {
 fn offer(live: &Live) -> Option<String> {
     let mut peer = Client::peer(&live.server, address("peer"), &certified(live));
     peer.send(&header(DOMAIN));
-    peer.has_features().then(|| peer.until("</stream:features>"))
+    peer.gets_features().then(|| peer.until("</stream:features>"))
 }
 
 fn is_offered(live: &Live, feature: &str) -> bool {

@@ -1,11 +1,8 @@
 //! Settings of a host, and those of its logins.
 
-use crate::auth::SASL;
-use crate::client::{Client, TlsSetup};
-use crate::external::external;
-use crate::nodes::ask;
-use crate::scram::{self, Binding};
-use crate::server::{PASSWORD, address, wait_for};
+use stentor_testkit::checked::{PASSWORD, address, external, wait_for};
+use stentor_testkit::client::{Client, SASL, TlsSetup, ask};
+use stentor_testkit::scram::{self, Binding};
 
 use super::{Live, Row};
 

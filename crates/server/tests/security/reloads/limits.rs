@@ -1,8 +1,7 @@
 //! The settings in `[limits]` and `[stream_management]`.
 
-use crate::client::{Client, attribute, header};
-use crate::nodes::ask;
-use crate::server::address;
+use stentor_testkit::checked::address;
+use stentor_testkit::client::{Client, ask, attribute, header};
 
 use super::hosts::registers;
 use super::{Live, Row};
@@ -69,7 +68,7 @@ fn second_stream_is_refused(live: &Live) -> bool {
 /// True if the server closes a new connection from this place without an answer.
 fn is_refused(live: &Live, place: &str) -> bool {
     let mut client = Client::clear(&live.server, address(&format!("live {place}")));
-    client.send_bytes(header("example.org").as_bytes()).is_err() || !client.has_features()
+    client.send_bytes(header("example.org").as_bytes()).is_err() || !client.gets_features()
 }
 
 fn second_stranger_is_refused(live: &Live) -> bool {

@@ -15,8 +15,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use socket2::{Domain, Socket, Type};
 use stentor_config::{Config, Reload};
 
-use crate::client::Client;
-use crate::server::{Server, address};
+use stentor_testkit::checked::{Server, address};
+use stentor_testkit::client::Client;
 
 /// A setting, its new value, and the function that looks for the effect.
 type Row = (&'static str, &'static str, fn(&Live) -> bool);

@@ -1,7 +1,7 @@
 //! Limits of time. They are changed together, because each needs some seconds to show its effect.
 
-use crate::client::Client;
-use crate::server::address;
+use stentor_testkit::checked::address;
+use stentor_testkit::client::Client;
 
 use super::limits::long_message_arrives_late;
 use super::{Live, with};
@@ -61,7 +61,7 @@ fn reload_changes_limits_of_time() {
     assert!(error.contains("<remote-server"), "federation.wait_seconds_max: {error}");
 
     // Streams from before the reload keep their limits.
-    old_handshake.secure(&crate::client::TlsSetup::new("example.org")).unwrap();
+    old_handshake.secure(&stentor_testkit::client::TlsSetup::new("example.org")).unwrap();
     old_login.send("<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>");
     old_login.until("<proceed");
     assert!(!old.settle().contains("urn:xmpp:ping"));

@@ -12,10 +12,10 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use stentor_entities::webhooks::{Kind, QUEUES};
 
-use crate::client::Client;
-use crate::server::{Server, address, wait_for};
-use crate::told::figures;
 use receiver::{Manner, Receiver};
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::Client;
+use stentor_testkit::metrics::figures;
 
 const KEY: &[u8] = &[7; 32];
 const ROMEO: &str = "romeo@example.org";

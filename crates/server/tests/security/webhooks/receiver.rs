@@ -12,7 +12,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use serde_json::Value;
 use sha2::Sha256;
 
-use crate::server::wait_for;
+use stentor_testkit::checked::wait_for;
 
 /// How the receiver treats a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

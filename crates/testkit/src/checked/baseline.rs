@@ -1,9 +1,9 @@
 //! The resources that a server uses before a test, and the check that it uses no more after the test's clients have
-//! left. `server.rs` checks each server that belongs to one test. `main.rs` checks the common one after each row.
+//! left. A server that several rows of a test share is checked after each.
 
+use super::{Server, address, many, wait_for};
 use crate::client::Client;
-use crate::server::{Server, address, many, wait_for};
-use crate::told::figures;
+use crate::metrics::figures;
 
 /// Limit on the memory that may stay in use: caches, records of addresses, and memory that the allocator keeps. With
 /// the number of connections of S022, the allocator keeps much. `crowds.rs` checks that further connections add
@@ -23,27 +23,27 @@ const REGISTRY: usize = 1;
 /// A client that logs in after the last row, and must be served.
 const AFTER: &str = "after@example.org/phone";
 
-/// The resources that a server used at the start. The module's documentation explains their use.
+/// The resources that a server used at the start.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Baseline {
+pub struct Baseline {
     descriptors: usize,
     threads: usize,
     resident: u64,
 }
 
 impl Baseline {
-    pub(crate) fn of(server: &Server) -> Self {
+    pub(super) fn of(server: &Server) -> Self {
         Self { descriptors: server.descriptors(), threads: server.threads(), resident: server.resident() }
     }
 
     /// Bytes of memory that the server uses beyond the start.
-    pub(crate) fn kept(&self, server: &Server) -> u64 {
+    pub fn kept(&self, server: &Server) -> u64 {
         server.resident().saturating_sub(self.resident)
     }
 
     /// Waits until the server uses no more descriptors, threads, actors and memory than at the start. `clients` is
     /// the number of connections that may still be open.
-    pub(crate) fn returns(&self, server: &Server, clients: usize) {
+    pub fn returns(&self, server: &Server, clients: usize) {
         wait_for("descriptors are closed", || server.descriptors() <= self.descriptors + FILES_MAX + clients);
         wait_for("threads end", || server.threads() <= self.threads + POOL_MAX);
         // An account stays loaded for one minute after its last use. Names without an account do not.
@@ -64,7 +64,7 @@ impl Baseline {
     }
 
     /// Checks a server after its last row.
-    pub(crate) fn has_returned(&self, server: &Server) {
+    pub(super) fn has_returned(&self, server: &Server) {
         server.account("after@example.org");
         Client::online(server, address("after"), AFTER).talk_to_itself(AFTER);
         self.returns(server, 0);

@@ -14,7 +14,7 @@ use crate::client::Client;
 
 /// The channel binding that the client uses.
 #[derive(Clone, Debug)]
-pub(crate) enum Binding {
+pub enum Binding {
     /// The client does not support channel binding: `n`.
     None,
     /// The client supports channel binding, but thinks that the server does not: `y`.
@@ -41,14 +41,14 @@ impl Binding {
     }
 
     /// RFC 9266.
-    pub(crate) fn exporter(client: &mut Client) -> Self {
+    pub fn exporter(client: &mut Client) -> Self {
         let connection = &client.tls().conn;
         let data = connection.export_keying_material([0_u8; 32], b"EXPORTER-Channel-Binding", None);
         Self::To("tls-exporter", data.expect("TLS is up").to_vec())
     }
 
     /// RFC 5929 4, for certificates signed with SHA-256.
-    pub(crate) fn end_point(client: &mut Client) -> Self {
+    pub fn end_point(client: &mut Client) -> Self {
         let chain = client.tls().conn.peer_certificates().expect("TLS is up");
         Self::To("tls-server-end-point", Sha256::digest(&chain[0]).to_vec())
     }
@@ -57,12 +57,7 @@ impl Binding {
 const NONCE: &str = "fyko+d2lbbFgONRv9qkxdawL";
 
 /// Sends the client's first message. Returns the server's.
-pub(crate) fn begin(
-    client: &mut Client,
-    mechanism: &str,
-    local: &str,
-    binding: &Binding,
-) -> Result<String, String> {
+pub fn begin(client: &mut Client, mechanism: &str, local: &str, binding: &Binding) -> Result<String, String> {
     let first = format!("{}n={local},r={NONCE}", binding.header());
     client.send(&format!(
         "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='{mechanism}'>{}</auth>",
@@ -73,7 +68,7 @@ pub(crate) fn begin(
 }
 
 /// The client's final message. It is valid if `password` is right.
-pub(crate) fn finish(challenge: &str, local: &str, password: &str, binding: &Binding) -> String {
+pub fn finish(challenge: &str, local: &str, password: &str, binding: &Binding) -> String {
     let field = |name: &str| {
         challenge.split(',').find_map(|f| f.strip_prefix(name)).expect("the server sends it").to_owned()
     };
@@ -97,7 +92,8 @@ fn salted(password: &str, salt: &[u8], iterations: u32) -> [u8; 32] {
     *known.entry((password.to_owned(), salt.to_owned(), iterations)).or_insert_with(derive)
 }
 
-pub(crate) fn respond(client: &mut Client, message: &str) -> Result<(), String> {
+/// Sends a further message of the client. The error is the refusal.
+pub fn respond(client: &mut Client, message: &str) -> Result<(), String> {
     client.send(&format!(
         "<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>{}</response>",
         BASE64.encode(message)
@@ -106,7 +102,7 @@ pub(crate) fn respond(client: &mut Client, message: &str) -> Result<(), String> 
 }
 
 /// Runs the whole exchange. The error is the content of the `<failure/>`.
-pub(crate) fn run(
+pub fn run(
     client: &mut Client,
     mechanism: &str,
     local: &str,
@@ -119,7 +115,7 @@ pub(crate) fn run(
 }
 
 /// The text of the server's next SASL message. The error is a whole `<failure/>`, or a stream error.
-pub(crate) fn answer(client: &mut Client) -> Result<String, String> {
+pub fn answer(client: &mut Client) -> Result<String, String> {
     let tag = client.until(">");
     if tag.contains("<failure") {
         return Err(tag + &client.until("</failure>"));
@@ -134,7 +130,7 @@ pub(crate) fn answer(client: &mut Client) -> Result<String, String> {
 }
 
 /// HMAC-SHA-256
-pub(crate) fn mac(key: &[u8], message: &[u8]) -> [u8; 32] {
+pub fn mac(key: &[u8], message: &[u8]) -> [u8; 32] {
     let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("any key will do");
     mac.update(message);
     mac.finalize().into_bytes().into()

@@ -2,7 +2,7 @@
 //! scenario and not by Stentor.
 
 use super::{DOMAIN, Listeners, Mechanisms, Server, Tls, certificate};
-use crate::install::debian_package;
+use crate::debian::debian_package;
 use crate::process::{self, Process};
 use std::fs::{self, File};
 use std::net::SocketAddr;

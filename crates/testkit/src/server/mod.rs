@@ -1,13 +1,12 @@
-//! The server under test.
+//! Servers whose certificate clients can verify: a single one, a cluster, or Prosody for comparison.
 
 mod certificate;
 mod cluster;
-mod database;
 mod prosody;
 mod stentor;
 
+pub use crate::database::Engine;
 pub use cluster::{Cluster, MADE, NoCluster};
-pub use database::Engine;
 pub use stentor::Stentor;
 
 use crate::process::free_address;

@@ -4,13 +4,27 @@ use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use crate::certificates::write_private;
 use crate::process;
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/lib/postgres.sh");
-const MONGODB_SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/lib/mongodb.sh");
+/// Starts and changes PostgreSQL servers.
+pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/postgres.sh");
+const MONGODB_SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/mongodb.sh");
+
+/// Environment variables for the member `a`. `stentor cluster init cluster --member a` must have run in its folder.
+pub const MEMBER: &[(&str, &str)] = &[
+    ("STENTOR__CLUSTER__ID", "test"),
+    ("STENTOR__CLUSTER__NAME", "a"),
+    ("STENTOR__CLUSTER__LINK", "127.0.0.1:0"),
+    ("STENTOR__CLUSTER__GOSSIP", "127.0.0.1:0"),
+    ("STENTOR__CLUSTER__AUTHORITY", "cluster/authority.crt"),
+    ("STENTOR__CLUSTER__CERTIFICATE", "cluster/a.crt"),
+    ("STENTOR__CLUSTER__KEY", "cluster/a.key"),
+    ("STENTOR__CLUSTER__GOSSIP_KEYS", "cluster/gossip.keys"),
+];
 
 /// The kind of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +37,7 @@ pub enum Engine {
 
 impl Engine {
     /// Its name in the settings, and the scheme of its URL.
-    pub(super) fn names(self) -> (&'static str, &'static str) {
+    pub(crate) fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::Postgres => ("postgres", "postgresql://"),
             Self::MongoDb => ("mongodb", "mongodb://"),
@@ -33,30 +47,55 @@ impl Engine {
 
 /// A running database. The script ends it and deletes its files when the script's input closes, which also happens if
 /// this process is killed.
-pub(super) struct Database {
-    pub(super) engine: Engine,
-    pub(super) address: SocketAddr,
-    pub(super) user: String,
-    pub(super) name: String,
-    pub(super) password: String,
-    folder: PathBuf,
+pub struct Database {
+    pub(crate) engine: Engine,
+    pub(crate) address: SocketAddr,
+    pub(crate) user: String,
+    pub(crate) name: String,
+    pub(crate) password: String,
+    /// Its URL, with the password.
+    pub url: String,
+    /// The folder by which the script knows it.
+    pub folder: PathBuf,
     child: Child,
 }
 
 impl Database {
-    pub(super) fn start(engine: Engine) -> Result<Self, String> {
+    /// Starts PostgreSQL. `None` if it is not available. The reason is printed, and the test counts as skipped.
+    pub fn postgres() -> Option<Self> {
+        Self::start(Engine::Postgres).inspect_err(|reason| println!("skipped: {reason}")).ok()
+    }
+
+    /// Environment variables for a server in `folder`.
+    pub fn settings(&self, folder: &Path) -> [(&'static str, String); 4] {
+        let (Self { user, address, name, .. }, (engine, scheme)) = (self, self.engine.names());
+        write_private(&folder.join("password"), &self.password);
+        [
+            ("STENTOR__STORE__ENGINE", engine.to_owned()),
+            ("STENTOR__STORE__URL", format!("{scheme}{user}@{address}/{name}")),
+            ("STENTOR__STORE__PASSWORD_FILE", "password".to_owned()),
+            ("STENTOR__STORE__TLS", "off".to_owned()),
+        ]
+    }
+
+    /// Starts a standby that follows this server.
+    pub fn standby(&self) -> Result<Self, String> {
+        Self::run(self.engine, "follow", Some(self))
+    }
+
+    pub(crate) fn start(engine: Engine) -> Result<Self, String> {
         Self::run(engine, if engine == Engine::MongoDb { "light" } else { "start" }, None)
     }
 
     /// Starts a standby that has all present data and does not receive later changes.
-    pub(super) fn stale_standby(&self) -> Result<Self, String> {
-        let standby = Self::run(self.engine, "follow", Some(self))?;
+    pub(crate) fn stale_standby(&self) -> Result<Self, String> {
+        let standby = self.standby()?;
         process::run(Command::new(SCRIPT).arg("part").args([&standby.folder, &self.folder]))?;
         Ok(standby)
     }
 
     /// Makes this standby the primary server.
-    pub(super) fn promote(&self) -> Result<(), String> {
+    pub(crate) fn promote(&self) -> Result<(), String> {
         process::run(Command::new(SCRIPT).arg("promote").arg(&self.folder)).map(drop)
     }
 
@@ -87,7 +126,7 @@ impl Database {
             let _ = fs::remove_dir_all(&folder);
             return Err(format!("{engine:?} cannot be had here; the reason stands above"));
         };
-        Ok(Self { engine, address, user, name, password, folder, child })
+        Ok(Self { engine, address, user, name, password, url: line.trim_end().to_owned(), folder, child })
     }
 }
 

@@ -2,15 +2,16 @@
 
 mod config;
 
-use super::database::{Database, Engine};
 use super::{DOMAIN, Listeners, Server, Tls, certificate};
+use crate::certificates::write_private;
+use crate::database::{Database, Engine};
 use crate::process::{self, Process, free_address, until};
+use crate::program;
 use crate::proxy::Proxy;
 use serde_json::Value;
-use std::fs::{self, File, Permissions};
+use std::fs::{self};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -80,7 +81,7 @@ impl Cluster {
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let path = folder.path();
         let files = certificate::create(path).map_err(|e| e.to_string())?;
-        write_private(&path.join("password"), &database.password)?;
+        write_private(&path.join("password"), &database.password);
         let member = |name: &'static str| -> Result<Member, String> {
             let folder = path.join(name);
             fs::create_dir(&folder).map_err(|e| e.to_string())?;
@@ -190,12 +191,8 @@ impl Cluster {
     /// Starts a member without waiting for it. `of_host` is added to the settings of its host.
     pub fn launch(&mut self, name: &str, of_host: &str) -> Result<(), String> {
         let file = self.configure(name, of_host)?;
-        let mut command = process::bound_to_us(&self.program);
         let member = self.member_mut(name);
-        let log = File::options().create(true).append(true).open(&member.log).map_err(|e| e.to_string())?;
-        command.arg("--config").arg(&file).arg("serve").envs(process::THREADS).stderr(log);
-        command.envs(member.environment.iter().cloned());
-        member.process = Some(Process::spawn(&mut command).map_err(|e| e.to_string())?);
+        member.process = Some(program::serve(&file, &member.log, &member.environment)?);
         Ok(())
     }
 
@@ -391,9 +388,4 @@ impl Server for Cluster {
         let name = running.ok_or("no member runs")?.name;
         self.ask(name, &["user", "add", &format!("{localpart}@{DOMAIN}"), "--password", password]).map(drop)
     }
-}
-
-fn write_private(path: &Path, text: &str) -> Result<(), String> {
-    fs::write(path, text).map_err(|e| e.to_string())?;
-    fs::set_permissions(path, Permissions::from_mode(0o600)).map_err(|e| e.to_string())
 }

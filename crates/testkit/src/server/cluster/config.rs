@@ -1,7 +1,7 @@
 //! The configuration of a member.
 
 use super::{Cluster, Member};
-use crate::server::database::Database;
+use crate::database::Database;
 use crate::server::{DOMAIN, Listeners};
 use std::fs;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! A web service on loopback, for tests. Those of the program use this file too.
+//! A web service on loopback.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -8,14 +8,15 @@ use std::sync::{Arc, Mutex};
 type Answer = Box<dyn Fn(&str) -> Option<(u16, String)> + Send>;
 
 /// It runs until the process ends.
-pub(crate) struct MockService {
-    pub(crate) url: String,
+pub struct MockService {
+    /// Its address, with a path.
+    pub url: String,
     state: Arc<Mutex<(Answer, Vec<String>)>>,
 }
 
 impl MockService {
     /// It hangs until it is told how to answer.
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}/auth", listener.local_addr().expect("an address"));
         let state = Arc::new(Mutex::new((Box::new(|_: &str| None) as Answer, Vec::new())));
@@ -29,17 +30,19 @@ impl MockService {
         Self { url, state }
     }
 
-    pub(crate) fn answers(&self, answer: impl Fn(&str) -> Option<(u16, String)> + Send + 'static) {
+    /// Answers further requests by this function.
+    pub fn answers(&self, answer: impl Fn(&str) -> Option<(u16, String)> + Send + 'static) {
         self.state.lock().expect("no panic").0 = Box::new(answer);
     }
 
-    pub(crate) fn always(&self, status: u16, body: &str) {
+    /// Gives all further requests this answer.
+    pub fn always(&self, status: u16, body: &str) {
         let body = body.to_owned();
         self.answers(move |_| Some((status, body.clone())));
     }
 
     /// The requests so far.
-    pub(crate) fn requests(&self) -> Vec<String> {
+    pub fn requests(&self) -> Vec<String> {
         self.state.lock().expect("no panic").1.clone()
     }
 }

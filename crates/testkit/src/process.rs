@@ -97,6 +97,10 @@ pub fn cargo() -> Command {
 /// selection of packages would have other features and compile the dependencies again. With the variable
 /// `STENTOR_BUILT`, nothing is built: the programs in the target folder are used as they are.
 pub fn built(program: &str) -> Result<PathBuf, String> {
+    // Cargo has built the programs of the package whose test it runs.
+    if let Some(path) = std::env::var_os(format!("CARGO_BIN_EXE_{program}")) {
+        return Ok(path.into());
+    }
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     let build = || {
         let tests = std::env::current_exe().map_err(|e| e.to_string())?;

@@ -2,14 +2,15 @@
 
 use super::{DOMAIN, Listeners, Mechanisms, Server, Tls, certificate};
 use crate::process::{self, Process};
-use std::fs::{self, File};
+use crate::program;
+use std::fs::{self};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// The questions that wait for an answer.
+/// A single server with a certificate that clients can verify.
 pub struct Stentor {
     program: PathBuf,
     listeners: Listeners,
@@ -104,7 +105,7 @@ impl Stentor {
         let text = configuration_text(listeners, &files, mechanisms, of_host) + more;
         fs::write(&configuration, text).map_err(|e| e.to_string())?;
         let log = folder.path().join("log");
-        let process = serve(&program, &configuration, &log, listeners)?;
+        let process = serve(&configuration, &log, listeners)?;
         Ok(Self {
             program,
             listeners,
@@ -118,12 +119,8 @@ impl Stentor {
 }
 
 /// Starts the program and waits until it accepts connections.
-fn serve(program: &Path, configuration: &Path, log: &Path, listeners: Listeners) -> Result<Process, String> {
-    let mut command = process::bound_to_us(program);
-    command.arg("--config").arg(configuration).arg("serve").envs(process::THREADS);
-    let output = File::options().create(true).append(true).open(log).map_err(|e| e.to_string())?;
-    command.stderr(output);
-    let mut process = Process::spawn(&mut command).map_err(|e| e.to_string())?;
+fn serve(configuration: &Path, log: &Path, listeners: Listeners) -> Result<Process, String> {
+    let mut process = program::serve(configuration, log, &[])?;
     for address in [listeners.starttls, listeners.direct] {
         let ready = process.wait_listening(address, Duration::from_secs(20));
         ready.map_err(|e| format!("stentor {e}: {}", fs::read_to_string(log).unwrap_or_default()))?;
@@ -187,7 +184,7 @@ impl Server for Stentor {
 
     fn restart(&mut self) -> Result<(), String> {
         self.process.kill();
-        self.process = serve(&self.program, &self.configuration, &self.log, self.listeners)?;
+        self.process = serve(&self.configuration, &self.log, self.listeners)?;
         Ok(())
     }
 

@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::{Server, address, wait_for};
 use crate::client::Client;
-use crate::server::{Server, address, wait_for};
 
 /// The healthy client's address. It has its own account.
-pub(crate) const HEALTHY: &str = "healthy@example.org/phone";
+pub const HEALTHY: &str = "healthy@example.org/phone";
 
 /// A healthy client in a thread of its own. It ends together with the test, and must have been served until then.
-pub(crate) struct Healthy {
+pub struct Healthy {
     times: Arc<Mutex<Vec<Duration>>>,
     is_over: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -21,7 +21,8 @@ pub(crate) struct Healthy {
 }
 
 impl Healthy {
-    pub(crate) fn start(server: &Server) -> Self {
+    /// Creates its account, and begins to send.
+    pub fn start(server: &Server) -> Self {
         server.account("healthy@example.org");
         let mut client = Client::online(server, address("healthy"), HEALTHY);
         let times = Arc::new(Mutex::new(Vec::new()));
@@ -42,7 +43,7 @@ impl Healthy {
 
     /// Waits until the client has sent this number of messages since the last call. Returns the time within which 99
     /// of 100 arrived. The time is only printed, because it depends on the machine.
-    pub(crate) fn has_talked(&self, count: usize) -> Duration {
+    pub fn has_talked(&self, count: usize) -> Duration {
         let times = || self.times.lock().unwrap_or_else(PoisonError::into_inner);
         let is_over = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
         wait_for("the healthy client", || is_over() || times().len() >= count);

@@ -1,5 +1,7 @@
-//! Certificates with which users log in.
+//! Certificates of hosts, and those with which users log in.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -7,25 +9,29 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod,
     KeyPair, OtherNameValue, RevocationReason, RevokedCertParams, SanType, SerialNumber, date_time_ymd,
 };
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// RFC 6120 13.7.1.4: id-on-xmppAddr.
 const XMPP_ADDR: [u64; 9] = [1, 3, 6, 1, 5, 5, 7, 8, 5];
 
 /// An authority that issues certificates to users.
-pub(crate) struct Authority {
+pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
 
 /// A user's certificate and its key.
-pub(crate) struct Certified {
-    pub(crate) certificate: CertificateDer<'static>,
-    pub(crate) key: Arc<PrivateKeyDer<'static>>,
+pub struct Certified {
+    /// The certificate.
+    pub certificate: CertificateDer<'static>,
+    /// Its key.
+    pub key: Arc<PrivateKeyDer<'static>>,
 }
 
 impl Authority {
-    pub(crate) fn new() -> Self {
+    /// An authority with a new key.
+    pub fn generate() -> Self {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -34,12 +40,13 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), pem }
     }
 
-    pub(crate) fn write(&self, path: &Path) {
-        std::fs::write(path, &self.pem).expect("written");
+    /// Writes the authority's own certificate.
+    pub fn write(&self, path: &Path) {
+        fs::write(path, &self.pem).expect("written");
     }
 
     /// Writes a list of revoked certificates. It is valid until this year.
-    pub(crate) fn write_crl(&self, path: &Path, serials: &[u64], until: i32) {
+    pub fn write_crl(&self, path: &Path, serials: &[u64], until: i32) {
         let revoked = |serial: &u64| RevokedCertParams {
             serial_number: SerialNumber::from(*serial),
             revocation_time: date_time_ymd(2020, 1, 1),
@@ -55,11 +62,11 @@ impl Authority {
             key_identifier_method: KeyIdMethod::Sha256,
         };
         let crl = params.signed_by(&self.issuer).expect("signed").pem().expect("PEM");
-        std::fs::write(path, crl).expect("written");
+        fs::write(path, crl).expect("written");
     }
 
     /// Issues a certificate for these addresses. `change` can alter its other fields.
-    pub(crate) fn user(&self, addresses: &[&str], change: impl FnOnce(&mut CertificateParams)) -> Certified {
+    pub fn user(&self, addresses: &[&str], change: impl FnOnce(&mut CertificateParams)) -> Certified {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::default();
         let name = |address: &&str| {
@@ -71,4 +78,24 @@ impl Authority {
         let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
         Certified { certificate, key: Arc::new(key) }
     }
+}
+
+/// Writes a file that only its owner can read.
+pub(crate) fn write_private(path: &Path, text: &str) {
+    fs::write(path, text).expect("written");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("ours");
+}
+
+/// Writes a new certificate for the host. It replaces the old one.
+pub fn write_certificate(folder: &Path, domain: &str) {
+    let key = KeyPair::generate().expect("a key");
+    let certificate = CertificateParams::new([domain.to_owned()]).expect("a name").self_signed(&key);
+    fs::write(folder.join(format!("{domain}.crt")), certificate.expect("signed").pem()).expect("written");
+    write_private(&folder.join(format!("{domain}.key")), &key.serialize_pem());
+}
+
+/// The host's certificate, as the server reads it.
+pub fn certificate(folder: &Path, domain: &str) -> CertificateDer<'static> {
+    let text = fs::read(folder.join(format!("{domain}.crt"))).expect("it is there");
+    CertificateDer::from_pem_slice(&text).expect("a certificate")
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use crate::server::DEADLINE;
+use crate::client::DEADLINE;
 
 /// The status and the body of the answer.
-pub(crate) fn get(address: SocketAddr, path: &str) -> (String, String) {
+pub fn get(address: SocketAddr, path: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
     stream
@@ -21,7 +21,7 @@ pub(crate) fn get(address: SocketAddr, path: &str) -> (String, String) {
 }
 
 /// The values of the metrics without labels.
-pub(crate) fn figures(address: SocketAddr) -> BTreeMap<String, f64> {
+pub fn figures(address: SocketAddr) -> BTreeMap<String, f64> {
     let (_, metrics) = get(address, "/metrics");
     let lines = metrics.lines().filter_map(|line| line.split_once(' '));
     lines.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect()
