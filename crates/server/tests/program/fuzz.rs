@@ -1,5 +1,4 @@
 //! Runs the fuzz bodies of the configuration and of the control socket, each with a hundred thousand seeded inputs.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 #[allow(dead_code, reason = "of the documents, only the generator and the damage are of use here")]
 #[path = "../../../xml/tests/support/mod.rs"]

@@ -1,24 +1,43 @@
-//! The program as a process: start, stop, signals and exit codes.
+//! The program as a process. This file tests its start, stop, signals and exit codes, and each module one subject.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+mod api;
+mod archives;
 mod audit;
 mod authorities;
 mod bucket;
+mod chores;
 mod columns;
+mod console;
 mod delegation;
 mod descriptors;
+mod domains;
 mod fuzz;
+mod groups;
+mod import;
+mod inactive;
 mod ipv6;
 mod json;
+mod keystore;
 mod listeners;
+mod metrics;
 mod names;
 mod postgres;
+mod providers;
+mod released;
+mod reloads;
 mod rooms;
 #[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;
 mod saved;
 mod service;
+mod sessions;
 mod settings;
+mod stores;
+mod storms;
 mod threads;
+mod upgrade;
+mod webhooks;
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};

@@ -7,31 +7,18 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod accounts;
-mod api;
-mod archives;
 mod auth;
 mod backlog;
-mod chores;
-mod console;
 mod counts;
 mod crowds;
-mod domains;
 mod external;
-mod groups;
-mod inactive;
-mod keystore;
+mod limits;
 mod lookalikes;
-mod moving;
 mod nodes;
-mod operators;
 mod output;
 mod peers;
-mod process;
 #[path = "../../../xml/tests/support/programs.rs"]
 mod programs;
-mod providers;
-mod released;
-mod reloads;
 mod restored;
 mod rooms;
 mod routing;
@@ -42,8 +29,6 @@ mod said;
 mod scan;
 mod secrets;
 mod spoofs;
-mod stores;
-mod storms;
 mod strangers;
 mod streams;
 #[path = "../../../xml/tests/support/mod.rs"]
@@ -52,9 +37,7 @@ mod text;
 mod tls;
 mod tokens;
 mod unoffered;
-mod upgrade;
 mod web;
-mod webhooks;
 mod xml;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
