@@ -74,7 +74,7 @@ impl Console {
     }
 
     fn by_link(&self, options: &str) -> Login {
-        self.authenticate(&self.link(format!("console {options}").trim()), "").expect("a login")
+        self.log_in(&self.link(format!("console {options}").trim()), "").expect("a login")
     }
 
     fn get(&self, login: &Login, page: &str) -> Answer {
@@ -247,7 +247,7 @@ fn login_ends_with_its_token_or_role() {
     let logins: Vec<Login> = std::thread::scope(|scope| {
         let (console, link) = (&console, &link);
         [(); 4]
-            .map(|()| scope.spawn(move || console.authenticate(link, "")))
+            .map(|()| scope.spawn(move || console.log_in(link, "")))
             .into_iter()
             .filter_map(|it| it.join().unwrap())
             .collect()
@@ -259,14 +259,12 @@ fn login_ends_with_its_token_or_role() {
     assert_eq!(console.server.told(&["token", "list"]).to_string().matches("console").count(), 0);
 
     let token = console.run("token create test", "token");
-    let login = console.authenticate("/console/login", &format!("token={token}")).expect("a login");
+    let login = console.log_in("/console/login", &format!("token={token}")).expect("a login");
     console.run(&format!("token revoke {}", token.split('_').nth(1).unwrap()), "");
-    assert!(
-        !console.is_in(&login) && console.authenticate("/console/login", &format!("token={token}")).is_none()
-    );
+    assert!(!console.is_in(&login) && console.log_in("/console/login", &format!("token={token}")).is_none());
 
     let by_password = |password| {
-        console.authenticate("/console/login", &format!("address={JULIET}&password={}", encoded(password)))
+        console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(password)))
     };
     assert!(by_password(PASSWORD).is_none(), "she has no role");
     for end in ["admin revoke", "user disable", "user passwd --password-stdin"] {
@@ -289,7 +287,7 @@ fn provider_checks_logins_to_the_console() {
     console.run("admin grant boss@example.net --role read", "");
     providers::configure(&console.server, &login, "");
     let by_password = |password: &str| {
-        console.authenticate("/console/login", &format!("address=boss@example.net&password={password}"))
+        console.log_in("/console/login", &format!("address=boss@example.net&password={password}"))
     };
     service.answers(|request| Some((200, format!("{{\"allow\":{}}}", !request.contains(PASSWORD)))));
     assert!(by_password(PASSWORD).is_none() && by_password("").is_none());
@@ -397,9 +395,8 @@ fn reset_link_sets_one_password() {
     );
     assert!(client.rest().contains("the password was changed"));
     console.run(&format!("admin grant {JULIET} --role read"), "");
-    let logins = ["new", PASSWORD].map(|it| {
-        console.authenticate("/console/login", &format!("address={JULIET}&password={}", encoded(it)))
-    });
+    let logins = ["new", PASSWORD]
+        .map(|it| console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(it))));
     assert_eq!(logins.map(|login| login.is_some()), [true, false]);
     console.stop(&[&good]);
 }

@@ -7,7 +7,7 @@ use rustls_pki_types::PrivateKeyDer;
 use tempfile::TempPath;
 
 use stentor_testkit::certificates::{certificate, write_certificate};
-use stentor_testkit::checked::peer::{DOMAIN, ROMEO, header, message, proved};
+use stentor_testkit::checked::peer::{DOMAIN, ROMEO, message, proved};
 use stentor_testkit::checked::{Server, address};
 use stentor_testkit::client::{Client, TlsSetup};
 

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use crate::s3::S3;
 use stentor_testkit::checked::web::{exchange, is_served, put, request, slot, start, status, upload};
 use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, DEADLINE};
+use stentor_testkit::client::Client;
 use stentor_testkit::metrics::figures;
 
 /// S155 to S157: a file can be uploaded once, to its own slot and with the declared size. Browsers show it without

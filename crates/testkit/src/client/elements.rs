@@ -42,7 +42,8 @@ impl Client {
         let socket = TcpStream::connect(address).map_err(|e| e.to_string())?;
         let settings = socket.set_read_timeout(Some(DEADLINE)).and_then(|()| socket.set_nodelay(true));
         settings.map_err(|e| e.to_string())?;
-        let authority = Some(CertificateDer::from_pem_file(authority).map_err(|e| e.to_string())?);
+        let pem = std::fs::read(authority).map_err(|e| e.to_string())?;
+        let authority = Some(CertificateDer::from_pem_slice(&pem).map_err(|e| e.to_string())?);
         let mut client = Self::over(socket, domain);
         let setup = TlsSetup { alpn: vec![b"xmpp-client".to_vec()], authority, ..TlsSetup::new(domain) };
         client.secure(&setup).map_err(|e| e.to_string())?;
