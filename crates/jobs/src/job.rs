@@ -81,7 +81,7 @@ impl Context {
             let round = if is_in_charge { job.round().await } else { job.stand_by().await };
             let is_first = {
                 let mut status = lock(&status);
-                status.ended = Some(Context::timestamp(Context::now()));
+                status.ended = Some(Self::timestamp(Self::now()));
                 std::mem::replace(&mut status.error, round.as_ref().err().map(ToString::to_string)).is_none()
             };
             let pause = round.unwrap_or_else(|error| job.failed(&error, is_first));

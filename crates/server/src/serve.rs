@@ -46,7 +46,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let socket = ControlServer::bind(&config.control.socket)?;
     let (ports, peer_ports) = (bind_ports(&config)?, bind_peer_ports(&config)?);
     let (web_ports, component_ports) = (wiring::bind_web_ports(&config)?, bind_component_ports(&config)?);
-    let admin_ports = wiring::bind_admin_ports(&config)?;
+    let admin_ports = wiring::bind_http(wiring::ADMIN_SETTING, &config.admin.listen)?;
     let challenge_ports = wiring::bind_challenge_ports(&config)?;
     let http = Http::start(&config)?;
     let (sender, mut phase) = watch::channel(Phase::Running);
@@ -66,7 +66,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let (ground, level, catalog, (keys, key_settings)) = tokio::select! {
         opened = opening => opened?,
         // Joining takes as long as the store does not answer.
-        () = told_to_end(&mut signals, &phase) => {
+        () = told_to_end(&mut signals, phase.clone()) => {
             sender.send_replace(Phase::Ending);
             drop(close_desk);
             // The command that stopped the server still gets its answer.
@@ -99,7 +99,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     tokio::spawn(stentor_admin::upgrade::follow(runtime.administration(), cluster.clone()));
     let services = services(&config, &runtime, &jobs, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
-    let serves = format!("serves {}", domains(&config).join(", "));
+    let domains: Vec<_> = config.hosts.iter().map(|host| &*host.domain).collect();
+    let serves = format!("serves {}", domains.join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
     let mut accepting = accept(ports, |listener| {
         let (runtime, services) = (Arc::clone(&runtime), Arc::clone(&services));
@@ -161,16 +162,12 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
 }
 
 /// Resolves when a signal or a command stops a server that does not run yet.
-async fn told_to_end(signals: &mut Signals, phase: &watch::Receiver<Phase>) {
+async fn told_to_end(signals: &mut Signals, mut phase: watch::Receiver<Phase>) {
     tokio::select! {
         () = signals.end() => {}
-        () = over(phase.clone()) => {}
+        // The sender exists as long as the server.
+        _ = phase.wait_for(|phase| *phase != Phase::Running) => {}
     }
-}
-
-/// Resolves when the server has to stop. The sender exists as long as the server.
-async fn over(mut phase: watch::Receiver<Phase>) {
-    let _ = phase.wait_for(|phase| *phase != Phase::Running).await;
 }
 
 /// Runs until the server has to stop.
@@ -263,10 +260,6 @@ fn services(
     )))
 }
 
-fn domains(config: &Config) -> Vec<String> {
-    config.hosts.iter().map(|host| host.domain.clone()).collect()
-}
-
 /// Runs `serve` for the listener of each port.
 pub(crate) fn accept<F>(
     ports: Vec<Bound>,
@@ -275,15 +268,14 @@ pub(crate) fn accept<F>(
 where
     F: Future<Output = ()> + 'static,
 {
-    ports.into_iter().map(|bound| Ok(tokio::task::spawn_local(serve(listen(bound)?)))).collect()
-}
-
-pub(crate) fn listen(Bound { setting, address, port }: Bound) -> Result<Listener, ServeError> {
-    let listener = port.listen().map_err(|source| ServeError::Listen { setting, address, source })?;
-    if let Ok(address) = listener.address() {
-        tracing::info!(%address, setting, "listening");
-    }
-    Ok(listener)
+    let start = |Bound { setting, address, port }| {
+        let listener = port.listen().map_err(|source| ServeError::Listen { setting, address, source })?;
+        if let Ok(address) = listener.address() {
+            tracing::info!(%address, setting, "listening");
+        }
+        Ok(tokio::task::spawn_local(serve(listener)))
+    };
+    ports.into_iter().map(start).collect()
 }
 
 /// Creates the data folder. Only the server may enter it, since it contains the accounts' credentials.

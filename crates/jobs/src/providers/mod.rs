@@ -133,27 +133,17 @@ impl Providers {
         if table.0.is_empty() {
             return Vec::new();
         }
-        let counter = |name, help, outcomes: &[(&str, Outcome)]| {
-            let count = |it: Outcome| self.counts.get(it as usize).map_or(0, |it| it.load(Ordering::Relaxed));
-            Metric::counters(name, help, "outcome", outcomes.iter().map(|(label, it)| (label, count(*it))))
-        };
+        let count = |it: Outcome| self.counts.get(it as usize).map_or(0, |it| it.load(Ordering::Relaxed));
+        let logins = [Outcome::Accepted, Outcome::Denied, Outcome::Unavailable].map(count);
+        let logins = ["accepted", "denied", "unavailable"].into_iter().zip(logins);
+        let rechecks = [("done", count(Outcome::Rechecked)), ("failed", count(Outcome::RecheckFailed))];
         let calls: usize = table.0.values().map(|gate| gate.under_way()).sum();
+        let checked = "Logins that a provider had to check";
+        let searches = "Searches for people whom a provider has disabled";
         let waiting = "Calls to login providers that are under way, or wait for their turn";
         let mut metrics = vec![
-            counter(
-                "stentor_provider_logins_total",
-                "Logins that a provider had to check",
-                &[
-                    ("accepted", Outcome::Accepted),
-                    ("denied", Outcome::Denied),
-                    ("unavailable", Outcome::Unavailable),
-                ],
-            ),
-            counter(
-                "stentor_provider_rechecks_total",
-                "Searches for people whom a provider has disabled",
-                &[("done", Outcome::Rechecked), ("failed", Outcome::RecheckFailed)],
-            ),
+            Metric::counters("stentor_provider_logins_total", checked, "outcome", logins),
+            Metric::counters("stentor_provider_rechecks_total", searches, "outcome", rechecks),
             Metric::gauge("stentor_provider_calls", waiting, calls as f64),
         ];
         metrics.extend(self.ldap_changes.metrics(table.0.values().filter_map(|gate| gate.ldap())));

@@ -1,14 +1,13 @@
 //! Ends the sessions of people whom their provider has disabled. Each member does so for the accounts that it serves, so
 //! the cost follows the number of people who are online. An outage ends no session.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use stentor_engine::{Command, Key, Reply};
 use stentor_logins::{Jwt, Provider, Standing, Steps};
-use stentor_xmpp::BareJid;
+use stentor_xmpp::{BareJid, is_guest};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -55,27 +54,20 @@ impl Providers {
         let (listed, found) = &mut *listing;
         if listed.elapsed() > RECHECK_LISTING_TIME || !found.contains_key(owner) {
             *found = self.table.borrow().0.keys().map(|owner| (owner.clone(), Vec::new())).collect();
-            self.list_loaded(found).await;
+            let (hosts, mut after, mut has_more) = (self.administration.hosts(), None, true);
+            while has_more {
+                let page = self.administration.loaded(after, RECHECK_PAGE).await;
+                (after, has_more) = (page.last().cloned(), page.len() == RECHECK_PAGE);
+                for jid in page.into_iter().filter(|jid| jid.local().is_some() && !is_guest(jid)) {
+                    let owner = hosts.domains.host(jid.domain()).map(|served| Owner::of(served.host));
+                    if let Some(accounts) = owner.and_then(|owner| found.get_mut(&owner)) {
+                        accounts.push(jid);
+                    }
+                }
+            }
             *listed = Instant::now();
         }
         found.remove(owner).unwrap_or_default()
-    }
-
-    async fn list_loaded(&self, found: &mut HashMap<Owner, Vec<BareJid>>) {
-        let (hosts, mut after) = (self.administration.hosts(), None);
-        loop {
-            let page = self.administration.loaded(after.take(), RECHECK_PAGE).await;
-            after = page.last().filter(|_| page.len() == RECHECK_PAGE).cloned();
-            for jid in page.into_iter().filter(|jid| jid.local().is_some() && !stentor_xmpp::is_guest(jid)) {
-                let owner = hosts.domains.host(jid.domain()).map(|served| Owner::of(served.host));
-                if let Some(accounts) = owner.and_then(|owner| found.get_mut(&owner)) {
-                    accounts.push(jid);
-                }
-            }
-            if after.is_none() {
-                return;
-            }
-        }
     }
 
     /// Also true if a stream waits to be resumed, or if the account does not answer.

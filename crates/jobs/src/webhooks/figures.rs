@@ -14,25 +14,17 @@ pub(super) struct Figures(Mutex<BTreeMap<String, OfWebhook>>);
 #[derive(Default)]
 struct OfWebhook {
     /// The queues that this member sends, and that are not empty.
-    queues: BTreeMap<u16, Backlog>,
-    delivered: u64,
-    failures: u64,
-    dropped: u64,
+    queues: BTreeMap<u16, Counts>,
+    /// The counters since the start.
+    totals: Counts,
     logged_failures: Rarely,
     logged_drops: Rarely,
     /// True if the log has a failure, and no success after it.
     is_failing: bool,
 }
 
-struct Backlog {
-    events: u64,
-    bytes: u64,
-    /// When its oldest event came, in milliseconds since 1970 UTC.
-    since: Option<u64>,
-}
-
 /// The figures of one webhook at this member.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
     /// The events that wait in the queues that this member sends.
     pub events: u64,
@@ -60,10 +52,11 @@ impl Figures {
 
     /// Notes the beginning of a queue. `None` if it is empty, or another member's.
     pub(super) fn note_backlog(&self, name: &str, number: u16, head: Option<&Head>) {
+        let none = Counts::default();
         let backlog =
-            head.map(|it| Backlog { events: it.events(), bytes: it.bytes(), since: it.oldest_at() });
-        self.with(name, |it| match backlog {
-            Some(backlog) => it.queues.insert(number, backlog),
+            |it: &Head| Counts { events: it.events(), bytes: it.bytes(), since: it.oldest_at(), ..none };
+        self.with(name, |it| match head {
+            Some(head) => it.queues.insert(number, backlog(head)),
             None => it.queues.remove(&number),
         });
     }
@@ -71,7 +64,7 @@ impl Figures {
     /// Counts accepted events. Returns true if the log should say that the receiver is back.
     pub(super) fn note_delivered(&self, name: &str, events: u64) -> bool {
         self.with(name, |it| {
-            it.delivered += events;
+            it.totals.delivered += events;
             std::mem::take(&mut it.is_failing)
         })
     }
@@ -79,7 +72,7 @@ impl Figures {
     /// Counts a failed request. Returns true if the log should have it.
     pub(super) fn note_failure(&self, name: &str) -> bool {
         self.with(name, |it| {
-            it.failures += 1;
+            it.totals.failures += 1;
             let is_logged = it.logged_failures.happened(Instant::now()).is_some();
             it.is_failing |= is_logged;
             is_logged
@@ -89,7 +82,7 @@ impl Figures {
     /// Counts dropped events. Returns true if the log should have them.
     pub(super) fn note_dropped(&self, name: &str, events: u64) -> bool {
         self.with(name, |it| {
-            it.dropped += events;
+            it.totals.dropped += events;
             it.logged_drops.happened(Instant::now()).is_some()
         })
     }
@@ -100,9 +93,7 @@ impl Figures {
             events: it.queues.values().map(|queue| queue.events).sum(),
             bytes: it.queues.values().map(|queue| queue.bytes).sum(),
             since: it.queues.values().filter_map(|queue| queue.since).min(),
-            delivered: it.delivered,
-            failures: it.failures,
-            dropped: it.dropped,
+            ..it.totals
         })
     }
 }

@@ -4,17 +4,11 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use stentor_admin::{Context, listener};
-use stentor_config::Config;
 
 use super::error::ServeError;
-use super::ports::{bind_http, log_listening};
+use super::ports::log_listening;
 
-const SETTING: &str = "admin.listen";
-
-/// Binds the port on each of its addresses. Connections wait until the server runs.
-pub(crate) fn bind_admin_ports(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
-    bind_http(SETTING, &config.admin.listen)
-}
+pub(crate) const SETTING: &str = "admin.listen";
 
 /// Answers requests on these ports, until the process ends.
 pub(crate) fn accept_admin(ports: Vec<TcpListener>, context: &Context) -> Result<(), ServeError> {

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use super::error::{ServeError, Unusable};
 use super::ports::Bound;
 use super::settings::secret_line;
-use crate::serve::listen;
+use crate::serve::accept;
 
 /// The components that may connect, as entities know them.
 pub(crate) fn known(config: &Config) -> BTreeMap<Box<str>, Component> {
@@ -57,12 +57,10 @@ pub(crate) fn accept_components(
     services: &Arc<Services>,
 ) -> Result<Vec<JoinHandle<()>>, ServeError> {
     let components = components(config, runtime, services)?;
-    let accept = |bound| {
-        let listener = listen(bound)?;
+    accept(ports, |listener| {
         let (runtime, components) = (Arc::clone(runtime), Arc::clone(&components));
-        Ok(tokio::task::spawn_local(async move { components.accept(&listener, &runtime).await }))
-    };
-    ports.into_iter().map(accept).collect()
+        async move { components.accept(&listener, &runtime).await }
+    })
 }
 
 fn components(

@@ -63,15 +63,15 @@ impl Running {
     /// Checks that a load balancer may send clients here. It must not if the server stops. The same holds for a
     /// member that serves no accounts, or may not send anything.
     async fn ready(&self) -> Result<(), String> {
-        if *self.context.phase.borrow() != Phase::Running {
+        let context = &self.context;
+        if *context.phase.borrow() != Phase::Running {
             return Err("the server ends".to_owned());
         }
-        if let Some(cluster) = &self.context.cluster {
+        if let Some(cluster) = &context.cluster {
             let status = cluster.status().await.ok_or("this server is no member any more")?;
             serves(&status)?;
         }
-        let asked =
-            tokio::time::timeout(READY_TIME, self.context.services.credentials.credential(&self.somebody));
+        let asked = tokio::time::timeout(READY_TIME, context.services.credentials.credential(&self.somebody));
         match asked.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(why)) => Err(format!("the store cannot be read: {why}")),
@@ -80,14 +80,16 @@ impl Running {
     }
 
     async fn metrics(&self) -> Vec<Metric> {
-        let administration = &self.context.services.administration;
+        let (context, administration) = (&self.context, &self.context.administration);
         let (entities, _, sessions) = administration.count().await;
         let (sets, queries) = administration.store().waiting();
+        let statements = administration.store().statements() as usize;
+        let sent = "Statements that were sent to the database, for reads and commits";
         let mut metrics = vec![
             gauge(
                 "stentor_connections",
                 "Client connections, with or without a login",
-                self.context.services.addresses.streams(),
+                context.services.addresses.streams(),
             ),
             gauge("stentor_sessions", "Logged-in clients with a resource", sessions),
             gauge(
@@ -98,25 +100,15 @@ impl Running {
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
             gauge("stentor_store_write_sets_waiting", "Groups of writes that wait for the store", sets),
             gauge("stentor_store_queries_waiting", "Reads that wait for the store", queries),
-            Metric {
-                kind: Kind::Counter,
-                ..gauge(
-                    "stentor_store_statements_total",
-                    "Statements that were sent to the database, for reads and commits",
-                    administration.store().statements() as usize,
-                )
-            },
+            Metric { kind: Kind::Counter, ..gauge("stentor_store_statements_total", sent, statements) },
         ];
-        metrics.extend(metrics::metrics(administration, self.context.cluster.is_some()));
-        metrics.extend(self.context.providers.metrics());
+        metrics.extend(metrics::metrics(administration, context.cluster.is_some()));
+        metrics.extend(context.providers.metrics());
         metrics.extend(super::uploads::metrics(administration));
-        metrics.extend(super::webhooks::metrics(&self.context.webhooks));
-        metrics.push(super::federation::metric(self.context.federation.as_deref()));
-        metrics.extend(super::certificates::metrics(
-            &self.context.services.certificates,
-            &self.context.keystore,
-        ));
-        if let Some(cluster) = &self.context.cluster
+        metrics.extend(super::webhooks::metrics(&context.webhooks));
+        metrics.push(super::federation::metric(context.federation.as_deref()));
+        metrics.extend(super::certificates::metrics(&context.services.certificates, &context.keystore));
+        if let Some(cluster) = &context.cluster
             && let Some(status) = cluster.status().await
         {
             metrics.extend(of_cluster(&status));

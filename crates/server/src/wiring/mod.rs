@@ -28,7 +28,7 @@ mod web;
 mod webhooks;
 
 pub(crate) use acme::{answer_challenges, bind_challenge_ports};
-pub(crate) use admin::{accept_admin, bind_admin_ports};
+pub(crate) use admin::{SETTING as ADMIN_SETTING, accept_admin};
 pub(crate) use catalog::{hosts_with, read_catalog, read_level};
 pub(crate) use certificates::{check_certificates, warn_of_certificates};
 pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};
@@ -38,7 +38,7 @@ pub(crate) use error::ServeError;
 pub(crate) use federation::{federation_settings, peer_tls, start_federation};
 pub(crate) use http::{Http, Running};
 pub(crate) use keys::{load_certificates, read_keystore};
-pub(crate) use ports::{Bound, bind_component_ports, bind_peer_ports, bind_ports};
+pub(crate) use ports::{Bound, bind_component_ports, bind_http, bind_peer_ports, bind_ports};
 pub(crate) use postgres::database;
 pub(crate) use secret::{replace_secret, secret_in};
 pub(crate) use served::Table;
