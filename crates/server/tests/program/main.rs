@@ -17,6 +17,7 @@ mod groups;
 mod import;
 mod inactive;
 mod ipv6;
+mod jobs;
 mod json;
 mod keystore;
 mod listeners;
