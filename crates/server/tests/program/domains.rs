@@ -14,7 +14,7 @@ use stentor_testkit::client::{Client, TlsSetup};
 use stentor_testkit::metrics::figures;
 
 /// The files of the default profile are beside those of the hosts.
-const PROFILE: &str = "\n[[profile]]\ncertificate = '{domain}.crt'\nkey = '{domain}.key'\n";
+pub(crate) const PROFILE: &str = "\n[[profile]]\ncertificate = '{domain}.crt'\nkey = '{domain}.key'\n";
 const ITEMS: &str = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
 
 /// A server with [`PROFILE`].

@@ -1,14 +1,20 @@
-//! The program uses the data that commit 2da2d77 stored. `crates/store/tests/golden/README.md` describes it. The tests of
-//! the store show that all engines and the backup have the same rows.
+//! The program uses the data that earlier commits stored. `crates/store/tests/golden/README.md` describes it. The
+//! tests of the store show that all engines and the backup have the same rows.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use rustix::process::Signal;
 
-use stentor_testkit::checked::{Server, address};
+use stentor_testkit::certificates::write_private;
+use stentor_testkit::checked::{Server, address, wait_for};
 use stentor_testkit::client::Client;
 use stentor_testkit::metrics::figures;
+use stentor_testkit::mock_service::MockService;
+
+use crate::domains::{PROFILE, change_file};
 
 const HALL: &str = "hall@rooms.example.org";
 const NODES: &str = "pubsub.example.org";
@@ -33,20 +39,50 @@ fn items(node: &str) -> String {
 
 #[test]
 fn data_of_the_last_release_is_used() {
-    uses(Server::start(&[]).kill_and_unpack(&golden("fjall.tar.gz")));
+    uses(Server::start(&[]).kill_and_unpack(&golden("2da2d77/fjall.tar.gz")));
 }
 
 #[test]
 fn backup_of_the_last_release_is_used() {
     let server = Server::start(&[]);
     let backup = server.folder().join("backup");
-    let unpacked = Command::new("gzip").arg("-dc").arg(golden("rooms.jsonl.gz")).output().unwrap();
+    let unpacked = Command::new("gzip").arg("-dc").arg(golden("2da2d77/rooms.jsonl.gz")).output().unwrap();
     std::fs::write(&backup, unpacked.stdout).unwrap();
     uses(server.kill_and_restore(&backup));
 }
 
+/// Besides the data of `uses`, this store has that of administration, and events for a webhook.
+#[test]
+fn data_of_format_level_2_is_used() {
+    let (server, receiver) = (Server::start(&[]), MockService::start());
+    receiver.always(200, "");
+    let secret = STANDARD.encode([1; 32]);
+    write_private(&server.folder().join("secrets"), &secret);
+    write_private(&server.folder().join("hook"), &format!("whsec_{secret}"));
+    let webhook = format!("[[webhook]]\nname = 'backend'\nurl = '{}'\nsecret_file = 'hook'\n", receiver.url);
+    change_file(&server, |text| text + PROFILE + "[tls]\nsecret_file = 'secrets'\n" + &webhook);
+    let server = server.kill_and_unpack(&golden("f7c30a5/fjall.tar.gz"));
+    for (command, expected) in [
+        ("domain list", &["shop.example", "closed.example", "acme-corp"][..]),
+        ("certificate show shop.example", &["added"]),
+        ("group show team@example.org", &["The Team", "gina@example.org", "hugo@example.org"]),
+        ("token list", &["billing"]),
+        ("admin list", &["gina@example.org", "moderate"]),
+        ("audit", &["group.create", "domain.add"]),
+        ("user banned", &["spammer@far.example"]),
+        ("report list", &["pest@far.example"]),
+        ("archive export hugo@example.org", &["hello Hugo", "from a backend"]),
+        ("archive export ivy@example.net", &["moved along"]),
+    ] {
+        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
+        has(&String::from_utf8_lossy(&output.stdout), expected);
+    }
+    wait_for("the stored events arrive", || receiver.requests().concat().contains("hugo@example.org"));
+    uses(server);
+}
+
 fn golden(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden/2da2d77").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden").join(name)
 }
 
 fn uses(mut server: Server) {

@@ -2,8 +2,10 @@
 
 use crate::databases::Database;
 use crate::engines::{Bench, ROSTER, record, user};
+use crate::mongo;
 use crate::owners::{assert_marks_follow_rows, everywhere, listed};
 use crate::postgres::Server;
+use mongodb::bson::{Document, doc};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use stentor_engine::{Query, Rows};
@@ -11,7 +13,7 @@ use stentor_store::postgres::Postgres;
 use stentor_store::{Config, Engine, Having, List, Reader, export, import, open_backend};
 use tokio_postgres::NoTls;
 
-const RELEASES: [&str; 2] = ["f09b3d7", "2da2d77"];
+const RELEASES: [&str; 3] = ["f09b3d7", "2da2d77", "f7c30a5"];
 
 fn golden(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(release).join(name)
@@ -19,12 +21,14 @@ fn golden(release: &str, name: &str) -> PathBuf {
 
 /// A text file, which may be compressed.
 fn text(release: &str, name: &str) -> String {
-    std::fs::read_to_string(golden(release, name)).unwrap_or_else(|_| {
-        let unpacked =
-            Command::new("gzip").arg("-dc").arg(golden(release, &format!("{name}.gz"))).output().unwrap();
-        assert!(unpacked.status.success(), "{release}: {name}");
-        String::from_utf8(unpacked.stdout).unwrap()
-    })
+    let unpack = |_| String::from_utf8(unpacked(release, name)).unwrap();
+    std::fs::read_to_string(golden(release, name)).unwrap_or_else(unpack)
+}
+
+fn unpacked(release: &str, name: &str) -> Vec<u8> {
+    let gzip = Command::new("gzip").arg("-dc").arg(golden(release, &format!("{name}.gz"))).output().unwrap();
+    assert!(gzip.status.success(), "{release}: {name}");
+    gzip.stdout
 }
 
 fn rows(backup: &str) -> Vec<&str> {
@@ -95,7 +99,7 @@ fn old_engine_folders_are_migrated() {
             let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
             assert!(unpacked.unwrap().success());
             let config = Config::new(engine, folder.path().join("store"));
-            for format in [2, 4] {
+            for format in if release == "f7c30a5" { [5, 5] } else { [2, 4] } {
                 let marker = std::fs::read_to_string(config.directory.join("store.json")).unwrap();
                 assert!(marker.contains(&format!("\"format\":{format},")), "{release}: {marker}");
                 check(release, engine.name(), &*open_backend(&config).unwrap().reader());
@@ -141,4 +145,17 @@ fn old_database_is_migrated() {
             runtime.block_on(client.query_one(&format!("SELECT version FROM {schema}.schema_version"), &[]));
         assert!(version.unwrap().get::<_, i32>(0) > 3, "{release} would still open it");
     }
+}
+
+#[test]
+fn old_collections_of_mongodb_are_read() {
+    let Some(server) = mongo::Server::shared() else { return };
+    let (database, router) = (server.own_database(), server.router());
+    let commands = unpacked("f7c30a5", "mongodb.bson");
+    let mut rest = &commands[..];
+    while !rest.is_empty() {
+        router.run(&database.name, Document::from_reader(&mut rest).unwrap());
+    }
+    router.run("admin", doc! { "shardCollection": format!("{}.rows", database.name), "key": { "_id": 1 } });
+    check("f7c30a5", "MongoDB", &*Bench::on(Database::Mongo(database)).backend().reader());
 }
