@@ -32,7 +32,8 @@ fn unpacked(release: &str, name: &str) -> Vec<u8> {
 }
 
 fn rows(backup: &str) -> Vec<&str> {
-    let mut rows: Vec<_> = backup.lines().skip(1).filter(|line| !line.starts_with("{\"end\"")).collect();
+    let is_row = |line: &&str| !line.starts_with("{\"end\"") && !line.starts_with("{\"secret\"");
+    let mut rows: Vec<_> = backup.lines().skip(1).filter(is_row).collect();
     rows.sort_unstable();
     rows
 }
@@ -115,7 +116,7 @@ fn old_backup_can_be_restored() {
         for engine in [Engine::Fjall, Engine::Sled] {
             let folder = tempfile::tempdir().unwrap();
             let config = Config::new(engine, folder.path().join("store"));
-            assert_eq!(import(&config, backup.as_bytes()).unwrap().secret, None);
+            assert_eq!(import(&config, backup.as_bytes()).unwrap().secret.is_some(), release == "f7c30a5");
             check(release, "a backup", &*open_backend(&config).unwrap().reader());
         }
         for mut bench in Database::all().map(Bench::on) {
