@@ -72,7 +72,7 @@ impl Table {
     /// Reads all records. Later pages may be newer than the position, so the log must follow.
     ///
     /// # Errors
-    /// [`ControlErrorKind::Unavailable`] if the store did not answer. Otherwise a record has a newer version.
+    /// [`crate::ControlErrorKind::Unavailable`] if the store did not answer. Otherwise a record has a newer version.
     pub async fn read(store: &Store) -> Answer<Self> {
         let rows = read(store, keystore::key(), vec![Query::Tail]).await?;
         let [Rows::Tail(position)] = rows[..] else { return Err(unavailable()) };

@@ -29,7 +29,7 @@ pub struct Changes {
 /// The whole catalog.
 ///
 /// # Errors
-/// [`ControlErrorKind::Unavailable`] if the store did not answer. Otherwise the catalog cannot be read.
+/// [`crate::ControlErrorKind::Unavailable`] if the store did not answer. Otherwise the catalog cannot be read.
 pub async fn read_all(store: &Store) -> Answer<Changes> {
     let all = records(store).await?;
     if all.position == LogId(0) { Ok(all) } else { follow(store, all).await }
