@@ -6,18 +6,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use stentor_admin::certificates::Keystore;
-use stentor_admin::domains::{Keeper, Member};
 use stentor_admin::monitor::Monitor;
-use stentor_admin::providers::{ProviderTable, Providers};
 use stentor_admin::socket::{ControlServer, Desk};
-use stentor_admin::webhooks::{Endpoints, Webhooks};
-use stentor_admin::{Context, Phase, Process, ad_hoc, members};
+use stentor_admin::{Context, Phase, Process, ad_hoc};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
 use stentor_entities::Hosts;
-use stentor_net::federation::Federation;
+use stentor_jobs::certificates::Keystore;
+use stentor_jobs::domains::{Keeper, Member};
+use stentor_jobs::providers::{ProviderTable, Providers};
+use stentor_jobs::webhooks::{Endpoints, Webhooks};
 use stentor_net::{Addresses, Listener, Services};
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{Figure, Membership, Runtime, StoreCredentials};
@@ -47,7 +46,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let socket = ControlServer::bind(&config.control.socket)?;
     let (ports, peer_ports) = (bind_ports(&config)?, bind_peer_ports(&config)?);
     let (web_ports, component_ports) = (wiring::bind_web_ports(&config)?, bind_component_ports(&config)?);
-    let admin_ports = wiring::bind_admin_ports(&config)?;
+    let admin_ports = wiring::bind_http(wiring::ADMIN_SETTING, &config.admin.listen)?;
     let challenge_ports = wiring::bind_challenge_ports(&config)?;
     let http = Http::start(&config)?;
     let (sender, mut phase) = watch::channel(Phase::Running);
@@ -67,7 +66,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let (ground, level, catalog, (keys, key_settings)) = tokio::select! {
         opened = opening => opened?,
         // Joining takes as long as the store does not answer.
-        () = told_to_end(&mut signals, &phase) => {
+        () = told_to_end(&mut signals, phase.clone()) => {
             sender.send_replace(Phase::Ending);
             drop(close_desk);
             // The command that stopped the server still gets its answer.
@@ -81,69 +80,64 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let member = joined.as_ref().map(Member::of);
     let hosts = Arc::new(wiring::hosts_with(&config, &slots, level, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
-    let keeper = Keeper::new(runtime.administration(), member, catalog, settings_digest(&config));
-    let keystore = Keystore::new(runtime.administration(), keys, key_settings);
-    wiring::warn_of_certificates(&config, &keystore);
-    let monitor = Monitor::new();
-    runtime.shared().answer_by(members::answer_members(
-        Arc::clone(&keeper),
-        Arc::clone(&monitor),
-        Arc::clone(&keystore),
-    ));
+    let administration = runtime.administration();
+    let endpoints = Endpoints::new(&config).map_err(ServeError::Webhook)?;
+    let providers = ProviderTable::new(&config).map_err(ServeError::Provider)?;
+    let jobs = stentor_jobs::Context {
+        keeper: Keeper::new(administration.clone(), member, catalog, settings_digest(&config)),
+        keystore: Keystore::new(administration.clone(), keys, key_settings),
+        webhooks: Webhooks::new(administration.clone(), endpoints),
+        providers: Providers::new(administration.clone(), providers),
+        statuses: Arc::default(),
+        administration,
+    };
+    wiring::warn_of_certificates(&config, &jobs.keystore);
+    let monitor = Monitor::new(jobs.clone());
+    let asked = Arc::clone(&monitor);
+    runtime.shared().answer_by(move |_, question| Box::pin(Arc::clone(&asked).answer_member(question)));
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     tokio::spawn(stentor_admin::upgrade::follow(runtime.administration(), cluster.clone()));
-    let providers =
-        Providers::new(runtime.administration(), ProviderTable::new(&config).map_err(ServeError::Provider)?);
-    let services = services(&config, &runtime, &keystore, &providers, secret.clone())?;
+    let services = services(&config, &runtime, &jobs, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
-    let serves = format!("serves {}", domains(&config).join(", "));
+    let domains: Vec<_> = config.hosts.iter().map(|host| &*host.domain).collect();
+    let serves = format!("serves {}", domains.join(", "));
     let somebody = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
-    let mut accepting = accept(ports, &runtime, &services)?;
+    let mut accepting = accept(ports, |listener| {
+        let (runtime, services) = (Arc::clone(&runtime), Arc::clone(&services));
+        async move { listener.run(&runtime, &services).await }
+    })?;
     let (accepting_web, files) = wiring::accept_web(web_ports, &config, slots, &runtime, &services)?;
     accepting.extend(accepting_web);
     if let Some(federation) = &federation {
-        accepting.extend(accept_peers(peer_ports, &runtime, federation)?);
+        accepting.extend(accept(peer_ports, |listener| {
+            let (runtime, federation) = (Arc::clone(&runtime), Arc::clone(federation));
+            async move { federation.accept(&listener, &runtime).await }
+        })?);
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
-    let _challenges = wiring::answer_challenges(challenge_ports, &keystore)?;
-    accepting.push(tokio::task::spawn_local(Arc::clone(&keystore).run(keeper.applied.subscribe())));
-    accepting.push(tokio::spawn(Arc::clone(&keeper).run()));
-    let endpoints = Endpoints::new(&config).map_err(ServeError::Webhook)?;
-    let webhooks = Webhooks::new(runtime.administration(), endpoints);
-    accepting.push(tokio::spawn(Arc::clone(&webhooks).run()));
-    let connections = Connections {
-        webhooks: Arc::clone(&webhooks),
-        services: Arc::clone(&services),
-        federation: federation.clone(),
-        keystore: Arc::clone(&keystore),
-        providers: Arc::clone(&providers),
-    };
-    let server =
-        Server::new(config, source, logs, Arc::clone(&keeper), connections, cluster.clone(), sender.clone());
-    let server = Arc::new(server);
+    let _challenges = wiring::answer_challenges(challenge_ports, &jobs.keystore)?;
+    let uploads = files.clone().filter(|_| config.has_uploads());
+    accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
+    let connections =
+        Connections { services: Arc::clone(&services), federation: federation.clone(), jobs: jobs.clone() };
+    let server = Arc::new(Server::new(config, source, logs, connections, cluster.clone(), sender.clone()));
     let context = Context {
-        administration: runtime.administration(),
-        services: Arc::clone(&services),
+        jobs,
+        services,
         federation: federation.clone(),
         cluster: cluster.clone(),
-        keeper,
         files,
-        keystore: Arc::clone(&keystore),
-        webhooks: Arc::clone(&webhooks),
-        providers: Arc::clone(&providers),
         process: Arc::clone(&server) as _,
         monitor,
         phase: sender,
         started: Instant::now(),
     };
     accepting.push(tokio::spawn(Monitor::run(context.clone())));
-    accepting.push(tokio::spawn(Providers::run(context.clone())));
     runtime.shared().on_call(ad_hoc::receiver(&context));
     wiring::accept_admin(admin_ports, &context)?;
-    desk.open(context);
+    desk.open(context.clone());
     if let (Some(http), Some(somebody)) = (&http, somebody) {
-        let (phase, federation, cluster) = (phase.clone(), federation.clone(), cluster.clone());
-        http.tell(Running { services, keystore, webhooks, providers, phase, federation, cluster, somebody });
+        http.tell(Running { context, somebody });
     }
     tracing::info!("ready");
     process::notify(State::Ready(&serves));
@@ -168,16 +162,12 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
 }
 
 /// Resolves when a signal or a command stops a server that does not run yet.
-async fn told_to_end(signals: &mut Signals, phase: &watch::Receiver<Phase>) {
+async fn told_to_end(signals: &mut Signals, mut phase: watch::Receiver<Phase>) {
     tokio::select! {
         () = signals.end() => {}
-        () = over(phase.clone()) => {}
+        // The sender exists as long as the server.
+        _ = phase.wait_for(|phase| *phase != Phase::Running) => {}
     }
-}
-
-/// Resolves when the server has to stop. The sender exists as long as the server.
-async fn over(mut phase: watch::Receiver<Phase>) {
-    let _ = phase.wait_for(|phase| *phase != Phase::Running).await;
 }
 
 /// Runs until the server has to stop.
@@ -255,61 +245,37 @@ async fn start_runtime(
 fn services(
     config: &Config,
     runtime: &Runtime,
-    keystore: &Arc<Keystore>,
-    providers: &Arc<Providers>,
+    jobs: &stentor_jobs::Context,
     secret: ServerSecret,
 ) -> Result<Arc<Services>, ServeError> {
     let table = wiring::Table(runtime.administration());
     Ok(Arc::new(Services::new(
         wiring::stream_settings(config, &table, secret),
-        wiring::load_certificates(config, &table, keystore)?,
+        wiring::load_certificates(config, &table, &jobs.keystore)?,
         Arc::new(StoreCredentials::new(runtime.shared())),
-        Arc::clone(providers) as _,
+        Arc::clone(&jobs.providers) as _,
         Addresses::new(wiring::address_limits(config)),
         wiring::session_limits(config),
         runtime.administration(),
     )))
 }
 
-fn domains(config: &Config) -> Vec<String> {
-    config.hosts.iter().map(|host| host.domain.clone()).collect()
-}
-
-fn accept(
+/// Runs `serve` for the listener of each port.
+pub(crate) fn accept<F>(
     ports: Vec<Bound>,
-    runtime: &Arc<Runtime>,
-    services: &Arc<Services>,
-) -> Result<Vec<JoinHandle<()>>, ServeError> {
-    let mut accepting = Vec::new();
-    for bound in ports {
-        let listener = listen(bound)?;
-        let (runtime, services) = (Arc::clone(runtime), Arc::clone(services));
-        accepting.push(tokio::task::spawn_local(async move { listener.run(&runtime, &services).await }));
-    }
-    Ok(accepting)
-}
-
-/// The same for connections from other servers.
-fn accept_peers(
-    ports: Vec<Bound>,
-    runtime: &Arc<Runtime>,
-    federation: &Arc<Federation>,
-) -> Result<Vec<JoinHandle<()>>, ServeError> {
-    let mut accepting = Vec::new();
-    for bound in ports {
-        let listener = listen(bound)?;
-        let (runtime, federation) = (Arc::clone(runtime), Arc::clone(federation));
-        accepting.push(tokio::task::spawn_local(async move { federation.accept(&listener, &runtime).await }));
-    }
-    Ok(accepting)
-}
-
-pub(crate) fn listen(Bound { setting, address, port }: Bound) -> Result<Listener, ServeError> {
-    let listener = port.listen().map_err(|source| ServeError::Listen { setting, address, source })?;
-    if let Ok(address) = listener.address() {
-        tracing::info!(%address, setting, "listening");
-    }
-    Ok(listener)
+    serve: impl Fn(Listener) -> F,
+) -> Result<Vec<JoinHandle<()>>, ServeError>
+where
+    F: Future<Output = ()> + 'static,
+{
+    let start = |Bound { setting, address, port }| {
+        let listener = port.listen().map_err(|source| ServeError::Listen { setting, address, source })?;
+        if let Ok(address) = listener.address() {
+            tracing::info!(%address, setting, "listening");
+        }
+        Ok(tokio::task::spawn_local(serve(listener)))
+    };
+    ports.into_iter().map(start).collect()
 }
 
 /// Creates the data folder. Only the server may enter it, since it contains the accounts' credentials.

@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use stentor_jobs::Status;
 use stentor_runtime::Administration;
 use tokio::sync::Notify;
 
@@ -22,6 +24,7 @@ use crate::limits::{HISTORY_STEP, HISTORY_STEPS};
 /// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
 pub struct Monitor {
     started: Instant,
+    jobs: stentor_jobs::Context,
     wanted: Notify,
     state: Mutex<State>,
 }
@@ -47,17 +50,24 @@ pub(crate) struct Report {
     pub samples: Vec<Sample>,
     pub concerns: Vec<Concern>,
     pub unreachable: Vec<UnreachableServer>,
+    #[serde(default)]
+    pub jobs: Vec<Status>,
 }
 
 impl Monitor {
     /// An empty record. [`Self::run`] fills it.
-    pub fn new() -> Arc<Self> {
-        Arc::new(Self { started: Instant::now(), wanted: Notify::new(), state: Mutex::default() })
+    pub fn new(jobs: stentor_jobs::Context) -> Arc<Self> {
+        Arc::new(Self { started: Instant::now(), jobs, wanted: Notify::new(), state: Mutex::default() })
     }
 
     /// Begins to record, unless it has begun.
     pub fn begin(&self) {
         self.wanted.notify_one();
+    }
+
+    /// Answers a question of another member.
+    pub async fn answer_member(self: Arc<Self>, question: Bytes) -> Bytes {
+        self.jobs.answer_member(question, self.report(&self.jobs.administration)).await
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -75,6 +85,7 @@ impl Monitor {
             samples: state.samples.iter().cloned().collect(),
             concerns: state.concerns.clone(),
             unreachable: state.unreachable.clone(),
+            jobs: self.jobs.statuses.all(),
         }
     }
 

@@ -56,7 +56,7 @@ impl Operation for Synchronise {
             is_dry_run: self.dry_run,
             is_forced: self.force,
             relinks: self.relink,
-            caller: Some(caller),
+            progress: caller.progress.as_ref(),
         };
         let report = Round::run(context, &self.domain, ldap, options).await;
         match &report.error {

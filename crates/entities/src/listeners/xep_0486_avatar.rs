@@ -13,7 +13,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::{Digest, Sha1};
 use stentor_engine::{Collection, Query, Rows};
-use stentor_engine::{Query, Rows};
 use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, PresenceType, Stanza, StanzaError, ns};

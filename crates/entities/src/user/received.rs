@@ -13,7 +13,6 @@ use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::{Effects, Now, Outcome};
 use stentor_xmpp::{Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, ns};
-use stentor_xmpp::{Condition, IqType, Kind, MessageType, PresenceType, Stanza, ns};
 
 /// A stanza from another entity.
 #[derive(Clone, Copy, Debug)]

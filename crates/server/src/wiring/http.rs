@@ -1,23 +1,18 @@
 //! The server's state over HTTP: readiness and metrics.
 
-use std::net::TcpListener;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use stentor_admin::Phase;
-use stentor_admin::certificates::Keystore;
-use stentor_admin::webhooks::Webhooks;
+use stentor_admin::{Context, Phase};
 use stentor_config::Config;
-use stentor_http::limits::BACKLOG;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
-use stentor_net::Services;
-use stentor_net::federation::Federation;
-use stentor_runtime::cluster::{ClusterHandle, ClusterStatus};
+use stentor_runtime::cluster::ClusterStatus;
 use stentor_xmpp::BareJid;
-use tokio::sync::watch;
 
 use super::error::ServeError;
 use super::metrics;
+use super::ports::{bind_http, log_listening};
 use crate::limits::READY_TIME;
 
 const SETTING: &str = "http.listen";
@@ -39,7 +34,9 @@ impl Http {
             return Ok(None);
         }
         let told = Arc::new(Teller { started: Instant::now(), running: OnceLock::new() });
-        let server = HttpServer::start(open(config)?, Arc::clone(&told) as Arc<dyn Source>);
+        let listeners = bind_http(SETTING, &config.http.listen)?;
+        log_listening(SETTING, &listeners);
+        let server = HttpServer::start(listeners, Arc::clone(&told) as Arc<dyn Source>);
         Ok(Some(Self { server: server.map_err(ServeError::Http)?, told }))
     }
 
@@ -55,28 +52,9 @@ impl Http {
     }
 }
 
-fn open(config: &Config) -> Result<Vec<TcpListener>, ServeError> {
-    let mut listeners = Vec::new();
-    for &address in &config.http.listen {
-        let listener = stentor_net::listen(address, BACKLOG);
-        let listener = listener.map_err(|source| ServeError::Listen { setting: SETTING, address, source })?;
-        if let Ok(address) = listener.local_addr() {
-            tracing::info!(%address, setting = SETTING, "listening");
-        }
-        listeners.push(listener);
-    }
-    Ok(listeners)
-}
-
 /// The parts that exist once clients are served.
 pub(crate) struct Running {
-    pub(crate) services: Arc<Services>,
-    pub(crate) keystore: Arc<Keystore>,
-    pub(crate) webhooks: Arc<Webhooks>,
-    pub(crate) providers: Arc<stentor_admin::providers::Providers>,
-    pub(crate) phase: watch::Receiver<Phase>,
-    pub(crate) federation: Option<Arc<Federation>>,
-    pub(crate) cluster: Option<ClusterHandle>,
+    pub(crate) context: Context,
     /// The account for which the store is asked, as at a login. It need not exist.
     pub(crate) somebody: BareJid,
 }
@@ -85,14 +63,15 @@ impl Running {
     /// Checks that a load balancer may send clients here. It must not if the server stops. The same holds for a
     /// member that serves no accounts, or may not send anything.
     async fn ready(&self) -> Result<(), String> {
-        if *self.phase.borrow() != Phase::Running {
+        let context = &self.context;
+        if *context.phase.borrow() != Phase::Running {
             return Err("the server ends".to_owned());
         }
-        if let Some(cluster) = &self.cluster {
+        if let Some(cluster) = &context.cluster {
             let status = cluster.status().await.ok_or("this server is no member any more")?;
             serves(&status)?;
         }
-        let asked = tokio::time::timeout(READY_TIME, self.services.credentials.credential(&self.somebody));
+        let asked = tokio::time::timeout(READY_TIME, context.services.credentials.credential(&self.somebody));
         match asked.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(why)) => Err(format!("the store cannot be read: {why}")),
@@ -101,14 +80,16 @@ impl Running {
     }
 
     async fn metrics(&self) -> Vec<Metric> {
-        let administration = &self.services.administration;
+        let (context, administration) = (&self.context, &self.context.administration);
         let (entities, _, sessions) = administration.count().await;
         let (sets, queries) = administration.store().waiting();
+        let statements = administration.store().statements() as usize;
+        let sent = "Statements that were sent to the database, for reads and commits";
         let mut metrics = vec![
             gauge(
                 "stentor_connections",
                 "Client connections, with or without a login",
-                self.services.addresses.streams(),
+                context.services.addresses.streams(),
             ),
             gauge("stentor_sessions", "Logged-in clients with a resource", sessions),
             gauge(
@@ -119,22 +100,15 @@ impl Running {
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
             gauge("stentor_store_write_sets_waiting", "Groups of writes that wait for the store", sets),
             gauge("stentor_store_queries_waiting", "Reads that wait for the store", queries),
-            Metric {
-                kind: Kind::Counter,
-                ..gauge(
-                    "stentor_store_statements_total",
-                    "Statements that were sent to the database, for reads and commits",
-                    administration.store().statements() as usize,
-                )
-            },
+            Metric { kind: Kind::Counter, ..gauge("stentor_store_statements_total", sent, statements) },
         ];
-        metrics.extend(metrics::metrics(administration, self.cluster.is_some()));
-        metrics.extend(self.providers.metrics());
+        metrics.extend(metrics::metrics(administration, context.cluster.is_some()));
+        metrics.extend(context.providers.metrics());
         metrics.extend(super::uploads::metrics(administration));
-        metrics.extend(super::webhooks::metrics(&self.webhooks));
-        metrics.push(super::federation::metric(self.federation.as_deref()));
-        metrics.extend(super::certificates::metrics(&self.services.certificates, &self.keystore));
-        if let Some(cluster) = &self.cluster
+        metrics.extend(super::webhooks::metrics(&context.webhooks));
+        metrics.push(super::federation::metric(context.federation.as_deref()));
+        metrics.extend(super::certificates::metrics(&context.services.certificates, &context.keystore));
+        if let Some(cluster) = &context.cluster
             && let Some(status) = cluster.status().await
         {
             metrics.extend(of_cluster(&status));
@@ -161,15 +135,8 @@ fn of_cluster(status: &ClusterStatus) -> Vec<Metric> {
     let waiting = status.members.iter().map(|member| member.waiting_bytes).sum();
     let unlinked = status.members.iter().filter(|member| !member.is_linked).count();
     let lease = status.lease_ms as f64 / 1_000.0;
-    let refused = |name, help, counts: &std::collections::BTreeMap<&'static str, u64>| Metric {
-        name,
-        help,
-        kind: Kind::Counter,
-        samples: counts
-            .iter()
-            .map(|(why, count)| (Some(("why", (*why).to_owned())), *count as f64))
-            .collect(),
-    };
+    let refused =
+        |name, help, counts: &BTreeMap<&str, u64>| Metric::counters(name, help, "why", counts.clone());
     vec![
         gauge("stentor_cluster_members", "Members of the cluster, including this one", status.members.len()),
         gauge("stentor_cluster_members_unlinked", "Members without a link to this one", unlinked),

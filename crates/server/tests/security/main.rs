@@ -1,41 +1,24 @@
 //! Rows of `docs/security.md` that need a process and sockets. Clients can send anything. Most rows share one server. A
 //! row has its own server if it needs other settings, a signal or `kill -9`.
 //!
-//! The number of a row stands with its test. `baseline.rs` checks each server after each row. Times are only lower
+//! The number of a row stands with its test. The test kit checks each server after each row. Times are only lower
 //! bounds, or limits against hanging. With `STENTOR_FULL=1`, the tests use many more connections and stanzas (S020:
 //! 100,000, S022: 1,000, S043: a million).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod accounts;
-mod api;
-mod archives;
 mod auth;
 mod backlog;
-mod baseline;
-mod certificates;
-mod chores;
-mod client;
-mod console;
 mod counts;
 mod crowds;
-mod domains;
 mod external;
-mod groups;
-mod healthy;
-mod inactive;
-mod keystore;
+mod limits;
 mod lookalikes;
-mod moving;
 mod nodes;
-mod operators;
 mod output;
 mod peers;
-mod process;
 #[path = "../../../xml/tests/support/programs.rs"]
 mod programs;
-mod providers;
-mod released;
-mod reloads;
 mod restored;
 mod rooms;
 mod routing;
@@ -44,12 +27,8 @@ mod s3;
 #[path = "../../../xml/tests/support/said.rs"]
 mod said;
 mod scan;
-mod scram;
 mod secrets;
-mod server;
 mod spoofs;
-mod stores;
-mod storms;
 mod strangers;
 mod streams;
 #[path = "../../../xml/tests/support/mod.rs"]
@@ -57,17 +36,13 @@ mod support;
 mod text;
 mod tls;
 mod tokens;
-mod told;
 mod unoffered;
-mod upgrade;
 mod web;
-mod webhooks;
 mod xml;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use healthy::Healthy;
-use server::Server;
+use stentor_testkit::checked::{Healthy, Server};
 
 /// A row of docs/security.md: its number with its subject, and its test.
 type Row = (&'static str, fn(&Server));
@@ -105,7 +80,7 @@ fn rows() {
         if catch_unwind(AssertUnwindSafe(|| test(&server))).is_err() {
             failed.push(*row);
         }
-        assert!(server.is_alive(), "the server did not outlive {row}: {:#?}", server.log());
+        assert!(server.runs(), "the server did not outlive {row}: {:#?}", server.log());
         baseline.returns(&server, 1);
         let within = healthy.has_talked(1);
         let kept = baseline.kept(&server) / 1_024;

@@ -21,7 +21,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It reads files, whatever their content.
     ("files", &[]),
     ("outbound", &["files"]),
-    ("logins", &["files", "outbound", "xmpp"]),
+    ("logins", &["engine", "files", "outbound", "xmpp"]),
     ("store", &["engine", "files", "xmpp"]),
     ("mongodb", &["engine", "store"]),
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
@@ -31,9 +31,16 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It takes the defaults and the types of settings from the crates that use them.
     ("config", &["cluster", "entities", "files", "http", "logins", "net", "store", "xmpp"]),
     (
+        "jobs",
+        &[
+            "auth", "config", "engine", "entities", "files", "http", "logins", "outbound", "runtime",
+            "store", "transfer", "xml", "xmpp",
+        ],
+    ),
+    (
         "admin",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "logins", "net", "outbound", "runtime",
+            "auth", "config", "engine", "entities", "files", "http", "jobs", "logins", "net", "runtime",
             "store", "transfer", "upload", "xml", "xmpp",
         ],
     ),
@@ -43,19 +50,27 @@ const MAY_NEED: &[(&str, &[&str])] = &[
         "server",
         &[
             "admin", "auth", "cluster", "config", "console", "engine", "entities", "files", "http", "import",
-            "mongodb", "net", "runtime", "store", "stream", "transfer", "upload", "xml", "xmpp",
+            "jobs", "mongodb", "net", "runtime", "store", "stream", "transfer", "upload", "xml", "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.
     ("sim", &["auth", "cluster", "engine", "entities", "store", "xml", "xmpp"]),
     // It can test any XMPP server, so it uses no crate of this one.
     ("load", &[]),
-    ("cluster-tests", &[]),
+    // It knows the server only as a process.
+    ("testkit", &[]),
+    ("cluster-tests", &["testkit"]),
     ("tidy", &["entities"]),
 ];
 
 /// Crates that may be used in addition for tests.
-const TESTS_MAY_NEED: &[(&str, &str)] = &[("entities", "store"), ("server", "server"), ("store", "mongodb")];
+const TESTS_MAY_NEED: &[(&str, &str)] = &[
+    ("entities", "store"),
+    ("logins", "testkit"),
+    ("server", "server"),
+    ("server", "testkit"),
+    ("store", "mongodb"),
+];
 
 /// Crates with no I/O, no clock and no randomness.
 const PURE: &[&str] =
@@ -125,6 +140,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
             "admin",
             "cluster-tests",
             "http",
+            "jobs",
             "load",
             "logins",
             "mongodb",
@@ -133,6 +149,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
             "runtime",
             "server",
             "store",
+            "testkit",
         ],
         &[],
     ),

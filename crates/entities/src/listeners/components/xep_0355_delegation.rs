@@ -6,7 +6,6 @@ use super::xep_0355_discovery::Discovery;
 use crate::hosts::privileged::DELEGATED;
 use crate::limit;
 use crate::user::{Answer, Asked, Fact, Feature, Gate, Listener, Reply, Request, Step};
-use crate::user::{Answer, Reply, Request};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, Kind, Stanza, ns};
 

@@ -2,10 +2,9 @@
 //! delegated namespaces, and not the server's own. The server asks the component each time. So every member of a
 //! cluster gives the same answer, also after the component has changed.
 
+use super::xep_0355_delegation::Delegating;
 use super::xep_0355_delegation::Why;
-use super::xep_0355_delegation::{Delegating, Why};
 use crate::user::{Answer, Asked, Reply, Request};
-use crate::user::{Answer, Reply, Request};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 

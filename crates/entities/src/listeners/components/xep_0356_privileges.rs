@@ -3,7 +3,6 @@
 
 use crate::hosts::privileged::{ON_BEHALF, REQUESTS_ON_BEHALF, forwarded};
 use crate::user::{Answer, Asked, Fact, Feature, Gate, Listener, Origin, Reply, Request, Step};
-use crate::user::{Answer, Origin, Reply, Request};
 use crate::{Responsible, Rights, Watched, limit, protocol};
 use stentor_engine::Outcome;
 use stentor_xml::{Element, ElementBuilder};

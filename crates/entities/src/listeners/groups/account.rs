@@ -11,7 +11,6 @@ use crate::user::{
     Account, Answer, Asked, Fact, Gate, Listener, Origin, Recover, Reply, Request, Sharing, Step, after, ask,
     in_turn,
 };
-use crate::user::{after, ask, in_turn};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::Rows;

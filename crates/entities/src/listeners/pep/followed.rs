@@ -6,7 +6,6 @@
 use super::Nodes;
 use super::relation::Readers;
 use crate::protocol::{Internal, json, nodes::Follows};
-use crate::protocol::{Internal, nodes::Follows};
 use crate::seldom::Empty;
 use crate::user::Step;
 use crate::user::collection::STATE;

@@ -4,14 +4,13 @@
 //! to the account itself, which clients do not see. Each of them answers with the notifications for the client.
 
 use super::{Nodes, query, query_all, read, read_all};
-use super::{query, query_all, read, read_all};
 use crate::Responsible;
 use crate::protocol::{Internal, nodes::LastItems};
 use crate::pubsub::model::item::{self, Item};
 use crate::pubsub::model::{NAME_MAX, Node, event};
 use crate::stanza::xep_0203_delay;
 use crate::user::ask;
-use crate::user::{Answer, Asked, Origin, Reply, Request, ask};
+use crate::user::{Answer, Asked, Origin, Reply, Request};
 use stentor_engine::Rows;
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza};
 

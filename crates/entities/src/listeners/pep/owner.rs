@@ -1,12 +1,11 @@
 //! Requests of a node's owner (XEP-0060 8): to create, configure, empty and delete nodes, and to change affiliations.
 
 use super::{Nodes, Usage, defaults, name_of, query, read, with_node, xep_0402_bookmarks};
-use super::{Usage, defaults, name_of, query, read, with_node, xep_0402_bookmarks};
 use crate::pubsub::model::item::{self, ITEMS, NODES};
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
 use crate::stanza::xep_0004_forms::Submitted;
+use crate::user::ask;
 use crate::user::{Answer, Reply, Request};
-use crate::user::{Answer, Reply, Request, ask};
 use std::collections::BTreeSet;
 use stentor_engine::Rows;
 use stentor_xml::{ElementBuilder, Node as Xml};

@@ -1,12 +1,10 @@
 //! Reading nodes: their items (XEP-0060 6.5), and their service discovery (5.2 to 5.5).
 
 use super::{Nodes, name_of, query_all, read_all, with_node};
-use super::{name_of, query_all, read_all, with_node};
 use crate::pubsub::model::item::{self, Item};
 use crate::pubsub::model::page::{self, Wanted};
 use crate::pubsub::model::{Home, Node, options};
 use crate::user::{Answer, Reply, Request, ask, only_get};
-use crate::user::{Answer, Reply, Request, only_get};
 use stentor_engine::Rows;
 use stentor_xml::{Element, ElementBuilder, Node as Xml};
 use stentor_xmpp::Condition;

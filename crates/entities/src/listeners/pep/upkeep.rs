@@ -10,7 +10,7 @@ use crate::protocol::{Internal, nodes::Upkeep};
 use crate::pubsub::model::Node;
 use crate::pubsub::model::item::{self, ITEMS};
 use crate::user::ask;
-use crate::user::{Answer, Asked, Origin, Reply, Request, ask};
+use crate::user::{Answer, Asked, Origin, Reply, Request};
 use std::collections::BTreeSet;
 use stentor_engine::{Now, Rows};
 

@@ -1,17 +1,17 @@
 //! XEP-0054 vcard-temp, version 1.3.0: an account's vCard, which everybody can read. Its picture is the one in the
 //! account's nodes (XEP-0398), and its text is also there as vCard4 (XEP-0292). So old and new clients see the same.
 
+use super::Nodes;
 use super::publish;
 use super::xep_0292_vcard4::{self, NODE};
 use super::xep_0398_avatars::{DATA, METADATA};
-use super::{Nodes, publish};
 use crate::listeners::pep;
 use crate::pubsub::model::item;
 use crate::state::Out;
 use crate::stored;
 use crate::transfer::{Stage, Taken};
 use crate::user::ask;
-use crate::user::{Answer, Feature, Reply, Request, ask};
+use crate::user::{Answer, Feature, Reply, Request};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};

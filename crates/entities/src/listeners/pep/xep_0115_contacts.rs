@@ -5,9 +5,9 @@
 //! An account remembers these clients from the moment at which it asks its contacts for presence, until its own last
 //! client is unavailable. In between it knows all clients of a contact.
 
+use super::Nodes;
 use super::Pep;
 use super::xep_0115_interests::{hash_of, interests_of, wants};
-use super::{Nodes, Pep};
 use crate::hosts::Interests;
 use crate::user::bare_presence;
 use std::collections::{BTreeMap, VecDeque};

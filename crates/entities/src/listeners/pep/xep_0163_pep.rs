@@ -7,10 +7,8 @@
 //! 3).
 
 use super::{Nodes, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
-use super::{owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
 use crate::pubsub::model::{Refusal, verb_of};
 use crate::user::{Answer, Feature, Reply, Request, in_turn};
-use crate::user::{Answer, Reply, Request, in_turn};
 use stentor_xml::Node;
 use stentor_xmpp::{Condition, IqType, ns};
 

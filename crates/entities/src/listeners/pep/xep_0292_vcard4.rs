@@ -9,7 +9,7 @@ use super::{Nodes, xep_0054_vcard as old};
 use crate::listeners::pep;
 use crate::pubsub::model::item;
 use crate::user::ask;
-use crate::user::{Answer, Feature, Reply, Request, ask};
+use crate::user::{Answer, Feature, Reply, Request};
 use stentor_engine::{Query, Rows};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::ns::{PUBSUB, VCARD};

@@ -3,8 +3,8 @@
 //! publish one, together with a message (3.5).
 
 use super::Nodes;
+use crate::user::Origin;
 use crate::user::{Asked, Feature};
-use crate::user::{Asked, Feature, Origin};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns::{DISPLAYED, PUBSUB};
 use stentor_xmpp::{IqType, Stanza};

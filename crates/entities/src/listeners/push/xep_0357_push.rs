@@ -5,16 +5,16 @@
 //!
 //! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
 
+use super::Push;
 use super::Waking;
 use super::publish::Owed;
 use super::schedule::Awaited;
-use super::{Push, Waking};
 use crate::pubsub::model::item::text_of;
 use crate::stored;
 use crate::transfer::{Taken, invalid_address};
 use crate::user::Resource;
 use crate::user::collection::STATE;
-use crate::user::{Answer, Feature, Reply, Request, Resource};
+use crate::user::{Answer, Feature, Reply, Request};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Now, Record};
 use stentor_transfer::Piece;

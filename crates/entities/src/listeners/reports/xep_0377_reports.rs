@@ -11,9 +11,9 @@ use crate::chores::reports::Report;
 use crate::mail::time_of;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::Feature;
-use crate::user::{Fact, Feature, Request};
+use crate::user::{Fact, Request};
+use stentor_engine::Key;
 use stentor_engine::{AbuseReason, AbuseReport};
-use stentor_engine::{AbuseReason, AbuseReport, Key};
 use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
 

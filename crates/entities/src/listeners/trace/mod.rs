@@ -7,10 +7,9 @@ use crate::chores::{self, Order};
 use crate::mail::entry::{Entry, Way};
 use crate::stored::ROWS_MAX;
 use crate::user::{Account, Answer, Asked, Fact, Listener, Reply, Request, ask, in_turn};
-use crate::user::{Account, Asked, Fact, Listener, in_turn};
 use stentor_engine::{Key, LogId, Query, Rows};
+use stentor_xmpp::Stanza;
 use stentor_xmpp::{BareJid, Condition, Kind};
-use stentor_xmpp::{BareJid, Condition, Kind, Stanza};
 use watch::Watch;
 
 /// The watches of an account, the oldest first.

@@ -2,11 +2,11 @@
 
 use super::config::{Config, Shown};
 use super::load::Stage;
+use crate::room::Fact;
 use crate::room::Room;
 use crate::room::occupants::{Notice, stamp};
 use crate::room::requests::Answer;
 use crate::room::rights::Affiliation;
-use crate::room::{Fact, Room};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};

@@ -7,7 +7,7 @@ use crate::mail::entry::{Entry, Way};
 use crate::protocol::stay::{Signal, plain};
 use crate::protocol::{Internal, rooms::Follows};
 use crate::room::Fact;
-use crate::room::{Due, Fact, Room};
+use crate::room::{Due, Room};
 use crate::transfer::append_entry;
 use crate::{Archive, user};
 use std::collections::{BTreeMap, VecDeque};

@@ -1,9 +1,9 @@
 //! Messages that a backend posts in the room without entering it.
 
+use crate::room::Fact;
 use crate::room::Room;
 use crate::room::lifecycle::Stage;
 use crate::room::occupants::stamp;
-use crate::room::{Fact, Room};
 use crate::stanza::xep_0334_hints;
 use crate::submission::Submission;
 use crate::user;

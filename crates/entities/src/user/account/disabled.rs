@@ -5,10 +5,10 @@
 use super::external::External;
 use crate::protocol::accounts::State;
 use crate::stored;
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply};
-use crate::user::{Fact, User};
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Now, Record};

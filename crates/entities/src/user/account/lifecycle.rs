@@ -3,10 +3,10 @@
 use super::external;
 use crate::protocol::{Payload, operators::Special};
 use crate::transfer::{self, Importer};
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::State;
-use crate::user::{Fact, User};
 use bytes::Bytes;
 use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};

@@ -3,9 +3,9 @@
 mod announcements;
 mod purge;
 
+use super::User;
 use super::account;
 use super::iq::{Answer, Reply, Request, in_turn};
-use super::{User, account};
 use crate::chores::{self, Order};
 use crate::protocol::Internal;
 use serde::Serialize;

@@ -7,10 +7,10 @@
 
 use super::rfc_6121_presence::bare_presence;
 use crate::protocol::{Internal, accounts::Directed, remote::Returned};
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
-use crate::user::{Fact, User};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Key, Now};

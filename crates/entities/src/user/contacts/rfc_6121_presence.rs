@@ -3,10 +3,10 @@
 use super::presence_resync::{AGAIN, THERE};
 use super::sharing::GROUPED;
 use crate::Responsible;
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::messages::Stranded;
 use crate::user::sessions::{Available, Source};
-use crate::user::{Fact, User};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{Effects, Key, Now};

@@ -2,11 +2,11 @@
 
 use super::rfc_6121_subscription::State;
 use super::roster::Item;
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::collection::{ROSTER, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
-use crate::user::{Fact, User};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};

@@ -4,8 +4,8 @@
 use super::rfc_6121_subscription::{Notify, Subscription, SubscriptionType};
 use super::roster::Item;
 use crate::Responsible;
+use crate::user::Fact;
 use crate::user::User;
-use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Now};
 use stentor_xmpp::{BareJid, Condition, Kind, PresenceType, Stanza, StanzaError};
 

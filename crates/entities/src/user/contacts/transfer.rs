@@ -6,7 +6,6 @@ use crate::protocol;
 use crate::transfer::{Taken, invalid_address, stored_text};
 use crate::user::User;
 use stentor_engine::{Effects, Now, Record};
-use stentor_engine::{Effects, Record};
 use stentor_transfer::{Contact, Piece};
 use stentor_xmpp::{BareJid, Kind, PresenceType, Stanza};
 

@@ -8,12 +8,12 @@
 use super::authors::named_author;
 use super::rfc_6121_presence::bare_presence;
 use crate::protocol::{Internal, accounts::Hidden};
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Passing};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::sessions::{Pending, Source};
-use crate::user::{Fact, User};
 use crate::{limit, stored};
 use core::ops::Bound;
 use serde::{Deserialize, Serialize};

@@ -10,7 +10,7 @@ use crate::mail::time_of;
 use crate::stanza::notable::notable;
 use crate::user::Fact;
 use crate::user::timer::Timer;
-use crate::user::{Due, Fact, User};
+use crate::user::{Due, User};
 use stentor_engine::{Effects, LogId, Now, Query, Rows, Write};
 use stentor_xmpp::{Jid, MessageType, Stanza};
 

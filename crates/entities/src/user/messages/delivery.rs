@@ -17,7 +17,7 @@ use crate::user::Fact;
 use crate::user::feature::Passing;
 use crate::user::sessions::{Reading, Resource, Source};
 use crate::user::timer::Timer;
-use crate::user::{Due, Fact, User};
+use crate::user::{Due, User};
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use stentor_engine::{Effects, LogId, LogRow, Now, Query, ToSession};

@@ -5,10 +5,10 @@ use crate::Responsible;
 use crate::mail::{Letter, Mark};
 use crate::stanza::xep_0334_hints;
 use crate::submission::Submission;
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::feature::Passing;
 use crate::user::iq::Origin;
-use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Key, Now, Reply};
 use stentor_xmpp::{Condition, MessageType, Stanza, StanzaError};
 

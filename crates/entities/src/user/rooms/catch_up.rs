@@ -5,12 +5,12 @@
 use super::asks::Asks;
 use super::stays::has_no_room;
 use crate::protocol::stay::{Signal, plain};
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::received::Step;
 use crate::user::sessions::Resource;
 use crate::user::timer::Timer;
-use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Key, Now};
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 

@@ -2,13 +2,13 @@
 
 use super::resource::{Management, Resource};
 use super::unacknowledged::{Pending, Source};
+use crate::user::Fact;
 use crate::user::User;
 use crate::user::collection::STREAMS;
 use crate::user::contacts::GIVEN_LATELY;
 use crate::user::load::{Over, put_stream};
 use crate::user::messages::Stranded;
 use crate::user::timer::Timer;
-use crate::user::{Fact, User};
 use core::net::IpAddr;
 use stentor_engine::{
     Effects, FromSession, MemberId, Now, Planted, Resumed, SessionKey, StreamId, ToSession,

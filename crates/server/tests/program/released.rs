@@ -1,0 +1,184 @@
+//! The program uses the data that earlier commits stored. `crates/store/tests/golden/README.md` describes it. The
+//! tests of the store show that all engines and the backup have the same rows.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rustix::process::Signal;
+
+use stentor_testkit::certificates::write_private;
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::Client;
+use stentor_testkit::metrics::figures;
+use stentor_testkit::mock_service::MockService;
+
+use crate::domains::{PROFILE, change_file};
+
+const HALL: &str = "hall@rooms.example.org";
+const NODES: &str = "pubsub.example.org";
+const ALICE: &str = "alice@example.org";
+
+#[track_caller]
+fn has(text: &str, expected: &[&str]) {
+    for expected in expected {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+}
+
+/// Sends a request. Returns all that arrives up to the end of its answer.
+fn ask(client: &mut Client, kind: &str, to: &str, payload: &str) -> String {
+    client.send(&format!("<iq type='{kind}' id='old' to='{to}'>{payload}</iq>"));
+    client.until("id='old'") + &client.settle()
+}
+
+fn items(node: &str) -> String {
+    format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='{node}'/></pubsub>")
+}
+
+#[test]
+fn data_of_the_last_release_is_used() {
+    uses(Server::start(&[]).kill_and_unpack(&golden("2da2d77/fjall.tar.gz")));
+}
+
+#[test]
+fn backup_of_the_last_release_is_used() {
+    let server = Server::start(&[]);
+    let backup = server.folder().join("backup");
+    let unpacked = Command::new("gzip").arg("-dc").arg(golden("2da2d77/rooms.jsonl.gz")).output().unwrap();
+    std::fs::write(&backup, unpacked.stdout).unwrap();
+    uses(server.kill_and_restore(&backup));
+}
+
+/// Besides the data of `uses`, this store has that of administration, and events for a webhook.
+#[test]
+fn data_of_format_level_2_is_used() {
+    let (server, receiver) = (Server::start(&[]), MockService::start());
+    receiver.always(200, "");
+    let secret = STANDARD.encode([1; 32]);
+    write_private(&server.folder().join("secrets"), &secret);
+    write_private(&server.folder().join("hook"), &format!("whsec_{secret}"));
+    let webhook = format!("[[webhook]]\nname = 'backend'\nurl = '{}'\nsecret_file = 'hook'\n", receiver.url);
+    change_file(&server, |text| text + PROFILE + "[tls]\nsecret_file = 'secrets'\n" + &webhook);
+    let server = server.kill_and_unpack(&golden("f7c30a5/fjall.tar.gz"));
+    for (command, expected) in [
+        ("domain list", &["shop.example", "closed.example", "acme-corp"][..]),
+        ("certificate show shop.example", &["added"]),
+        ("group show team@example.org", &["The Team", "gina@example.org", "hugo@example.org"]),
+        ("token list", &["billing"]),
+        ("admin list", &["gina@example.org", "moderate"]),
+        ("audit", &["group.create", "domain.add"]),
+        ("user banned", &["spammer@far.example"]),
+        ("report list", &["pest@far.example"]),
+        ("archive export hugo@example.org", &["hello Hugo", "from a backend"]),
+        ("archive export ivy@example.net", &["moved along"]),
+    ] {
+        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
+        has(&String::from_utf8_lossy(&output.stdout), expected);
+    }
+    wait_for("the stored events arrive", || receiver.requests().concat().contains("hugo@example.org"));
+    uses(server);
+}
+
+fn golden(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden").join(name)
+}
+
+fn uses(mut server: Server) {
+    let mut alice = Client::bound(&server, address("released"), "alice@example.org/new");
+    accounts(&server, &mut alice);
+    waiting(&server);
+    rooms(&server, &mut alice);
+    has(&ask(&mut alice, "get", NODES, &items("News")), &["item one", "item two"]);
+    let subscribers =
+        "<pubsub xmlns='http://jabber.org/protocol/pubsub#owner'><subscriptions node='News'/></pubsub>";
+    has(&ask(&mut alice, "get", NODES, subscribers), &["bob@example.org"]);
+    let list = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
+    has(&ask(&mut alice, "get", NODES, list), &["News", "orders", "brief"]);
+    has(&ask(&mut alice, "get", "rooms.example.org", list), &["The Hall", "yard@"]);
+    directories(&mut alice);
+
+    let figures = figures(server.http.unwrap());
+    let unreadable = figures.iter().filter(|(name, _)| name.starts_with("stentor_store_unreadable_total"));
+    assert_eq!(unreadable.map(|(_, count)| *count).reduce(f64::max), Some(0.0), "{:#?}", server.log());
+    server.signal(Signal::TERM);
+    assert_eq!(server.ended(), Some(0));
+}
+
+/// The services have built their indexes, and a person's list has earlier and new nodes.
+fn directories(alice: &mut Client) {
+    let page = "<set xmlns='http://jabber.org/protocol/rsm'><max>1</max><before/></set>";
+    let last = format!("<query xmlns='http://jabber.org/protocol/disco#items'>{page}</query>");
+    let form = "<x xmlns='jabber:x:data' type='submit'><field var='q'><value>for all</value></field></x>";
+    let search = format!("<search xmlns='urn:xmpp:channel-search:0:search'>{form}</search>");
+    let pubsub = |inner| format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{inner}</pubsub>");
+    for (kind, to, payload, expected) in [
+        ("get", "rooms.example.org", &last, &["yard@", "<count>"][..]),
+        ("get", "rooms.example.org", &search, &[HALL]),
+        ("set", NODES, &pubsub("<create node='added'/>"), &["type='result'"]),
+        ("get", NODES, &last, &["orders", "<count>4</count>"]),
+        ("get", NODES, &pubsub("<affiliations/>"), &["News", "added", "orders"]),
+    ] {
+        has(&ask(alice, kind, to, payload), expected);
+    }
+}
+
+fn accounts(server: &Server, alice: &mut Client) {
+    let (archive, preferences) = ("<query xmlns='urn:xmpp:mam:2'/>", "<prefs xmlns='urn:xmpp:mam:2'/>");
+    let private = "<query xmlns='jabber:iq:private'><notes xmlns='urn:example:notes'/></query>";
+    for (kind, payload, expected) in [
+        ("get", "<query xmlns='jabber:iq:roster'/>", &["name='Bob'", "Friends", "subscription='both'"][..]),
+        ("set", archive, &["hello Bob", "hello Alice", "a note", "waits 2"]),
+        ("get", preferences, &["dave@example.org"]),
+        ("get", "<blocklist xmlns='urn:xmpp:blocking'/>", &["spam.example", "frank@example.org"]),
+        ("get", "<vCard xmlns='vcard-temp'/>", &["Alice Example", "image/png"]),
+        ("get", private, &["private note"]),
+        ("get", &items("urn:example:diary"), &["personal item"]),
+        ("get", &items("urn:xmpp:bookmarks:1"), &[HALL]),
+    ] {
+        has(&ask(alice, kind, ALICE, payload), expected);
+    }
+    has(&ask(alice, "get", "bob@example.org", &items("urn:xmpp:vcard4")), &["Bob Example"]);
+    has(&server.told(&["client", "list", ALICE]).to_string(), &["d4565fa7", "Phone"]);
+    has(
+        &String::from_utf8_lossy(&server.command(&["check", "push", "bob@example.org"]).stdout),
+        &["bridge.example.org"],
+    );
+    let users = server.told(&["user", "list"]);
+    for name in ["alice", "bob", "carol", "dave", "erin", "frank"] {
+        let jid = format!("{name}@example.org");
+        let user = users.as_array().unwrap().iter().find(|user| user["jid"] == jid).unwrap();
+        assert_eq!(user["is_disabled"], name == "frank", "{user}");
+        assert!(user["seen_seconds"].is_u64() || !["carol", "frank"].contains(&name), "{user}");
+        assert_eq!(server.told(&["user", "show", &jid])["jid"], jid);
+    }
+}
+
+fn waiting(server: &Server) {
+    let mut carol = Client::bound(server, address("released"), "carol@example.org/sensor");
+    carol.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq><presence/>");
+    let got = carol.until("for a device") + &carol.settle();
+    has(&got, &["waits 1", "waits 2", "type='subscribe'", "Dave here"]);
+}
+
+fn rooms(server: &Server, alice: &mut Client) {
+    let hall = server.told(&["room", "show", HALL]);
+    assert_eq!(hall["settings"]["roomname"], "The Hall", "{hall}");
+    assert_eq!(hall["settings"]["moderatedroom"], "1", "{hall}");
+    let people = hall["people"].as_array().unwrap().iter();
+    let people: Vec<_> = people.map(|person| person["affiliation"].as_str().unwrap()).collect();
+    assert_eq!(people, ["owner", "member", "outcast"]);
+    alice
+        .send(&format!("<presence to='{HALL}/Alice'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    has(&alice.until("<subject>Plans"), &["said 1", "said 2"]);
+    let archive = ask(alice, "set", HALL, "<query xmlns='urn:xmpp:mam:2'/>");
+    has(&archive, &["said 1", "said 2", "retracted"]);
+    assert!(!archive.contains("rude"), "{archive}");
+    has(&ask(alice, "get", HALL, "<vCard xmlns='vcard-temp'/>"), &["image/png"]);
+    assert_eq!(server.told(&["room", "show", HALL])["nicknames"]["alice@example.org/new"], "Alice");
+    // These only have to load. `gate` ends once its occupants are gone.
+    for room in ["yard@rooms.example.org", "gate@rooms.example.org"] {
+        server.command(&["room", "show", room]);
+    }
+}

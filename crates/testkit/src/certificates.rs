@@ -1,0 +1,101 @@
+//! Certificates of hosts, and those with which users log in.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod,
+    KeyPair, OtherNameValue, RevocationReason, RevokedCertParams, SanType, SerialNumber, date_time_ymd,
+};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+/// RFC 6120 13.7.1.4: id-on-xmppAddr.
+const XMPP_ADDR: [u64; 9] = [1, 3, 6, 1, 5, 5, 7, 8, 5];
+
+/// An authority that issues certificates to users.
+pub struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    pem: String,
+}
+
+/// A user's certificate and its key.
+pub struct Certified {
+    /// The certificate.
+    pub certificate: CertificateDer<'static>,
+    /// Its key.
+    pub key: Arc<PrivateKeyDer<'static>>,
+}
+
+impl Authority {
+    /// An authority with a new key.
+    pub fn generate() -> Self {
+        let key = KeyPair::generate().expect("a key");
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, "an authority of users");
+        let pem = params.self_signed(&key).expect("signed").pem();
+        Self { issuer: Issuer::new(params, key), pem }
+    }
+
+    /// Writes the authority's own certificate.
+    pub fn write(&self, path: &Path) {
+        fs::write(path, &self.pem).expect("written");
+    }
+
+    /// Writes a list of revoked certificates. It is valid until this year.
+    pub fn write_crl(&self, path: &Path, serials: &[u64], until: i32) {
+        let revoked = |serial: &u64| RevokedCertParams {
+            serial_number: SerialNumber::from(*serial),
+            revocation_time: date_time_ymd(2020, 1, 1),
+            reason_code: Some(RevocationReason::KeyCompromise),
+            invalidity_date: None,
+        };
+        let params = CertificateRevocationListParams {
+            this_update: date_time_ymd(2020, 1, 1),
+            next_update: date_time_ymd(until, 1, 1),
+            crl_number: SerialNumber::from(1),
+            issuing_distribution_point: None,
+            revoked_certs: serials.iter().map(revoked).collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        let crl = params.signed_by(&self.issuer).expect("signed").pem().expect("PEM");
+        fs::write(path, crl).expect("written");
+    }
+
+    /// Issues a certificate for these addresses. `change` can alter its other fields.
+    pub fn user(&self, addresses: &[&str], change: impl FnOnce(&mut CertificateParams)) -> Certified {
+        let key = KeyPair::generate().expect("a key");
+        let mut params = CertificateParams::default();
+        let name = |address: &&str| {
+            SanType::OtherName((XMPP_ADDR.to_vec(), OtherNameValue::Utf8String((*address).to_owned())))
+        };
+        params.subject_alt_names = addresses.iter().map(name).collect();
+        change(&mut params);
+        let certificate = params.signed_by(&key, &self.issuer).expect("signed").der().clone();
+        let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
+        Certified { certificate, key: Arc::new(key) }
+    }
+}
+
+/// Writes a file that only its owner can read.
+pub fn write_private(path: &Path, text: &str) {
+    fs::write(path, text).expect("written");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("ours");
+}
+
+/// Writes a new certificate for the host. It replaces the old one.
+pub fn write_certificate(folder: &Path, domain: &str) {
+    let key = KeyPair::generate().expect("a key");
+    let certificate = CertificateParams::new([domain.to_owned()]).expect("a name").self_signed(&key);
+    fs::write(folder.join(format!("{domain}.crt")), certificate.expect("signed").pem()).expect("written");
+    write_private(&folder.join(format!("{domain}.key")), &key.serialize_pem());
+}
+
+/// The host's certificate, as the server reads it.
+pub fn certificate(folder: &Path, domain: &str) -> CertificateDer<'static> {
+    let text = fs::read(folder.join(format!("{domain}.crt"))).expect("it is there");
+    CertificateDer::from_pem_slice(&text).expect("a certificate")
+}

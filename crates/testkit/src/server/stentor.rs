@@ -1,0 +1,197 @@
+//! Stentor, built together with the tests.
+
+use super::{DOMAIN, Listeners, Mechanisms, Server, Tls, certificate};
+use crate::process::{self, Process};
+use crate::program;
+use std::fs::{self};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// A single server with a certificate that clients can verify.
+pub struct Stentor {
+    program: PathBuf,
+    listeners: Listeners,
+    authority: PathBuf,
+    configuration: PathBuf,
+    log: PathBuf,
+    process: Process,
+    // This is the last field, so that the folder is deleted after the process has ended.
+    _folder: TempDir,
+}
+
+impl Stentor {
+    /// Starts Stentor with a minimal configuration.
+    ///
+    /// # Errors
+    /// The reason why it does not run.
+    pub fn start(mechanisms: Mechanisms) -> Result<Self, String> {
+        Self::start_with(mechanisms, "[web]\nlisten = []\n")
+    }
+
+    /// Starts Stentor with anonymous login, for guests without an account.
+    ///
+    /// # Errors
+    /// The reason why it does not run.
+    pub fn with_guests() -> Result<Self, String> {
+        Self::start_as(Mechanisms::ScramOnly, "[web]\nlisten = []\n", "anonymous = true\n")
+    }
+
+    /// Starts Stentor with additional settings of its host.
+    ///
+    /// # Errors
+    /// The reason why it does not run.
+    pub fn with_host(settings: &str) -> Result<Self, String> {
+        Self::start_as(Mechanisms::ScramOnly, "[web]\nlisten = []\n", settings)
+    }
+
+    /// Starts Stentor with a public HTTP port. It serves the web chat in the folder `chat`.
+    ///
+    /// # Errors
+    /// The reason why it does not run.
+    pub fn with_chat(address: SocketAddr, chat: &Path) -> Result<Self, String> {
+        Self::with(&format!(
+            "[web]\nlisten = [\"{address}\"]\npublic_url = \"https://{address}\"\nchat = {chat:?}\n"
+        ))
+    }
+
+    /// Starts Stentor with additional settings, which must include `[web]`.
+    ///
+    /// # Errors
+    /// The reason why it does not run.
+    pub fn with(settings: &str) -> Result<Self, String> {
+        Self::start_with(Mechanisms::ScramOnly, settings)
+    }
+
+    /// Like [`Stentor::with`], but also offers PLAIN to clients.
+    ///
+    /// # Errors
+    /// The reason why it does not run.
+    pub fn with_plain(settings: &str) -> Result<Self, String> {
+        Self::start_with(Mechanisms::PlainToo, settings)
+    }
+
+    /// Runs an administration command of `stentor`, and returns its output.
+    ///
+    /// # Errors
+    /// The command failed. The text contains its output.
+    pub fn operate(&self, arguments: &[&str]) -> Result<String, String> {
+        process::run(Command::new(&self.program).arg("--config").arg(&self.configuration).args(arguments))
+    }
+
+    /// Replaces all data by a backup, and starts the server again.
+    ///
+    /// # Errors
+    /// The backup was refused, or the server does not start.
+    pub fn restore(&mut self, backup: &Path) -> Result<(), String> {
+        self.process.kill();
+        fs::remove_dir_all(self.configuration.with_file_name("data")).map_err(|e| e.to_string())?;
+        self.operate(&["restore", &backup.to_string_lossy()])?;
+        self.restart()
+    }
+
+    fn start_with(mechanisms: Mechanisms, more: &str) -> Result<Self, String> {
+        Self::start_as(mechanisms, more, "")
+    }
+
+    fn start_as(mechanisms: Mechanisms, more: &str, of_host: &str) -> Result<Self, String> {
+        let program = process::built("stentor")?;
+        let folder = TempDir::new().map_err(|e| e.to_string())?;
+        let files = certificate::create(folder.path()).map_err(|e| e.to_string())?;
+        let listeners = Listeners::free().map_err(|e| e.to_string())?;
+        let configuration = folder.path().join("stentor.toml");
+        let text = configuration_text(listeners, &files, mechanisms, of_host) + more;
+        fs::write(&configuration, text).map_err(|e| e.to_string())?;
+        let log = folder.path().join("log");
+        let process = serve(&configuration, &log, listeners)?;
+        Ok(Self {
+            program,
+            listeners,
+            authority: files.authority,
+            configuration,
+            log,
+            process,
+            _folder: folder,
+        })
+    }
+}
+
+/// Starts the program and waits until it accepts connections.
+fn serve(configuration: &Path, log: &Path, listeners: Listeners) -> Result<Process, String> {
+    let mut process = program::serve(configuration, log, &[])?;
+    for address in [listeners.starttls, listeners.direct] {
+        let ready = process.wait_listening(address, Duration::from_secs(20));
+        ready.map_err(|e| format!("stentor {e}: {}", fs::read_to_string(log).unwrap_or_default()))?;
+    }
+    Ok(process)
+}
+
+fn configuration_text(
+    listeners: Listeners,
+    files: &certificate::Certificate,
+    mechanisms: Mechanisms,
+    of_host: &str,
+) -> String {
+    let plain = match mechanisms {
+        Mechanisms::ScramOnly => "",
+        Mechanisms::PlainToo => r#", "PLAIN""#,
+    };
+    // All clients connect from one address at the same time, so the limit for unauthenticated connections of an
+    // address is raised.
+    format!(
+        r#"
+data = "data"
+
+[[host]]
+domain = {DOMAIN:?}
+certificate = {chain:?}
+key = {key:?}
+{of_host}
+[listen]
+c2s = ["{starttls}"]
+c2s_tls = ["{direct}"]
+
+[federation]
+enabled = false
+
+[auth]
+mechanisms = ["SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1"{plain}]
+
+[limits]
+unauthenticated_per_address_max = 100
+"#,
+        starttls = listeners.starttls,
+        direct = listeners.direct,
+        chain = files.chain,
+        key = files.key,
+    )
+}
+
+impl Server for Stentor {
+    fn address(&self, tls: Tls) -> SocketAddr {
+        self.listeners.address(tls)
+    }
+
+    fn authority(&self) -> &Path {
+        &self.authority
+    }
+
+    fn log(&self) -> &Path {
+        &self.log
+    }
+
+    fn restart(&mut self) -> Result<(), String> {
+        self.process.kill();
+        self.process = serve(&self.configuration, &self.log, self.listeners)?;
+        Ok(())
+    }
+
+    fn add_user(&self, localpart: &str, password: &str) -> Result<(), String> {
+        let mut command = Command::new(&self.program);
+        command.arg("--config").arg(&self.configuration).args(["user", "add", "--password-stdin"]);
+        command.arg(format!("{localpart}@{DOMAIN}")).stdin(Stdio::piped());
+        process::run_with_input(&mut command, &format!("{password}\n")).map(drop)
+    }
+}
