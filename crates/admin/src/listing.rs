@@ -8,18 +8,17 @@ use stentor_xmpp::BareJid;
 use crate::cli::{Failure, Terminal};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::walk::{Owners, Walk};
-use crate::{Answer, Context, ControlError, Operation};
+use crate::{Answer, Context, ControlError, Operation, Page};
 
 /// A page of a list. For the next one, pass `next` as `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Listing<T> {
-    /// The entries.
-    pub entries: Vec<T>,
-    /// True if more entries may follow.
-    pub has_more: bool,
+pub struct Position {
     /// The position of the next page.
     pub next: Option<String>,
 }
+
+/// A page of a list that has positions.
+pub type Listing<T> = Page<T, Position>;
 
 /// A list that each host has.
 pub(crate) trait HostList: Sync {
@@ -39,9 +38,9 @@ pub(crate) trait HostList: Sync {
 }
 
 impl<T: Send> Listing<T> {
-    /// The complete list with these entries.
-    pub(crate) fn of(entries: Vec<T>) -> Self {
-        Self { entries, has_more: false, next: None }
+    /// These entries, and the position of further ones.
+    pub(crate) fn of(entries: Vec<T>, next: Option<String>) -> Self {
+        Self { entries, has_more: next.is_some(), position: Position { next } }
     }
 
     /// A page of the lists of one host, or of all in the order of their domains.
@@ -78,14 +77,10 @@ impl<T: Send> Listing<T> {
                     }
                 };
                 if let Some(next) = next {
-                    return Ok(Self {
-                        entries,
-                        has_more: true,
-                        next: Some(format!("{next}@{}", host.jid())),
-                    });
+                    return Ok(Self::of(entries, Some(format!("{next}@{}", host.jid()))));
                 }
             }
-            let Some(page) = walk.next().await? else { return Ok(Self::of(entries)) };
+            let Some(page) = walk.next().await? else { return Ok(Self::of(entries, None)) };
             hosts = context.having(page, &list.probe()).await?;
         }
     }
@@ -98,14 +93,14 @@ impl Terminal {
         mut operation: O,
         after: fn(&mut O) -> &mut Option<String>,
     ) -> Result<(), Failure> {
-        let mut all = Listing::of(Vec::new());
+        let mut all = Listing::of(Vec::new(), None);
         loop {
             let page = self.call(&operation)?;
             all.entries.extend(page.entries);
-            if page.next.is_none() {
+            if page.position.next.is_none() {
                 return self.output.print(&all.entries, |_| operation.lines(&all));
             }
-            *after(&mut operation) = page.next;
+            *after(&mut operation) = page.position.next;
         }
     }
 }

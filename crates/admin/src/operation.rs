@@ -143,11 +143,26 @@ impl Done {
     pub const OK: Answer = Ok(Self { done: true });
 }
 
-/// A page of a list. For the next one, pass the address or name of its last entry as `after`.
+/// A page of a list. `P` says how to ask for the next one, and describes the page in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Page<T> {
+#[schemars(description = "")]
+pub struct Page<T, P = AfterLast> {
     /// The entries.
     pub entries: Vec<T>,
     /// True if more entries may follow.
     pub has_more: bool,
+    /// Where the next page begins.
+    #[serde(flatten)]
+    #[schemars(description = "")]
+    pub position: P,
+}
+
+/// A page of a list. For the next one, pass the address or name of its last entry as `after`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AfterLast {}
+
+impl<T> Page<T> {
+    pub(crate) fn new(entries: Vec<T>, has_more: bool) -> Self {
+        Self { entries, has_more, position: AfterLast {} }
+    }
 }

@@ -87,7 +87,7 @@ impl Terminal {
         mut operation: O,
         advance: fn(&mut O, &T),
     ) -> Result<(), Failure> {
-        let all = Page { entries: self.pages(&mut operation, advance)?, has_more: false };
+        let all = Page::new(self.pages(&mut operation, advance)?, false);
         self.output.print(&all.entries, |_| operation.lines(&all))
     }
 

@@ -103,7 +103,7 @@ impl Operation for List {
             let has_more = listed.len() == CONTROL_PAGE_ENTRIES_MAX;
             // The next page begins after an entry, so a page of removed accounts cannot be the answer.
             if !has_more || !entries.is_empty() {
-                return Ok(Page { entries, has_more });
+                return Ok(Page::new(entries, has_more));
             }
             after = listed.last().cloned();
         }

@@ -74,7 +74,8 @@ impl Operation for List {
             (at >= start).then(|| AuditEntry { id: row.id.0, time: Context::timestamp(at), deed })
         };
         let entries: Vec<_> = rows.iter().take(limit).filter_map(entry).collect();
-        Ok(Page { has_more: rows.len() > limit && !entries.is_empty(), entries })
+        let has_more = rows.len() > limit && !entries.is_empty();
+        Ok(Page::new(entries, has_more))
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {
@@ -95,7 +96,7 @@ impl Operation for List {
     }
 
     fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
-        let mut all = Page { entries: Vec::new(), has_more: true };
+        let mut all = Page::new(Vec::new(), true);
         while all.has_more && self.limit > 0 {
             let page = terminal.call(&self)?;
             self.limit = self.limit.saturating_sub(page.entries.len() as u32);

@@ -127,7 +127,7 @@ impl Operation for Banned {
             jid: jid.to_owned(),
             host: (host != Rules::ALL).then(|| host.to_owned()),
         };
-        Ok(Listing { entries: page.into_iter().map(entry).collect(), has_more: next.is_some(), next })
+        Ok(Listing::of(page.into_iter().map(entry).collect(), next))
     }
 
     fn lines(&self, listing: &Self::Output) -> Vec<String> {

@@ -83,12 +83,10 @@ impl Operation for List {
         match (&caller.domain, self.after) {
             (None, after) => {
                 let (entries, has_more) = context.keystore.list(&after.unwrap_or_default()).await?;
-                Ok(Page { entries, has_more })
+                Ok(Page::new(entries, has_more))
             }
-            (Some(own), None) => {
-                Ok(Page { entries: vec![context.keystore.show(own).await?], has_more: false })
-            }
-            (Some(_), Some(_)) => Ok(Page { entries: Vec::new(), has_more: false }),
+            (Some(own), None) => Ok(Page::new(vec![context.keystore.show(own).await?], false)),
+            (Some(_), Some(_)) => Ok(Page::new(Vec::new(), false)),
         }
     }
 

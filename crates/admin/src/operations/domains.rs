@@ -156,13 +156,13 @@ impl Operation for List {
         if let Some(own) = &caller.domain {
             let entries =
                 hosts.domains.host(own).filter(|_| after.is_none()).map(|served| entry(served.host));
-            return Ok(Page { entries: entries.into_iter().collect(), has_more: false });
+            return Ok(Page::new(entries.into_iter().collect(), false));
         }
         let listed = hosts.domains.listed().filter(|_| after.is_none()).map(|served| entry(served.host));
         let mut stored = hosts.domains.stored_after(after.unwrap_or_default());
         let entries =
             listed.chain(stored.by_ref().take(CONTROL_PAGE_ENTRIES_MAX).map(|host| entry(host))).collect();
-        Ok(Page { entries, has_more: stored.next().is_some() })
+        Ok(Page::new(entries, stored.next().is_some()))
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {

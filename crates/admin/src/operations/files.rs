@@ -112,10 +112,7 @@ impl Operation for List {
         files.retain(|file| self.after.as_ref().is_none_or(|after| file.name > after.0));
         files.sort_by(|one, other| one.name.cmp(&other.name));
         let has_more = files.len() > CONTROL_PAGE_ENTRIES_MAX;
-        Ok(Page {
-            entries: files.into_iter().take(CONTROL_PAGE_ENTRIES_MAX).map(Into::into).collect(),
-            has_more,
-        })
+        Ok(Page::new(files.into_iter().take(CONTROL_PAGE_ENTRIES_MAX).map(Into::into).collect(), has_more))
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {

@@ -81,10 +81,7 @@ impl Operation for List {
         let entry = |(id, head): &(String, Head)| {
             Some(GroupEntry::new(context, &BareJid::new(Some(id), &host).ok()?, head))
         };
-        Ok(Page {
-            entries: found.iter().take(range.limit).filter_map(entry).collect(),
-            has_more: found.len() > range.limit,
-        })
+        Ok(Page::new(found.iter().take(range.limit).filter_map(entry).collect(), found.len() > range.limit))
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {

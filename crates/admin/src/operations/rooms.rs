@@ -60,7 +60,7 @@ impl Operation for List {
         context.expect_served(&host)?;
         let Some(service) = context.hosts().rooms_of(&host).and_then(|service| BareJid::parse(service).ok())
         else {
-            return Ok(Page { entries: Vec::new(), has_more: false });
+            return Ok(Page::new(Vec::new(), false));
         };
         let mut set = ElementBuilder::new("query", ns::DISCO_ITEMS).open("set", ns::RESULT_SETS);
         let is_limited = self.limit.is_some();
@@ -80,7 +80,7 @@ impl Operation for List {
         let mut entries: Vec<RoomEntry> = items.filter_map(entry).collect();
         let has_more = entries.last().is_some_and(|last| range.contains(&last.jid));
         entries.retain(|room| range.contains(&room.jid));
-        Ok(Page { entries, has_more })
+        Ok(Page::new(entries, has_more))
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {
@@ -96,7 +96,7 @@ impl Operation for List {
             (None, status) if status.stored_domains == 0 => status.hosts,
             (None, _) => domains::all(terminal)?.into_iter().map(|it| it.domain).collect(),
         };
-        let mut all = Page { entries: Vec::new(), has_more: false };
+        let mut all = Page::new(Vec::new(), false);
         for host in hosts {
             let mut list =
                 Self { host: Some(Domain(host)), prefix: self.prefix.clone(), limit: None, after: None };

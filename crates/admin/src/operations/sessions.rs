@@ -82,11 +82,11 @@ impl Operation for List {
                 entries.extend(sessions.iter().map(SessionEntry::of));
                 if entries.len() > CONTROL_PAGE_ENTRIES_MAX {
                     entries.truncate(CONTROL_PAGE_ENTRIES_MAX);
-                    return Ok(Page { entries, has_more: true });
+                    return Ok(Page::new(entries, true));
                 }
             }
             if is_last {
-                return Ok(Page { entries, has_more: false });
+                return Ok(Page::new(entries, false));
             }
             users = members::loaded(&context.administration, behind, LOADED_PAGE).await?;
             is_last = users.len() < LOADED_PAGE;

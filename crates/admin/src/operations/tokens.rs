@@ -137,7 +137,7 @@ impl Operation for List {
             created: Context::timestamp(token.created),
             expires: token.expires.map(Context::timestamp),
         });
-        Ok(Page { entries: entries.collect(), has_more })
+        Ok(Page::new(entries.collect(), has_more))
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {

@@ -98,7 +98,7 @@ impl Operation for List {
         for entry in reading {
             entries.push(entry.await.map_err(ControlError::fault)??);
         }
-        Ok(Page { entries, has_more })
+        Ok(Page::new(entries, has_more))
     }
 
     fn lines(&self, page: &Self::Output) -> Vec<String> {

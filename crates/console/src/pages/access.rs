@@ -55,7 +55,7 @@ async fn administrators(visit: &Visit) -> Answer<Table> {
 
 pub(super) async fn audit(visit: &Visit) -> Answer<Page> {
     let input = json!({ "after": visit.parameter("after").parse::<u64>().ok(), "limit": PAGE_ROWS });
-    let List { entries, has_more }: List<AuditEntry> = visit.ask("audit", input).await?;
+    let List { entries, has_more, .. }: List<AuditEntry> = visit.ask("audit", input).await?;
     let mut table = Table::new("", &["What", "About", "Who", "When", "Outcome"], "Nothing was changed yet.");
     for AuditEntry { time: when, deed, .. } in &entries {
         let mut about =

@@ -20,7 +20,7 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let (prefix, host) = (visit.parameter("q"), visit.parameter("domain"));
     let input =
         json!({ "prefix": prefix, "host": host, "after": visit.parameter("after"), "limit": PAGE_ROWS });
-    let List { entries, has_more }: List<UserEntry> = visit.ask("user.list", input).await?;
+    let List { entries, has_more, .. }: List<UserEntry> = visit.ask("user.list", input).await?;
     let empty = match prefix {
         "" => "There are no accounts yet.".to_owned(),
         _ => format!("No address begins with “{prefix}”."),

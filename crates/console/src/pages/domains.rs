@@ -11,7 +11,7 @@ use crate::words::capital;
 
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let input = json!({ "after": visit.parameter("after") });
-    let List { entries, has_more }: List<DomainEntry> = visit.ask("domain.list", input).await?;
+    let List { entries, has_more, .. }: List<DomainEntry> = visit.ask("domain.list", input).await?;
     let is_global = visit.caller.domain.is_none();
     let mut table = Table::new("", &["Domain", "State", "Settings"], "There are no more domains.");
     for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {

@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use stentor_admin::operations::invitation_list::InvitationEntry;
 use stentor_admin::operations::reports::ReportEntry;
-use stentor_admin::{Answer, Listing};
+use stentor_admin::{Answer, Listing, Position};
 
 use super::{INVITATIONS, REPORTS, accounts};
 use crate::limits::PAGE_ROWS;
@@ -20,7 +20,7 @@ async fn list<T: DeserializeOwned>(visit: &Visit, name: &str) -> Answer<Listing<
 }
 
 pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
-    let Listing { entries, next, .. } = list(visit, "invitation.list").await?;
+    let Listing { entries, position: Position { next }, .. } = list(visit, "invitation.list").await?;
     let mut table = Table::new("", &["For", "Invited by", "Expires"], "No invitation is open.");
     for InvitationEntry { id, host, name, contact, ends, .. } in entries {
         let host = host.unwrap_or_default();
@@ -40,7 +40,7 @@ pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
 }
 
 pub(super) async fn reports(visit: &Visit) -> Answer<Page> {
-    let Listing { entries, next, .. } = list(visit, "report.list").await?;
+    let Listing { entries, position: Position { next }, .. } = list(visit, "report.list").await?;
     let mut table = Table::new("", &["Reported", "Reason", "By"], "No report is open.");
     for ReportEntry { id, time: when, reporter, reported, resource, reason, comment, .. } in entries {
         let actions = [

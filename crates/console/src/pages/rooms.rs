@@ -14,7 +14,7 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let (prefix, host) = (visit.parameter("q"), visit.parameter("domain"));
     let input =
         json!({ "prefix": prefix, "host": host, "after": visit.parameter("after"), "limit": PAGE_ROWS });
-    let List { entries, has_more }: List<RoomEntry> = visit.ask("room.list", input).await?;
+    let List { entries, has_more, .. }: List<RoomEntry> = visit.ask("room.list", input).await?;
     let empty = match prefix {
         "" => "There are no rooms here.".to_owned(),
         _ => format!("No address begins with “{prefix}”."),
