@@ -1,4 +1,4 @@
-//! Members on a store of the previous format level. `scripts/test.d/upgrade` runs them beside the previous program.
+//! Members on a store of an earlier format level. `scripts/test.d/upgrade` runs them beside the previous program.
 
 use std::fs;
 use stentor_cluster_tests::accounts;
@@ -17,7 +17,7 @@ fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
     cluster.start(&MEMBERS)?;
     let status = cluster.ask("a", &["cluster", "upgrade", "status"])?;
     let members = status.get("members").and_then(|members| members.as_array()).ok_or("no members")?;
-    assert_eq!(members.iter().filter(|member| member["highest_level"] == 2).count(), 2, "{status}");
+    assert_eq!(members.iter().filter(|member| member["highest_level"] == 3).count(), 2, "{status}");
     assert!(cluster.ask("a", &["domain", "add", "s.example"]).is_err_and(|told| told.contains(FINISH)));
 
     // Even if all members have the same new hosts, an old program could not join them any more.
@@ -42,9 +42,25 @@ fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
 
     cluster.ask("a", &["cluster", "upgrade", "finish"])?;
     for name in MEMBERS {
-        assert_eq!(cluster.metric(name, "stentor_format_level")?, 2, "{name}");
+        assert_eq!(cluster.metric(name, "stentor_format_level")?, 3, "{name}");
     }
     cluster.until("the reload takes effect", is_open)?;
     cluster.ask("b", &add_user)?;
     cluster.ask("b", &["domain", "add", "s.example"]).map(drop)
+}
+
+#[test]
+fn level_2_keeps_its_features_until_finish() -> Result<(), String> {
+    let Some(mut cluster) = server::cluster(&MEMBERS)? else { return Ok(()) };
+    cluster.restore(&accounts::backup_of_level(2, 2, 1)?)?;
+    cluster.start(&MEMBERS)?;
+    cluster.ask("b", &["domain", "add", "s.example"])?;
+    for name in MEMBERS {
+        assert_eq!(cluster.metric(name, "stentor_format_level")?, 2, "{name}");
+    }
+    cluster.ask("a", &["cluster", "upgrade", "finish"])?;
+    for name in MEMBERS {
+        assert_eq!(cluster.metric(name, "stentor_format_level")?, 3, "{name}");
+    }
+    Ok(())
 }

@@ -86,7 +86,7 @@ pub struct About {
 }
 
 impl About {
-    /// An operation of the newest format level that reads or writes a few records.
+    /// An operation that needs format level 2, and reads or writes a few records.
     pub const fn new(name: &'static str, role: Role, effect: Effect) -> Self {
         Self {
             name,

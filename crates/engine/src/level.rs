@@ -6,7 +6,7 @@
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
-/// See the module. A level that another program names may be unknown to this one.
+/// The number of a format level. A level that another program names may be unknown to this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct FormatLevel(u16);
@@ -16,8 +16,10 @@ impl FormatLevel {
     pub const V1: Self = Self(1);
     /// Adds stored domains and certificates, tokens, the audit log, and the records of imports and operations.
     pub const V2: Self = Self(2);
+    /// Adds the list of conversations to the records of accounts.
+    pub const V3: Self = Self(3);
     /// The level of a new store, and the one to which an upgrade leads.
-    pub const NEWEST: Self = Self::V2;
+    pub const NEWEST: Self = Self::V3;
     /// The levels that this program reads.
     pub const READ: FormatLevels = FormatLevels(Self::V1, Self::NEWEST);
 

@@ -1,13 +1,13 @@
 //! The format of an export. It is text, and independent of the engine.
 //!
-//! It is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":3}`. The second can be
+//! It is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":4}`. The second can be
 //! `{"secret":…}`, with the server's secret. The rows follow (`record`, `entry`, `tail`), each with its owner.
 //! The last line is `{"end":{"rows":…,"sha256":…}}`, with the hash of all lines before it. A value is text if it is
 //! valid UTF-8, and base64 otherwise. Other kinds of lines are refused, so they need another version in the first line.
 //!
 //! Empty lines, lines that begin with `#` or `//`, and blanks around a line are ignored, also by the hash.
 //!
-//! The version names the format level of the values: 2 for level 1, and 3 for level 2. Version 1 has no secret, and
+//! The version names the format level of the values: it is the level plus one. Version 1 has no secret, and
 //! only the values of the store's format 2.
 
 use crate::backend::is_contact;

@@ -51,9 +51,8 @@ fn backup_of_the_last_release_is_used() {
     uses(server.kill_and_restore(&backup));
 }
 
-/// Besides the data of `uses`, this store has that of administration, and events for a webhook.
-#[test]
-fn data_of_format_level_2_is_used() {
+/// A server on the store of `f7c30a5`, and the receiver of its webhook.
+pub(crate) fn on_data_of_level_2() -> (Server, MockService) {
     let (server, receiver) = (Server::start(&[]), MockService::start());
     receiver.always(200, "");
     let secret = STANDARD.encode([1; 32]);
@@ -61,7 +60,13 @@ fn data_of_format_level_2_is_used() {
     write_private(&server.folder().join("hook"), &format!("whsec_{secret}"));
     let webhook = format!("[[webhook]]\nname = 'backend'\nurl = '{}'\nsecret_file = 'hook'\n", receiver.url);
     change_file(&server, |text| text + PROFILE + "[tls]\nsecret_file = 'secrets'\n" + &webhook);
-    let server = server.kill_and_unpack(&golden("f7c30a5/fjall.tar.gz"));
+    (server.kill_and_unpack(&golden("f7c30a5/fjall.tar.gz")), receiver)
+}
+
+/// Besides the data of `uses`, this store has that of administration, and events for a webhook.
+#[test]
+fn data_of_format_level_2_is_used() {
+    let (server, receiver) = on_data_of_level_2();
     for (command, expected) in [
         ("domain list", &["shop.example", "closed.example", "acme-corp"][..]),
         ("certificate show shop.example", &["added"]),
@@ -81,7 +86,7 @@ fn data_of_format_level_2_is_used() {
     uses(server);
 }
 
-fn golden(name: &str) -> PathBuf {
+pub(crate) fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden").join(name)
 }
 

@@ -1,7 +1,6 @@
-//! A single server on a store of the previous format level, before and after `stentor cluster upgrade finish`.
+//! A single server on a store of an earlier format level, before and after `stentor cluster upgrade finish`.
 
 use std::fs;
-use std::path::Path;
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -10,6 +9,9 @@ use stentor_testkit::checked::{Server, address};
 use stentor_testkit::client::Client;
 use stentor_testkit::metrics::figures;
 
+use crate::released::{golden, on_data_of_level_2};
+
+const NEWEST: u8 = 3;
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
 const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
@@ -18,8 +20,12 @@ const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
 #[track_caller]
 fn has_level(server: &Server, level: u8) -> String {
     let status = server.told(&STATUS);
-    assert_eq!([&status["level"], &status["is_finished"]], [&json!(level), &json!(level == 2)], "{status}");
-    assert_eq!(server.told(&["status"])["is_upgrading"], level == 1);
+    assert_eq!(
+        [&status["level"], &status["is_finished"]],
+        [&json!(level), &json!(level == NEWEST)],
+        "{status}"
+    );
+    assert_eq!(server.told(&["status"])["is_upgrading"], level < NEWEST);
     assert_eq!(figures(server.http.unwrap())["stentor_format_level"], f64::from(level));
     let marker = fs::read_to_string(server.folder().join("data/store/store.json")).unwrap();
     assert!(marker.starts_with(&format!("{{\"format\":{},", level + 3)), "{marker}");
@@ -31,9 +37,8 @@ fn has_level(server: &Server, level: u8) -> String {
 #[test]
 fn existing_store_waits_for_finish() {
     let server = Server::start(&[]);
-    has_level(&server, 2);
-    let old = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden/2da2d77/fjall.tar.gz");
-    let server = server.kill_and_unpack(&old);
+    has_level(&server, NEWEST);
+    let server = server.kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
     assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
 
     let refused = server.command(&ADD_DOMAIN);
@@ -46,12 +51,12 @@ fn existing_store_waits_for_finish() {
 
     let mut client = Client::online(&server, address("upgrade"), "new@example.org/a");
     for _ in 0..2 {
-        assert_eq!(server.told(&FINISH)["level"], 2);
+        assert_eq!(server.told(&FINISH)["level"], NEWEST);
     }
     client.settle();
     assert!(server.command(&ADD_DOMAIN).status.success());
     let server = server.kill_and_restart();
-    has_level(&server, 2);
+    has_level(&server, NEWEST);
 
     let backup = server.folder().join("before");
     fs::write(&backup, before).unwrap();
@@ -59,4 +64,14 @@ fn existing_store_waits_for_finish() {
     has_level(&server, 1);
     server.signal(Signal::TERM);
     assert_eq!(server.ended(), Some(0));
+}
+
+#[test]
+fn level_2_keeps_its_features_until_finish() {
+    let (server, _receiver) = on_data_of_level_2();
+    assert!(server.command(&ADD_DOMAIN).status.success());
+    let server = server.kill_and_restart();
+    has_level(&server, 2);
+    assert_eq!(server.told(&FINISH)["level"], NEWEST);
+    has_level(&server.kill_and_restart(), NEWEST);
 }

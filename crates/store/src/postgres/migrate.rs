@@ -20,6 +20,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sql/0006.sql"),
     include_str!("sql/0007.sql"),
     include_str!("sql/0008.sql"),
+    include_str!("sql/0009.sql"),
 ];
 
 /// The versions of the format levels.

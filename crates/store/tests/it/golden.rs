@@ -8,7 +8,7 @@ use crate::postgres::Server;
 use mongodb::bson::{Document, doc};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use stentor_engine::{Query, Rows};
+use stentor_engine::{FormatLevel, Query, Rows};
 use stentor_store::postgres::Postgres;
 use stentor_store::{Config, Engine, Having, List, Reader, export, import, open_backend};
 use tokio_postgres::NoTls;
@@ -39,6 +39,8 @@ fn rows(backup: &str) -> Vec<&str> {
 }
 
 fn check(release: &str, engine: &str, reader: &dyn Reader) {
+    let level = if release == "f7c30a5" { FormatLevel::V2 } else { FormatLevel::V1 };
+    assert_eq!(reader.format().level(), Ok(level), "{release}, {engine}: only `finish` raises the level");
     assert_marks_follow_rows(engine, reader);
     if release == "f09b3d7" {
         // Each engine had a run of its own, so the times and ids in the rows differ.

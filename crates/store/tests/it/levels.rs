@@ -10,8 +10,11 @@ use stentor_engine::{FormatLevel, FormatLevels, MemberInfo, RegisterReply, Regis
 use stentor_store::postgres::Postgres;
 use stentor_store::{Engine, Format, LevelError, MemoryBackend, export, restore};
 
-const LEVELS: [(FormatLevel, &str); 2] =
-    [(FormatLevel::V1, "{\"stentor_export\":2}"), (FormatLevel::V2, "{\"stentor_export\":3}")];
+const LEVELS: [(FormatLevel, &str); 3] = [
+    (FormatLevel::V1, "{\"stentor_export\":2}"),
+    (FormatLevel::V2, "{\"stentor_export\":3}"),
+    (FormatLevel::V3, "{\"stentor_export\":4}"),
+];
 
 fn empty() -> impl Iterator<Item = Bench> {
     Bench::all().into_iter().chain(Database::all().map(Bench::on))
@@ -60,23 +63,29 @@ fn restore_raises_the_level_of_an_empty_store() {
 
 #[test]
 fn old_member_keeps_the_level_down() {
+    keeps_the_level_down(FormatLevel::V1, FormatLevel::V2);
+    keeps_the_level_down(FormatLevel::V1, FormatLevel::V3);
+    keeps_the_level_down(FormatLevel::V2, FormatLevel::V3);
+}
+
+/// The store has the level `before`, which is the highest that the member `old` reads.
+fn keeps_the_level_down(before: FormatLevel, after: FormatLevel) {
     let check = |mut bench: members::Bench, format: Arc<dyn Format>| {
-        format.set_level(FormatLevel::V1).unwrap();
-        let [_, old] =
-            [("new", FormatLevel::READ), ("old", FormatLevels::default())].map(|(name, levels)| match bench
-                .ask(RegisterRequest::Join(MemberInfo { levels, ..info(name) }))
-            {
+        format.set_level(before).unwrap();
+        let [_, old] = [("new", FormatLevel::READ), ("old", FormatLevels(FormatLevel::V1, before))].map(
+            |(name, levels)| match bench.ask(RegisterRequest::Join(MemberInfo { levels, ..info(name) })) {
                 RegisterReply::Joined { member, .. } => member,
                 reply => panic!("{}: {reply:?}", bench.name),
-            });
-        let unread = LevelError::Unread { level: FormatLevel::V2, members: vec!["old".into()] };
-        assert_eq!(format.set_level(FormatLevel::V2), Err(unread), "{}", bench.name);
-        assert_eq!(format.level(), Ok(FormatLevel::V1), "{}", bench.name);
+            },
+        );
+        let unread = LevelError::Unread { level: after, members: vec!["old".into()] };
+        assert_eq!(format.set_level(after), Err(unread), "{}", bench.name);
+        assert_eq!(format.level(), Ok(before), "{}", bench.name);
 
         let left = TableChange { base: 2, removed: vec![old], ..TableChange::default() };
         bench.check(RegisterRequest::Change(left), RegisterReply::Changed { version: 3 });
-        assert_eq!(format.set_level(FormatLevel::V2), Ok(()), "{}", bench.name);
-        assert_eq!((format.level(), bench.table().version()), (Ok(FormatLevel::V2), 4), "{}", bench.name);
+        assert_eq!(format.set_level(after), Ok(()), "{}", bench.name);
+        assert_eq!((format.level(), bench.table().version()), (Ok(after), 4), "{}", bench.name);
     };
     let memory = MemoryBackend::new();
     let (shared, other) = (Box::new(memory.clone()), Box::new(memory.clone()));
@@ -88,18 +97,18 @@ fn old_member_keeps_the_level_down() {
 
 /// The program of level 1 has opened the store before the level rose. These are its statement and its data.
 #[test]
-fn member_without_levels_cannot_join_level_2() {
+fn member_without_levels_cannot_join_later_levels() {
     let Some(server) = Server::shared() else { return };
     let join = r#"INSERT INTO members (id, name, info, is_draining, lease) VALUES (1, 'old',
         '{"name":"old","link":"127.0.0.1:7000","gossip":"[::1]:7001","weight":100,"wire":[2,2],"settings":7}', false, 1)"#;
     let config = of_version_1(server, "");
     let format = Postgres::open(&config).unwrap().alone().unwrap().reader().format();
     assert_eq!(format.level(), Ok(FormatLevel::V1), "older tables are migrated only this far");
-    for _ in 0..2 {
+    for level in [FormatLevel::V3, FormatLevel::V2, FormatLevel::V3] {
         execute(server, &config, join);
-        assert!(matches!(format.set_level(FormatLevel::V2), Err(LevelError::Unread { .. })));
+        assert!(matches!(format.set_level(level), Err(LevelError::Unread { .. })));
         execute(server, &config, "DELETE FROM members");
-        format.set_level(FormatLevel::V2).unwrap();
+        format.set_level(level).unwrap();
         let refused =
             on_tables(server, &config, async |client| client.batch_execute(join).await.unwrap_err());
         assert!(format!("{refused:?}").contains("use a later version of this program"), "{refused:?}");

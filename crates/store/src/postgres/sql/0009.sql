@@ -1,0 +1,2 @@
+-- Version 9, format level 3. The new records need no change of the tables.
+-- A program of level 2 needs no trigger: it announces its levels, reads the version again after it has joined, and then ends.
