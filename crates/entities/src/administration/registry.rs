@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn full_log_loses_its_oldest_entry() {
-        let mut registry = Registry { position: Some(LogId(ENTRIES_KEPT - 1)), taking: Vec::new() };
+        let mut registry = Registry { position: Some(LogId(ENTRIES_KEPT - 1)), taking: Questions::default() };
         let change = Change::Append { domain: None, value: "\u{ffff}<&".to_owned() };
         let entry = |id| Write::Append(Append { id: LogId(id), contact: None, value: "\u{ffff}<&".into() });
         assert_eq!(ask(&mut registry, 1, &change).writes(), [entry(ENTRIES_KEPT)]);
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn record_is_taken_only_once() {
-        let mut registry = Registry { position: Some(LogId(0)), taking: Vec::new() };
+        let mut registry = Registry { position: Some(LogId(0)), taking: Questions::default() };
         let change = Change::Take(vec!["a".to_owned()]);
         assert!(matches!(ask(&mut registry, 1, &change).sent(), [Sent::Query(1, _)]));
         assert!(matches!(ask(&mut registry, 2, &change).sent(), [Sent::Reply(Ask(2), Reply::NotFound)]));

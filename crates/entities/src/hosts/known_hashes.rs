@@ -45,3 +45,20 @@ impl Generations {
         self.young.insert(hash.into(), interests);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remembered_hashes_are_limited() {
+        let known = KnownHashes::default();
+        known.put("first", [Box::from("node")].into());
+        for number in 0..10 * HASHES_MAX {
+            assert!(known.get("first").is_some(), "what is used stays");
+            known.put(&number.to_string(), Interests::default());
+        }
+        let generations = known.0.lock().unwrap();
+        assert!(generations.young.len() + generations.old.len() <= 2 * HASHES_MAX);
+    }
+}

@@ -262,16 +262,4 @@ mod tests {
         let twice = INFO.replace("<x ", "<feature var='http://jabber.org/protocol/muc'/><x ");
         assert_eq!(hash(&twice), None);
     }
-
-    #[test]
-    fn remembered_hashes_are_limited() {
-        let known = KnownHashes::default();
-        known.put("first", [Box::from("node")].into());
-        for number in 0..10 * HASHES_MAX {
-            assert!(known.get("first").is_some(), "what is used stays");
-            known.put(&number.to_string(), Interests::default());
-        }
-        let generations = known.0.lock().unwrap();
-        assert!(generations.young.len() + generations.old.len() <= 2 * HASHES_MAX);
-    }
 }
