@@ -10,6 +10,7 @@ pub mod ban;
 pub mod ban_list;
 pub mod bulk;
 pub mod certificates;
+pub mod chats;
 pub mod cluster;
 pub mod console;
 pub mod devices;
@@ -87,6 +88,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<sessions::Kick>(),
     Entry::of::<archives::Export>(),
     Entry::of::<archives::Delete>(),
+    Entry::of::<chats::List>(),
     Entry::of::<invitations::Invite>(),
     Entry::of::<invitation_list::List>(),
     Entry::of::<invitation_list::Revoke>(),
@@ -158,6 +160,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("group", "Put people on each other's contact lists, and into a room"),
     ("session", "List and end the sessions of connected clients"),
     ("archive", "Export or delete the messages in an account's archive"),
+    ("chat", "List an account's chats, with their unread counts"),
     ("client", "List an account's devices, and revoke their access"),
     ("invitation", "List and revoke invitations"),
     ("report", "List and dismiss the reports of users about spam and abuse"),

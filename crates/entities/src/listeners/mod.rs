@@ -4,6 +4,7 @@
 //! The lists are macros, so that a call to a listener that does nothing costs nothing.
 
 pub(crate) mod components;
+pub(crate) mod conversations;
 pub(crate) mod directory;
 pub(crate) mod groups;
 pub(crate) mod memberships;
@@ -22,6 +23,7 @@ macro_rules! each_of_account {
             // First, since a component answers in place of everybody else.
             components::Delegations,
             components::Privileges,
+            conversations::Conversations,
             groups::Joined,
             memberships::Memberships,
             pep::Pep,

@@ -9,6 +9,7 @@
 mod element;
 
 pub mod accounts;
+pub mod conversations;
 pub(crate) mod groups;
 pub mod invitations;
 pub mod nodes;

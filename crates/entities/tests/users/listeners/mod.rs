@@ -1,6 +1,7 @@
-//! Components, groups, push and reports.
+//! Components, the list of chats, groups, push and reports.
 
 mod components;
+mod conversations;
 mod delegation;
 mod groups;
 pub(crate) mod push;

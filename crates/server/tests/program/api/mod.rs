@@ -1,5 +1,6 @@
 //! The HTTP API, with its tokens and the audit log.
 
+mod chats;
 mod limits;
 mod rights;
 mod sending;

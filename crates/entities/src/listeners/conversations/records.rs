@@ -1,0 +1,127 @@
+//! What the list stores. A chat and the totals are written together, so a crash counts nothing twice.
+
+use super::Chats;
+use crate::protocol::conversations::Folder;
+use crate::stored;
+use crate::user::collection::STATE;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Collection, Query, Rows};
+use stentor_xmpp::Condition;
+
+/// The record of [`Summary`] in the collection `state`.
+pub(super) const SUMMARY: &str = "chats";
+/// Each [`Chat`] under its address, and again under its last message.
+const BY_ADDRESS: Collection = Collection("chats");
+const BY_LAST: Collection = Collection("latest");
+
+/// The state of a list.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Summary {
+    /// The log is summed up as far as this entry.
+    pub cursor: u64,
+    pub chats: u64,
+    pub unread_chats: u64,
+    pub unread_messages: u64,
+    pub marks: Vec<Mark>,
+}
+
+/// A read mark that is not counted yet. It names a message by the sender's id, or by that of the archive.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Mark {
+    pub with: Box<str>,
+    pub id: Box<str>,
+}
+
+/// The messages with one address. Messages are named by their entries in the log.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Chat {
+    pub with: Box<str>,
+    /// The last message, its time in milliseconds since 1970 UTC, and its last correction or else itself.
+    pub last: u64,
+    pub at: u64,
+    pub shown: u64,
+    /// All is read up to this entry.
+    pub read: u64,
+    /// The number of messages behind `read`.
+    pub behind: u64,
+    /// True if the person has made it unread by hand.
+    pub is_flagged: bool,
+    pub folder: Folder,
+    /// In milliseconds since 1970 UTC.
+    pub muted_until: u64,
+}
+
+impl Chat {
+    pub(super) fn unread(&self) -> u64 {
+        self.behind.max(self.is_flagged.into())
+    }
+
+    pub(super) fn muted_until(&self, now: u64) -> Option<u64> {
+        Some(self.muted_until).filter(|until| *until > now)
+    }
+
+    /// Asks for the chat with this address.
+    pub(super) fn query(with: &str) -> Query {
+        Query::RecordsNamed { collection: BY_ADDRESS, keys: vec![with.into()] }
+    }
+
+    /// Asks for chats whose last message lies between two entries.
+    pub(super) fn between((after, before): (u64, u64), is_backward: bool, limit: u32) -> Query {
+        let (after, before) = (Some(name(after)), Some(name(before)));
+        Query::RecordsBetween { collection: BY_LAST, after, before, is_backward, limit }
+    }
+
+    /// The chats in the answer to either question.
+    pub(super) fn all_in(rows: Option<&Rows>) -> Vec<Self> {
+        let Some(Rows::Records(records)) = rows else { return Vec::new() };
+        records.iter().filter_map(|record| stored::read(&record.value)).collect()
+    }
+}
+
+fn name(last: u64) -> Box<str> {
+    format!("{last:016x}").into()
+}
+
+fn json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).unwrap_or_default()
+}
+
+impl Chats<'_> {
+    /// The summary, during a request.
+    ///
+    /// # Errors
+    /// The account was removed while the request waited for the store.
+    pub(super) fn summary(&mut self) -> Result<&mut Summary, Condition> {
+        self.summary.as_mut().ok_or(Condition::ServiceUnavailable)
+    }
+
+    pub(super) fn put_summary(&mut self) {
+        if let Some(value) = self.summary.as_ref().map(json) {
+            self.out.put(STATE, SUMMARY, value);
+        }
+    }
+
+    /// Replaces a chat. `None` stands for one that is not in the list.
+    pub(super) fn put_chat(&mut self, old: Option<&Chat>, new: Option<&Chat>) -> Result<(), Condition> {
+        let summary = self.summary()?;
+        let change = |total: &mut u64, part: fn(&Chat) -> u64| {
+            *total = (*total + new.map_or(0, part)).saturating_sub(old.map_or(0, part));
+        };
+        change(&mut summary.chats, |_| 1);
+        change(&mut summary.unread_chats, |chat| chat.unread().min(1));
+        change(&mut summary.unread_messages, Chat::unread);
+        if let Some(old) = old.filter(|old| new.is_none_or(|new| new.last != old.last)) {
+            self.out.delete(BY_LAST, name(old.last));
+        }
+        match (old, new) {
+            (Some(old), None) => self.out.delete(BY_ADDRESS, &*old.with),
+            (_, Some(new)) if old != Some(new) => {
+                self.out.put(BY_ADDRESS, &*new.with, json(new));
+                self.out.put(BY_LAST, name(new.last), json(new));
+            }
+            _ => {}
+        }
+        self.put_summary();
+        Ok(())
+    }
+}

@@ -1,0 +1,85 @@
+//! Requests about an account's list of chats.
+
+use serde::{Deserialize, Serialize};
+
+as_json! { "urn:stentor:chats:1";
+    ListChats = "list" -> ListedChats, ListedChats = "chats", Refresh = "refresh" -> (),
+}
+
+one_of! {
+    /// A request about the list.
+    pub(crate) AboutChats: ListChats, Refresh
+}
+
+/// Brings the list up to date.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Refresh {}
+
+/// Asks for a page, the newest chat first.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListChats {
+    /// `next` of the previous page.
+    pub after: Option<String>,
+    /// The most chats of the page.
+    pub limit: Option<u16>,
+    /// True leaves out the chats that are read.
+    pub is_only_unread: bool,
+}
+
+/// A page of the list.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListedChats {
+    /// The newest first.
+    pub chats: Vec<Listed>,
+    /// The position of further ones.
+    pub next: Option<String>,
+}
+
+/// A chat. Ids are those of the archive, and times have the format of XEP-0082.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Listed {
+    /// The other address.
+    pub with: String,
+    /// The number of unread messages.
+    pub unread: u64,
+    /// All is read up to this id.
+    pub read: Option<String>,
+    /// Where the person has put it.
+    pub folder: Folder,
+    /// Until when the person has muted it.
+    pub muted_until: Option<String>,
+    /// The id of the last message.
+    pub id: String,
+    /// Its time.
+    pub time: String,
+    /// Its XML.
+    pub stanza: String,
+}
+
+/// Where a person has put a chat. MongooseIM calls it a box.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Folder {
+    /// The usual place.
+    #[default]
+    Inbox,
+    /// Put away until its next message.
+    Archive,
+    /// Hidden.
+    Bin,
+}
+
+impl Folder {
+    /// Its name in requests and answers.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Inbox => "inbox",
+            Self::Archive => "archive",
+            Self::Bin => "bin",
+        }
+    }
+
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        [Self::Inbox, Self::Archive, Self::Bin].into_iter().find(|folder| folder.name() == name)
+    }
+}

@@ -1,0 +1,302 @@
+//! The list of chats: by XEP-0430, in MongooseIM's form, and for the API.
+
+use crate::scene::{Scene, key};
+use stentor_engine::{Collection, Command, FormatLevel, LogId, Reply};
+use stentor_entities::protocol::Internal;
+use stentor_entities::protocol::conversations::{ListChats, ListedChats};
+
+const ALICE: &str = "alice@a.example/phone";
+const LAPTOP: &str = "alice@a.example/laptop";
+const BOB: &str = "bob@b.example/desk";
+const CAROL: &str = "carol@a.example/desk";
+const MONGOOSE: &str = "erlang-solutions.com:xmpp:inbox:0";
+
+fn scene() -> Scene {
+    let mut scene = Scene::archiving();
+    scene.come_online(&[ALICE, LAPTOP, BOB, CAROL]);
+    scene
+}
+
+fn says(scene: &mut Scene, from: &str, id: &str, content: &str) {
+    let to = if from.starts_with("alice") { "bob@b.example" } else { "alice@a.example" };
+    scene.sends(from, &format!("<message type='chat' to='{to}' id='{id}'>{content}</message>"));
+}
+
+/// Each message has its text as its id.
+fn writes(scene: &mut Scene, from: &str, texts: &[&str]) {
+    texts.iter().for_each(|text| says(scene, from, text, &format!("<body>{text}</body>")));
+}
+
+fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
+    text.split_once(start).and_then(|(_, rest)| rest.split_once(end)).map_or("", |(inner, _)| inner)
+}
+
+/// What Alice's phone gets for a request.
+fn asks(scene: &mut Scene, kind: &str, payload: &str) -> Vec<String> {
+    scene.clear();
+    scene.sends(ALICE, &format!("<iq type='{kind}' id='q'>{payload}</iq>"));
+    scene.take(ALICE)
+}
+
+/// The text and the count of each chat, and the answer to the request.
+fn summed(mut got: Vec<String>) -> (Vec<String>, String) {
+    let end = got.pop().unwrap();
+    let chat = |it: &String| format!("{} {}", between(it, "<body>", "<"), between(it, " unread='", "'"));
+    (got.iter().map(chat).collect(), end)
+}
+
+fn inbox(scene: &mut Scene, set: &str) -> (Vec<String>, String) {
+    let set = format!("<set xmlns='http://jabber.org/protocol/rsm'>{set}</set>");
+    summed(asks(scene, "get", &format!("<inbox xmlns='urn:xmpp:inbox:1'>{set}</inbox>")))
+}
+
+fn chats(scene: &mut Scene) -> Vec<String> {
+    inbox(scene, "").0
+}
+
+fn filtered(scene: &mut Scene, fields: &[(&str, &str)]) -> (Vec<String>, String) {
+    let field = |(name, value): &(&str, &str)| format!("<field var='{name}'><value>{value}</value></field>");
+    let form = format!(
+        "<x xmlns='jabber:x:data' type='submit'>{}</x>",
+        fields.iter().map(field).collect::<String>()
+    );
+    summed(asks(scene, "set", &format!("<inbox xmlns='{MONGOOSE}' queryid='i'>{form}</inbox>")))
+}
+
+fn sets(scene: &mut Scene, jid: &str, properties: &str) -> Vec<String> {
+    asks(scene, "set", &format!("<query xmlns='{MONGOOSE}#conversation' jid='{jid}'>{properties}</query>"))
+}
+
+fn by_api(scene: &mut Scene, after: Option<String>) -> ListedChats {
+    let request = ListChats { after, limit: Some(1), is_only_unread: false }.to_iq();
+    let Reply::Answer(answer) = scene.command("alice@a.example", Command::Request(request)) else { panic!() };
+    ListedChats::within(&answer).unwrap()
+}
+
+#[test]
+fn each_chat_has_its_last_message_and_its_count() {
+    let mut scene = scene();
+    assert_eq!(chats(&mut scene), [""; 0]);
+    writes(&mut scene, BOB, &["b1", "b2"]);
+    writes(&mut scene, CAROL, &["c1"]);
+    let got = asks(&mut scene, "get", "<inbox xmlns='urn:xmpp:inbox:1'/>");
+    let id = between(&got[1], "jid='bob@b.example' id='", "'");
+    assert!(
+        got[1].contains(&format!("<result xmlns='urn:xmpp:mam:2' queryid='q' id='{id}'><forwarded")),
+        "{got:?}"
+    );
+    let (listed, end) = summed(got);
+    assert_eq!(listed, ["c1 1", "b2 2"]);
+    assert!(end.contains("total='2' unread='2' all-unread='3'"), "{end}");
+    writes(&mut scene, LAPTOP, &["answer"]);
+    assert_eq!(chats(&mut scene), ["answer 0", "c1 1"]);
+    let unread =
+        asks(&mut scene, "get", "<inbox xmlns='urn:xmpp:inbox:1' unread-only='true' messages='false'/>");
+    assert_eq!(summed(unread).0, [" 1"]);
+}
+
+#[test]
+fn account_that_never_asks_stores_nothing() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1"]);
+    says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
+    scene.passes(60);
+    assert_eq!(scene.records("alice@a.example", Collection("chats")), 0);
+    chats(&mut scene);
+    writes(&mut scene, CAROL, &["c1"]);
+    assert_eq!(scene.records("alice@a.example", Collection("chats")), 1);
+    scene.passes(60);
+    assert_eq!(scene.records("alice@a.example", Collection("chats")), 2);
+}
+
+#[test]
+fn half_read_chat_counts_from_its_mark_on_all_devices() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1", "b2", "b3"]);
+    let third = between(scene.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
+    writes(&mut scene, BOB, &["b4"]);
+    assert_eq!(chats(&mut scene), ["b4 4"]);
+    says(&mut scene, LAPTOP, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b2'/>");
+    // A slower device takes nothing back.
+    says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
+    scene.moves("alice@a.example");
+    [ALICE, LAPTOP].into_iter().for_each(|client| scene.attaches(client));
+    scene.gathered("alice@a.example");
+    assert_eq!(chats(&mut scene), ["b4 2"]);
+    says(
+        &mut scene,
+        LAPTOP,
+        "m",
+        &format!("<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id{third}/></displayed>"),
+    );
+    assert_eq!(chats(&mut scene), ["b4 1"]);
+    // The other side's marker says nothing about Alice.
+    says(
+        &mut scene,
+        BOB,
+        "m",
+        "<displayed xmlns='urn:xmpp:chat-markers:0' id='b4'/><store xmlns='urn:xmpp:hints'/>",
+    );
+    assert_eq!(chats(&mut scene), ["b4 1"]);
+}
+
+#[test]
+fn first_list_knows_the_marks_from_before() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1"]);
+    let first = between(scene.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
+    says(
+        &mut scene,
+        LAPTOP,
+        "m",
+        &format!("<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id{first}/></displayed>"),
+    );
+    writes(&mut scene, BOB, &["b2"]);
+    assert_eq!(chats(&mut scene), ["b2 1"]);
+}
+
+#[test]
+fn reactions_corrections_and_retractions_are_not_unread() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1", "b2"]);
+    says(&mut scene, BOB, "r", "<reactions xmlns='urn:xmpp:reactions:0' id='x'/><body>like</body>");
+    says(&mut scene, BOB, "c", "<replace xmlns='urn:xmpp:message-correct:0' id='b2'/><body>better</body>");
+    assert_eq!(chats(&mut scene), ["better 2"]);
+    let retract =
+        |id: &str| format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/><body>gone</body>");
+    // Nobody retracts the other's message.
+    says(&mut scene, ALICE, "x", &retract("b1"));
+    says(&mut scene, BOB, "x", &retract("b2"));
+    assert_eq!(chats(&mut scene), ["b1 1"]);
+    says(&mut scene, BOB, "y", &retract("b1"));
+    let (listed, end) = inbox(&mut scene, "");
+    assert!(listed.is_empty() && end.contains("total='0' unread='0' all-unread='0'"), "{listed:?} {end}");
+}
+
+#[test]
+fn deleted_and_expired_messages_leave_the_list() {
+    let mut scene = Scene::archiving_for(1);
+    scene.come_online(&[ALICE, BOB, CAROL]);
+    writes(&mut scene, CAROL, &["c1"]);
+    scene.passes(3 * 86_400);
+    writes(&mut scene, BOB, &["b1", "b2"]);
+    assert_eq!(chats(&mut scene), ["b2 2", "c1 1"]);
+    scene.passes(60);
+    scene.expires();
+    let (listed, end) = inbox(&mut scene, "<max>1</max>");
+    assert!(listed == ["b2 2"] && end.contains("total='1' unread='1' all-unread='2'"), "{listed:?} {end}");
+    let query = stentor_engine::Query::LogBefore { before: None, limit: 1 };
+    let stentor_engine::Rows::Log(rows) = &scene.read("alice@a.example", &[query])[0] else { panic!() };
+    let last: LogId = rows[0].id;
+    scene.commands(key("alice@a.example"), Command::RemoveArchived(vec![last]));
+    assert_eq!(chats(&mut scene), ["b1 1"]);
+}
+
+#[test]
+fn long_archive_is_summed_up_in_portions_and_counted_to_999() {
+    let mut scene = scene();
+    writes(&mut scene, CAROL, &["c1"]);
+    for number in 0..1_010 {
+        writes(&mut scene, BOB, &[&format!("b{number}")]);
+        scene.clear();
+    }
+    assert_eq!(chats(&mut scene), ["b1009 999", "c1 1"]);
+    says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b509'/>");
+    assert_eq!(chats(&mut scene), ["b1009 500", "c1 1"]);
+}
+
+#[test]
+fn pages_go_both_ways() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1"]);
+    writes(&mut scene, CAROL, &["c1"]);
+    scene.sends(ALICE, "<message type='chat' to='alice@a.example'><body>note</body></message>");
+    let (first, end) = inbox(&mut scene, "<max>2</max>");
+    assert_eq!(first, ["note 0", "c1 1"]);
+    let (second, end) = inbox(&mut scene, &format!("<after>{}</after>", between(&end, "<last>", "<")));
+    assert_eq!(second, ["b1 1"]);
+    assert_eq!(inbox(&mut scene, &format!("<before>{}</before>", between(&end, "<first>", "<"))).0, first);
+    assert_eq!(inbox(&mut scene, "<max>1</max><before/>").0, second);
+    assert!(inbox(&mut scene, "<after>invented</after>").1.contains("<item-not-found"));
+
+    let (mut after, mut listed) = (None, Vec::new());
+    for _ in 0..3 {
+        let page = by_api(&mut scene, after);
+        listed.extend(page.chats.into_iter().map(|chat| (chat.with, chat.unread)));
+        after = page.next;
+    }
+    let expected = [("alice@a.example", 0), ("carol@a.example", 1), ("bob@b.example", 1)];
+    assert_eq!((listed, after), (expected.map(|(with, count)| (with.to_owned(), count)).to_vec(), None));
+}
+
+#[test]
+fn mongooseim_form_filters_and_orders() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1", "b2"]);
+    writes(&mut scene, CAROL, &["c1"]);
+    let (listed, end) = filtered(&mut scene, &[("order", "asc")]);
+    assert_eq!(listed, ["b2 2", "c1 1"]);
+    let totals =
+        "<count>2</count><unread-messages>3</unread-messages><active-conversations>2</active-conversations>";
+    assert!(end.contains(totals), "{end}");
+    asks(&mut scene, "set", &format!("<reset xmlns='{MONGOOSE}' jid='carol@a.example'/>"));
+    assert_eq!(filtered(&mut scene, &[("hidden_read", "true")]).0, ["b2 2"]);
+    assert_eq!(filtered(&mut scene, &[("start", "2001-01-01T00:00:00Z")]).0.len(), 2);
+    assert_eq!(filtered(&mut scene, &[("start", "2999-01-01T00:00:00Z")]).0, [""; 0]);
+    assert_eq!(filtered(&mut scene, &[("end", "2001-01-01T00:00:00Z")]).0, [""; 0]);
+    for field in [("order", "up"), ("box", "attic"), ("start", "today"), ("colour", "red")] {
+        let end = filtered(&mut scene, &[field]).1;
+        assert!(end.contains("<bad-request") && end.contains(&format!("`{}`", field.0)), "{end}");
+    }
+    assert!(
+        asks(&mut scene, "get", &format!("<query xmlns='{MONGOOSE}'/>"))[0].contains("var='hidden_read'")
+    );
+}
+
+#[test]
+fn properties_are_the_same_on_all_devices() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1"]);
+    writes(&mut scene, CAROL, &["c1"]);
+    sets(&mut scene, "bob@b.example", "<read>true</read><box>archive</box><mute>3600</mute>");
+    let told = format!(
+        "…<x xmlns='{MONGOOSE}#conversation' jid='bob@b.example'><read>true</read><box>archive</box><archive>true</archive><mute>2…</mute></x>…"
+    );
+    scene.gets(LAPTOP, &[&told]);
+    sets(&mut scene, "carol@a.example", "<box>bin</box>");
+    assert_eq!(filtered(&mut scene, &[]).0, ["b1 0"]);
+    assert_eq!(filtered(&mut scene, &[("box", "all")]).0, ["c1 1", "b1 0"]);
+    sets(&mut scene, "bob@b.example", "<read>false</read>");
+    assert_eq!(filtered(&mut scene, &[("archive", "true")]).0, ["b1 1"]);
+    writes(&mut scene, BOB, &["b2", "b3"]);
+    assert_eq!(filtered(&mut scene, &[("box", "inbox")]).0, ["b3 2"]);
+    scene.passes(3_601);
+    assert!(sets(&mut scene, "bob@b.example", "")[1].contains("<mute>0</mute>"));
+    assert!(sets(&mut scene, "nobody@b.example", "<read>true</read>")[0].contains("<item-not-found"));
+    assert!(sets(&mut scene, "bob@b.example", "<mute>-1</mute>")[0].contains("<bad-request"));
+}
+
+#[test]
+fn list_is_private_and_ends_with_its_account() {
+    let mut scene = scene();
+    writes(&mut scene, BOB, &["b1"]);
+    assert_eq!(chats(&mut scene), ["b1 1"]);
+    scene.sends(BOB, "<iq type='get' id='q' to='alice@a.example'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
+    scene.gets(BOB, &["…<service-unavailable…"]);
+    writes(&mut scene, BOB, &["b2"]);
+    scene.command("alice@a.example", Command::RemoveAccount);
+    scene.passes(60);
+    assert_eq!(scene.rows("alice@a.example"), 0);
+    scene.come_online(&[ALICE]);
+    assert_eq!(chats(&mut scene), [""; 0]);
+}
+
+#[test]
+fn list_needs_an_archive_and_level_3() {
+    let mut scene = Scene::online(&[ALICE]);
+    assert!(inbox(&mut scene, "").1.contains("needs an archive"));
+    let mut scene = Scene::archiving();
+    scene.hosts_mut().level = FormatLevel::V2;
+    scene.come_online(&[ALICE]);
+    assert!(inbox(&mut scene, "").1.contains("needs format level 3"));
+}
