@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Either, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Frame, Incoming};
-use hyper::header::CONTENT_LENGTH;
+use hyper::header::{CONTENT_LENGTH, HeaderValue, USER_AGENT};
 use hyper::{Request, Response};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
@@ -59,7 +59,8 @@ impl HttpClient {
         Ok(Self { client })
     }
 
-    /// Sends a request, and reads the whole answer, whatever its status. `time_max` covers all of it.
+    /// Sends a request, and reads the whole answer, whatever its status. `time_max` covers all of it. The answer is a text,
+    /// so a byte-order mark is removed.
     ///
     /// # Errors
     /// See [`CallError`]. No error quotes the request, which may hold a secret.
@@ -71,7 +72,9 @@ impl HttpClient {
     ) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
             let (head, mut body) = self.send(request).await?.into_parts();
-            Ok(Response::from_parts(head, body.read_all(body_bytes_max).await?))
+            let body = body.read_all(body_bytes_max).await?;
+            let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
+            Ok(Response::from_parts(head, body.slice_ref(text)))
         };
         tokio::time::timeout(time_max, exchange).await.unwrap_or(Err(CallError::TimedOut(time_max)))
     }
@@ -99,8 +102,11 @@ impl HttpClient {
 
     async fn exchange(
         &self,
-        request: Request<Either<Full<Bytes>, Parts>>,
+        mut request: Request<Either<Full<Bytes>, Parts>>,
     ) -> Result<Response<AnswerBody>, CallError> {
+        // Web firewalls refuse a request without it.
+        let program = HeaderValue::from_static(concat!("Stentor/", env!("CARGO_PKG_VERSION")));
+        request.headers_mut().entry(USER_AGENT).or_insert(program);
         Ok(self.client.request(request).await.map_err(|error| broken(&error))?.map(AnswerBody))
     }
 }
@@ -164,7 +170,11 @@ mod tests {
         let request = Request::get(format!("http://{}/", listener.local_addr().unwrap()));
         tokio::spawn(async move {
             let (mut socket, _) = listener.accept().await.unwrap();
-            assert!(socket.read(&mut [0; 512]).await.unwrap() > 0);
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(socket.read_u8().await.unwrap());
+            }
+            assert!(String::from_utf8(request).unwrap().contains("user-agent: Stentor/"));
             socket.write_all(answer.as_bytes()).await.unwrap();
             std::future::pending::<()>().await;
         });
@@ -183,6 +193,7 @@ mod tests {
                 long,
                 Ok((302, Bytes::new())),
             ),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\u{feff}1", long, Ok((200, Bytes::from("1")))),
             ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfalse", long, Err(CallError::TooLarge(4))),
             ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntr", short, Err(CallError::TimedOut(short))),
         ] {

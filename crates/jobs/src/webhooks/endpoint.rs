@@ -13,7 +13,8 @@ use sha2::{Digest, Sha256};
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{Config, WebhookConfig, read_webhook_secrets};
 use stentor_entities::webhooks::Event;
-use stentor_outbound::{HttpClient, Request, StatusCode, Uri, header};
+use stentor_outbound::{CallError, HttpClient, Request, StatusCode, Uri, header};
+use tokio::time::{Instant, timeout_at};
 use zeroize::Zeroizing;
 
 use super::limits::{ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
@@ -84,14 +85,17 @@ impl Endpoint {
         let (id, timestamp) = (request_id(events), Context::now() / 1_000);
         let request = Request::post(self.uri.clone())
             .header(header::CONTENT_TYPE, "application/json")
-            .header(header::USER_AGENT, concat!("Stentor/", env!("CARGO_PKG_VERSION")))
             .header("webhook-signature", signatures(&self.keys, &id, timestamp, &body))
             .header("webhook-id", id)
             .header("webhook-timestamp", timestamp)
             .body(Bytes::from(body))
             .map_err(Failure::of)?;
         let time_max = Duration::from_secs(self.config.answer_seconds_max);
-        let answer = self.client.call(request, time_max, ANSWER_BYTES_MAX).await.map_err(Failure::of)?;
+        let end = Instant::now() + time_max;
+        let answer = timeout_at(end, self.client.send(request)).await;
+        let mut answer = answer.unwrap_or(Err(CallError::TimedOut(time_max))).map_err(Failure::of)?;
+        // The status decides. The body is read only so that the connection can be used again.
+        let _ = timeout_at(end, answer.body_mut().read_all(ANSWER_BYTES_MAX)).await;
         let status = answer.status();
         if status.is_success() {
             return Ok(status);

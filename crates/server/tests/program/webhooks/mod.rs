@@ -233,3 +233,18 @@ fn refused_request_is_repeated_after_its_pause() {
     assert_eq!((&first.headers["webhook-id"], &first.body), (&second.headers["webhook-id"], &second.body));
     assert_ne!(first.headers["webhook-timestamp"], second.headers["webhook-timestamp"]);
 }
+
+#[test]
+fn long_answer_counts_by_its_status() {
+    let (server, service) = (Server::start(&[]), stentor_testkit::mock_service::MockService::start());
+    service.always(200, &"a".repeat(2 << 20));
+    write_secrets(&server, "secret", &[KEY]);
+    reload(
+        &server,
+        &format!(
+            "name = 'backend'\nurl = '{}'\nsecret_file = 'secret'\nevents = ['account.created']",
+            service.url
+        ),
+    );
+    runs(&with_queues(server), "webhook test backend");
+}
