@@ -64,9 +64,9 @@ pub(crate) enum State {
     /// PLAIN: the result of the password check.
     PlainCheck(BareJid),
     /// The client's first message, for the provider of this domain.
-    Provider(String),
+    Provider(String, provider::Refusal),
     /// The provider's answer.
-    ProviderAsked,
+    ProviderAsked(provider::Refusal),
     /// OAUTHBEARER: the client's answer to the error.
     BearerRefused,
     /// Nothing: the exchange has ended.
@@ -90,8 +90,10 @@ impl Exchange {
             Mechanism::Scram { hash, is_plus } => {
                 State::Scram(Box::new(scram::Start { hash, is_plus, offer: offer.clone(), nonce, secret }))
             }
-            Mechanism::OAuthBearer => State::Provider(offer.domain.clone()),
-            Mechanism::Plain if offer.has_provider => State::Provider(offer.domain.clone()),
+            Mechanism::OAuthBearer => {
+                State::Provider(offer.domain.clone(), Some(provider::invalid_token(offer)))
+            }
+            Mechanism::Plain if offer.has_provider => State::Provider(offer.domain.clone(), None),
             Mechanism::Plain => State::Plain(plain::Start {
                 domain: offer.domain.clone(),
                 iterations: offer.iterations,
@@ -120,7 +122,7 @@ impl Exchange {
             (Some(response), _) => self.response(response),
             // XEP-0175 2: a guest need not send any data.
             (None, State::Anonymous(_)) => self.response(&[]),
-            (None, State::Scram(_) | State::Plain(_) | State::External(_) | State::Provider(_)) => {
+            (None, State::Scram(_) | State::Plain(_) | State::External(_) | State::Provider(..)) => {
                 Step::Challenge(Vec::new())
             }
             (None, _) => self.fail(SaslFailure::MalformedRequest),
@@ -129,7 +131,7 @@ impl Exchange {
 
     /// Handles the data in `<response/>`.
     pub fn response(&mut self, message: &[u8]) -> Step {
-        let is_for_provider = matches!(self.state, State::Provider(_));
+        let is_for_provider = matches!(self.state, State::Provider(..));
         if message.len() > if is_for_provider { PROVIDER_MESSAGE_BYTES_MAX } else { MESSAGE_BYTES_MAX } {
             return self.fail(SaslFailure::MalformedRequest);
         }
@@ -138,7 +140,7 @@ impl Exchange {
             State::ScramChallenged(challenged) => challenged.client_final(message),
             State::Plain(start) => start.message(message),
             State::External(start) => start.message(message),
-            State::Provider(domain) => provider::message(self.mechanism, domain, message),
+            State::Provider(domain, refusal) => provider::message(self.mechanism, domain, refusal, message),
             State::BearerRefused => Err(SaslFailure::NotAuthorized),
             // XEP-0175 2: a guest may send trace information, which is ignored.
             State::Anonymous(identity) => Ok((State::Done, Step::Success { identity, data: None })),
@@ -173,7 +175,7 @@ impl Exchange {
     /// Handles the answer of the provider that this exchange has asked.
     pub fn provided(&mut self, verdict: ProviderVerdict) -> Step {
         let next = match mem::replace(&mut self.state, State::Done) {
-            State::ProviderAsked => provider::verdict(self.mechanism, verdict),
+            State::ProviderAsked(refusal) => provider::verdict(refusal, verdict),
             _ => Err(SaslFailure::TemporaryAuthFailure),
         };
         self.advance(next)

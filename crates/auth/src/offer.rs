@@ -26,6 +26,8 @@ pub struct Settings {
     pub iterations: Iterations,
     /// True if a provider checks PLAIN. The other mechanisms do not ask it, so they must not be offered then.
     pub has_provider: bool,
+    /// The URL of the document that describes the issuer of tokens. A refusal of OAUTHBEARER names it.
+    pub openid_configuration: Option<String>,
 }
 
 impl Default for Settings {
@@ -41,6 +43,7 @@ impl Default for Settings {
             downgrade_protection: true,
             iterations: Iterations::default(),
             has_provider: false,
+            openid_configuration: None,
         }
     }
 }
@@ -97,6 +100,7 @@ pub struct Offer {
     pub(crate) iterations: Iterations,
     pub(crate) downgrade_protection: bool,
     pub(crate) has_provider: bool,
+    pub(crate) openid_configuration: Option<String>,
     mechanisms: Vec<Mechanism>,
 }
 
@@ -128,6 +132,7 @@ impl Offer {
             iterations: settings.iterations,
             downgrade_protection: settings.downgrade_protection,
             has_provider: settings.has_provider,
+            openid_configuration: settings.openid_configuration.clone(),
         }
     }
 

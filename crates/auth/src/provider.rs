@@ -11,13 +11,19 @@ use zeroize::Zeroizing;
 
 use crate::exchange::{State, Step};
 use crate::scram::sasl_name;
-use crate::{Fault, Mechanism, SaslFailure, plain};
+use crate::{Fault, Mechanism, Offer, SaslFailure, plain};
 
 /// The separator of OAUTHBEARER's pairs (RFC 7628 3.1).
 const SEPARATOR: char = '\u{1}';
 
+/// The challenge that comes before the failure of a wrong login. Only OAUTHBEARER has one.
+pub(crate) type Refusal = Option<Vec<u8>>;
+
 /// The answer to a token that is refused (RFC 7628 3.2.2). It never says why.
-const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
+pub(crate) fn invalid_token(offer: &Offer) -> Vec<u8> {
+    let issuer = offer.openid_configuration.as_deref().map(|url| ("openid-configuration", url));
+    serde_json::Value::from_iter([("status", "invalid_token")].into_iter().chain(issuer)).to_string().into()
+}
 
 /// A login for the provider of a domain. Debug output does not show the secret.
 pub struct ProviderLogin {
@@ -58,6 +64,7 @@ pub trait LoginProviders: Send + Sync {
 pub(crate) fn message(
     mechanism: Mechanism,
     domain: String,
+    refusal: Refusal,
     message: &[u8],
 ) -> Result<(State, Step), SaslFailure> {
     let (account, secret) = match mechanism {
@@ -66,21 +73,21 @@ pub(crate) fn message(
     };
     if secret.is_empty() {
         // RFC 7628 4.3: a client without a token asks so what it needs.
-        return verdict(mechanism, Err(SaslFailure::NotAuthorized));
+        return verdict(refusal, Err(SaslFailure::NotAuthorized));
     }
     let secret = Zeroizing::new(secret.to_owned());
-    Ok((State::ProviderAsked, Step::AskProvider(ProviderLogin { domain, account, secret })))
+    Ok((State::ProviderAsked(refusal), Step::AskProvider(ProviderLogin { domain, account, secret })))
 }
 
 /// Handles the provider's answer.
-pub(crate) fn verdict(mechanism: Mechanism, verdict: ProviderVerdict) -> Result<(State, Step), SaslFailure> {
-    match verdict {
-        Ok(identity) => Ok((State::Done, Step::Success { identity, data: None })),
+pub(crate) fn verdict(refusal: Refusal, verdict: ProviderVerdict) -> Result<(State, Step), SaslFailure> {
+    match (verdict, refusal) {
+        (Ok(identity), _) => Ok((State::Done, Step::Success { identity, data: None })),
         // RFC 7628 3.2.3: the failure follows the client's answer to this challenge.
-        Err(SaslFailure::NotAuthorized) if mechanism == Mechanism::OAuthBearer => {
-            Ok((State::BearerRefused, Step::Challenge(INVALID_TOKEN.to_vec())))
+        (Err(SaslFailure::NotAuthorized), Some(refusal)) => {
+            Ok((State::BearerRefused, Step::Challenge(refusal)))
         }
-        Err(failure) => Err(failure),
+        (Err(failure), _) => Err(failure),
     }
 }
 

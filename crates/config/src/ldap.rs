@@ -107,10 +107,6 @@ pub(super) fn check(settings: &LdapSettings, login: &Node, reader: &mut Reader) 
         (None, Some(_)) => report("bind_dn", "is not set, but bind_password_file is", ACCOUNT.allowed),
         _ => {}
     }
-    for url in settings.servers.iter().filter(|url| url.is_ipv6() && url.is_encrypted(settings.starttls)) {
-        let what = format!("has {url}, but no certificate can be checked for an IPv6 address");
-        report("servers", &what, "the server's name");
-    }
     if settings.group_rooms && written("group_base").and_then(Node::text).is_none_or(str::is_empty) {
         report(
             "group_rooms",
@@ -205,7 +201,6 @@ mod tests {
             (LEAST.replace("'ldaps://dc.example.org'", ""), "servers: names no server"),
             (LEAST.replace("ldaps://", ""), "servers: is \"dc.example.org\""),
             (LEAST.replace("//", "//a:secret@"), "servers: has a user name;"),
-            (LEAST.replace("dc.example.org", "[2001:db8::7]"), "no certificate can be checked"),
             (LEAST.replace("base", "#"), "base: is not set"),
             (LEAST.replace("dc=example,dc=", "example."), "base: is \"example.org\""),
             (with("bind_dn = 'cn=a'"), "bind_password_file: is not set"),

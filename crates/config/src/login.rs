@@ -6,9 +6,9 @@ use stentor_logins::{HttpProtocol, HttpSettings, JwtSettings, LoginSettings, Pro
 
 use super::certificate::{Check, Content};
 use super::mistake::{Mistake, Severity};
-use super::rule::{File, Integer, OneOf, Optional};
+use super::rule::{File, Integer, OneOf, Optional, Several};
 use super::setting::{At, Component, Reader, Rule, Section, Setting, live};
-use super::tree::{Node, Table};
+use super::tree::{Node, Table, Value};
 use super::{Config, HostConfig, Registration};
 
 const PROVIDERS: &[(&str, ProviderKind)] = &[
@@ -46,6 +46,11 @@ impl Component for JwtSettings {
         live("issuer", &At(|it: &mut Self| &mut it.issuer, Optional(Claim))),
         live("audience", &At(|it: &mut Self| &mut it.audience, Optional(Claim))),
         live("user_claim", &At(|it: &mut Self| &mut it.user_claim, Claim)),
+        live("name_suffix", &At(|it: &mut Self| &mut it.name_suffix, Optional(Claim))),
+        live(
+            "required_claims",
+            &At(|it: &mut Self| &mut it.required_claims, Several { item: RequiredClaim, min: 0, max: 16 }),
+        ),
         live("id_claim", &At(|it: &mut Self| &mut it.id_claim, Optional(Claim))),
         live("session_seconds", &At(|it: &mut Self| &mut it.session_seconds, seconds(365 * 24 * 3_600))),
     ];
@@ -83,6 +88,30 @@ impl Rule<String> for Claim {
     }
 }
 
+/// The name of a claim, and the value that it must have.
+struct RequiredClaim;
+
+impl Rule<(String, String)> for RequiredClaim {
+    fn allowed(&self) -> String {
+        "names with their values, such as \"groups=chat\"".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<(String, String)> {
+        let text = reader.text(node, || self.allowed())?;
+        let parts =
+            text.split_once('=').map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()));
+        let parts = parts.filter(|(name, value)| !name.is_empty() && !value.is_empty());
+        if parts.is_none() {
+            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+        }
+        parts
+    }
+
+    fn show(&self, (name, value): &(String, String)) -> String {
+        format!("{name}={value}")
+    }
+}
+
 /// The address of a provider. The log shows it, so it may have no password.
 struct ServiceUrl;
 
@@ -108,6 +137,9 @@ impl Rule<String> for ServiceUrl {
 impl HostConfig {
     /// With a provider, turns registration off. Reports the settings in `written` that would let people in past it.
     pub(super) fn follow_provider(&mut self, written: &Node, reader: &mut Reader) {
+        if let Some(login) = written.get("login").filter(|_| !reader.is_partial) {
+            reader.within("login", |reader| report_unused(login, reader));
+        }
         if !self.login.has_provider() {
             return;
         }
@@ -128,6 +160,24 @@ impl HostConfig {
             reader.within(key, |reader| reader.mistake(&node.place, what, "no such line".to_owned()));
         }
         self.registration = Registration::Off;
+    }
+}
+
+/// Reports the tables of providers that are not asked. If `provider` is written, the operator has chosen, and may keep
+/// such a table for later.
+fn report_unused(login: &Node, reader: &mut Reader) {
+    let chosen = login.get("provider");
+    for (name, _) in PROVIDERS.iter().filter(|(name, _)| chosen.and_then(Node::text) != Some(name)) {
+        let has_settings =
+            |table: &&Node| matches!(&table.value, Value::Table(table) if !table.entries.is_empty());
+        let Some(table) = login.get(name).filter(has_settings) else { continue };
+        reader.mistakes.push(Mistake {
+            severity: if chosen.is_some() { Severity::Warning } else { Severity::Error },
+            place: table.place.clone(),
+            setting: format!("{}.{name}", reader.setting()),
+            what: format!("has no effect without the line provider = \"{name}\" in {}", reader.setting()),
+            allowed: String::new(),
+        });
     }
 }
 
@@ -208,6 +258,23 @@ mod tests {
             std::fs::write(&file, &text).expect("written");
             let told = Config::load(&file, &[], std::time::SystemTime::now()).expect_err(&text).to_string();
             assert!(told.contains(expected) && !told.contains("hunter2"), "{told}");
+        }
+    }
+
+    #[test]
+    fn table_of_an_unused_provider_is_named() {
+        let parse = |login: &str| {
+            let text = format!("[[host]]\ndomain = 'example.org'\n[host.login]\n{login}\n");
+            let loaded = Config::parse(Path::new("s.toml"), &text, &[]);
+            loaded.map(|it| it.warnings.lines().concat()).map_err(|error| error.to_string())
+        };
+        for (name, line) in
+            [("ldap", "base = 'dc=a'"), ("jwt", "issuer = 'a'"), ("http", "protocol = 'json'")]
+        {
+            let hint = format!("provider = \"{name}\"");
+            assert!(parse(&format!("{name}.{line}")).unwrap_err().contains(&hint));
+            assert!(parse(&format!("provider = 'local'\n{name}.{line}")).unwrap().contains(&hint));
+            assert_eq!(parse(&format!("[host.login.{name}]")), Ok(String::new()));
         }
     }
 }

@@ -9,6 +9,8 @@ use serde_json::Value;
 use crate::files;
 use crate::limits::{KEYS_MAX, SECRET_BYTES_MIN};
 
+const PEM_BEGIN: &str = "-----BEGIN";
+
 #[derive(Clone, Debug)]
 pub(super) struct Key {
     /// Its `kid`.
@@ -58,24 +60,49 @@ impl Key {
 pub(super) fn of_json(text: &[u8]) -> Result<Vec<Key>, String> {
     let json: Value = serde_json::from_slice(text).map_err(|_| "is no JSON")?;
     let all = json.get("keys").and_then(Value::as_array).map_or(std::slice::from_ref(&json), Vec::as_slice);
-    let keys: Vec<_> = all.iter().filter_map(Key::of_jwk).collect();
-    match keys.len() {
-        0 if json.get("jwks_uri").is_some() => {
-            Err("describes a provider; name the address in its jwks_uri".to_owned())
-        }
-        0 => Err("has no key for signatures".to_owned()),
-        1..=KEYS_MAX => Ok(keys),
-        _ => Err(format!("has more than {KEYS_MAX} keys")),
-    }
+    let none = match json.get("jwks_uri") {
+        Some(_) => "describes a provider; name the address in its jwks_uri",
+        None => "has no key for signatures",
+    };
+    counted(all.iter().filter_map(Key::of_jwk).collect(), none)
 }
 
+/// All public keys and certificates, except the issuers that follow a certificate.
 fn of_pem(text: &[u8]) -> Result<Vec<Key>, String> {
-    if String::from_utf8_lossy(text).contains("PRIVATE KEY") {
+    let text = String::from_utf8_lossy(text);
+    if text.contains("PRIVATE KEY") {
         return Err("has a private key, but the public one is needed".to_owned());
     }
     let readers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
-    let key = readers.iter().find_map(|read| read(text).ok());
-    Ok(vec![Key::unnamed(key.ok_or("has neither a public key in PEM nor a JWK")?)])
+    let (mut keys, mut issuer) = (Vec::new(), None);
+    for (number, block) in (1..).zip(text.split(PEM_BEGIN).skip(1)) {
+        let block = format!("{PEM_BEGIN}{block}");
+        let (subject, next_issuer) = names_of(block.as_bytes()).unzip();
+        if subject.is_none() || subject != issuer {
+            let key = readers.iter().find_map(|read| read(block.as_bytes()).ok());
+            keys.push(Key::unnamed(
+                key.ok_or_else(|| format!("has no usable public key in its block {number} of PEM"))?,
+            ));
+        }
+        issuer = next_issuer.filter(|issuer| Some(issuer) != subject.as_ref());
+    }
+    counted(keys, "has neither a public key in PEM nor a JWK")
+}
+
+/// The subject and the issuer, if the block is a certificate.
+fn names_of(block: &[u8]) -> Option<(String, String)> {
+    let certificates = stentor_files::certificates(block).ok()?;
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificates.first()?).ok()?;
+    Some((certificate.subject().to_string(), certificate.issuer().to_string()))
+}
+
+/// `none` is the error if there is no key.
+fn counted(keys: Vec<Key>, none: &str) -> Result<Vec<Key>, String> {
+    match keys.len() {
+        0 => Err(none.to_owned()),
+        1..=KEYS_MAX => Ok(keys),
+        _ => Err(format!("has more than {KEYS_MAX} keys")),
+    }
 }
 
 /// The keys in a file: PEM or JSON.
@@ -88,7 +115,7 @@ pub(super) fn of_key_file(path: &Path) -> Result<Vec<Key>, String> {
 pub(super) fn of_secret_file(path: &Path) -> Result<Vec<Key>, String> {
     let secret = files::secret(path)?;
     // The first line of a key file is the same everywhere, and so no secret.
-    if secret.starts_with("-----BEGIN") {
+    if secret.starts_with(PEM_BEGIN) {
         return checked(path, Err("has a key in PEM; name it by key_file".to_owned()));
     }
     let key = DecodingKey::from_secret(secret.as_bytes()).map_err(|_| "is empty".to_owned());

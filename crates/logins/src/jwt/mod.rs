@@ -13,14 +13,15 @@ use std::time::Duration;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Header, Validation, dangerous, decode, decode_header, get_current_timestamp};
 use serde_json::Value;
+use stentor_xmpp::prepare_domainpart;
 
 use crate::limits::LEEWAY_SECONDS;
 use crate::steps::quoted;
-use crate::{Login, LoginSettings, Person, Refusal, Steps, Unavailable};
+use crate::{Login, LoginSettings, Person, ProviderKind, Refusal, Steps, Unavailable};
 use key_set::KeySet;
 use keys::Key;
 
-/// Stands for the domain in the issuer and the audience.
+/// Stands for the domain in the issuer, the audience and the suffix of names.
 const DOMAIN: &str = "{domain}";
 
 /// `[host.login.jwt]`. Exactly one source of keys is set.
@@ -38,6 +39,10 @@ pub struct JwtSettings {
     pub audience: Option<String>,
     /// The claim with the localpart or the address.
     pub user_claim: String,
+    /// The text after the localpart in that claim, if it is not the domain, such as `@corp.example`.
+    pub name_suffix: Option<String>,
+    /// The claims that a token must have, each as a name and a value.
+    pub required_claims: Vec<(String, String)>,
     /// The claim with [`Person::id`].
     pub id_claim: Option<String>,
     /// How long an account keeps its sessions after it has last shown a token.
@@ -55,10 +60,26 @@ impl Default for JwtSettings {
             issuer: None,
             audience: None,
             user_claim: "sub".to_owned(),
+            name_suffix: None,
+            required_claims: Vec::new(),
             id_claim: None,
             session_seconds: 24 * 3_600,
             is_shared: false,
         }
+    }
+}
+
+impl LoginSettings {
+    /// The URL of the document that describes the issuer of a domain's tokens (OpenID Connect Discovery 4). Only an
+    /// issuer that publishes its keys has one.
+    pub fn openid_configuration(&self, domain: &str) -> Option<String> {
+        let is_published = self.provider == ProviderKind::Jwt && self.jwt.jwks_url.is_some();
+        let issuer =
+            self.jwt.issuer.as_ref().filter(|issuer| is_published && issuer.starts_with("https://"))?;
+        Some(format!(
+            "{}/.well-known/openid-configuration",
+            issuer.replace(DOMAIN, domain).trim_end_matches('/')
+        ))
     }
 }
 
@@ -140,7 +161,9 @@ impl Jwt {
         };
         let claims = claims.unwrap_or_else(|| Err(unsigned())).map_err(Refusal::Denied)?;
         steps.note("its signature is right, and so are its times, its issuer and its audience");
-        self.person(&claims, login.domain).map_err(Refusal::Denied)
+        self.check_claims(&header, &claims)
+            .and_then(|()| self.person(&claims, login.domain))
+            .map_err(Refusal::Denied)
     }
 
     /// The claims of a valid token, or why it is not valid. `None` if no key has signed it.
@@ -165,31 +188,55 @@ impl Jwt {
         })
     }
 
+    /// Refuses a valid token that is not meant for a login here.
+    fn check_claims(&self, header: &Header, claims: &Value) -> Result<(), String> {
+        let JwtSettings { user_claim, required_claims, .. } = &self.settings;
+        // An issuer signs these with the same key, issuer and audience.
+        let is_logout = header.typ.as_ref().is_some_and(|it| it.to_ascii_lowercase().ends_with("logout+jwt"));
+        if is_logout || claims.get("events").is_some_and(Value::is_object) {
+            return Err("the token reports an event, such as a logout".to_owned());
+        }
+        // OpenID Connect Core 5.1 has such claims for `email` and `phone_number`.
+        if has_claim(claims, &format!("{user_claim}_verified"), "false") {
+            return Err(format!("the token says that its {user_claim} is not verified"));
+        }
+        match required_claims.iter().find(|(name, value)| !has_claim(claims, name, value)) {
+            Some((name, value)) => Err(format!("the token has no claim {name} with the value {value:?}")),
+            None => Ok(()),
+        }
+    }
+
     fn person(&self, claims: &Value, domain: &str) -> Result<Person, String> {
-        let JwtSettings { user_claim, id_claim, issuer, audience, is_shared, .. } = &self.settings;
+        let JwtSettings { user_claim, name_suffix, id_claim, issuer, audience, is_shared, .. } =
+            &self.settings;
         let text = |name: &str| match claims.get(name) {
             Some(Value::String(text)) if !text.is_empty() => Ok(text.clone()),
             Some(Value::Number(number)) => Ok(number.to_string()),
             _ => Err(format!("the token has no claim {name} with a text")),
         };
         let named = text(user_claim)?;
-        let is_for_domain = [issuer, audience].into_iter().flatten().any(|it| it.contains(DOMAIN));
+        let is_for_domain =
+            [issuer, audience, name_suffix].into_iter().flatten().any(|it| it.contains(DOMAIN));
+        let suffix = name_suffix.as_ref().map(|suffix| suffix.replace(DOMAIN, domain));
+        let wanted = suffix.as_ref().map_or(domain, |suffix| suffix.trim_start_matches('@'));
+        let is_wanted =
+            |of| prepare_domainpart(of).is_ok_and(|of| prepare_domainpart(wanted).is_ok_and(|it| it == of));
         let user = match named.split_once('@') {
-            Some((user, of)) if of.to_lowercase() == domain => user,
-            Some(_) => {
+            Some((user, of)) if is_wanted(of) => user,
+            None if suffix.is_none() => &named,
+            _ => {
                 return Err(format!(
-                    "the token's {user_claim} is {}, which is not at {domain}",
+                    "the token's {user_claim} is {}, which is not at {wanted}",
                     quoted(&named)
                 ));
             }
-            None if *is_shared && !is_for_domain => {
-                return Err(format!(
-                    "the token would open accounts in all domains of the profile: write the whole address in \
-                     {user_claim}, or {DOMAIN} in login.jwt.audience"
-                ));
-            }
-            None => &named,
         };
+        if *is_shared && !is_for_domain && (suffix.is_some() || user == named) {
+            return Err(format!(
+                "the token would open accounts in all domains of the profile: write the whole address in \
+                 {user_claim}, or {DOMAIN} in login.jwt.audience"
+            ));
+        }
         Ok(Person {
             user: user.to_owned(),
             name: text("name").ok(),
@@ -198,12 +245,20 @@ impl Jwt {
     }
 }
 
+/// True if the claim has this value, or is a list with it. Dots in the name may lead into objects.
+fn has_claim(claims: &Value, name: &str, value: &str) -> bool {
+    let claim = claims.get(name).or_else(|| name.split('.').try_fold(claims, |outer, name| outer.get(name)));
+    let values = claim.map_or(&[][..], |it| it.as_array().map_or(std::slice::from_ref(it), Vec::as_slice));
+    values.iter().any(|it| text_of(it) == value)
+}
+
+fn text_of(claim: &Value) -> String {
+    claim.as_str().map_or_else(|| claim.to_string(), str::to_owned)
+}
+
 /// Says why a token is not valid. `issuer` and `audience` are the values that it needs.
 fn explain(error: &ErrorKind, claims: &Value, issuer: Option<&str>, audience: Option<&str>) -> String {
-    let shown = |name| {
-        let claim = claims.get(name).unwrap_or(&Value::Null);
-        quoted(&claim.as_str().map_or_else(|| claim.to_string(), str::to_owned))
-    };
+    let shown = |name| quoted(&text_of(claims.get(name).unwrap_or(&Value::Null)));
     let seconds = |name| {
         let time = claims.get(name).and_then(Value::as_f64).unwrap_or_default();
         get_current_timestamp().abs_diff(time as u64)

@@ -65,6 +65,11 @@ async fn each_claim_is_checked() {
         (json!({ "sub": "juliet@A.example", "aud": ["other", "a.example"] }), "yes: juliet."),
         (json!({ "sub": 7, "nbf": now }), "yes: 7."),
         (json!({ "sub": "juliet@b.example" }), "no: the token's sub is \"juliet@b.example\""),
+        (json!({ "sub": "juliet@a.example." }), "yes: juliet."),
+        (
+            json!({ "events": { "http://schemas.openid.net/event/backchannel-logout": {} } }),
+            "no: the token reports",
+        ),
         (json!({ "sub": "" }), "no: the token has no claim sub"),
         (json!({ "sub": null }), "no: the token has no claim sub"),
         (json!({ "exp": now - 600 }), "no: the token expired"),
@@ -174,4 +179,56 @@ async fn published_keys_rotate_and_outlast_an_outage() {
     service.always(200, &json!({ "keys": [new_key("sig")] }).to_string());
     check(&reloaded, &by_new, "yes").await;
     check(&reloaded, &by_old, "no: no key fits").await;
+}
+
+/// S189
+#[tokio::test]
+async fn settings_decide_who_a_token_admits() {
+    let email = JwtSettings { user_claim: "email".into(), ..strict() };
+    let required = vec![("realm.roles".into(), "chat".into())];
+    let required = JwtSettings { required_claims: required, ..strict() };
+    let suffix = JwtSettings { name_suffix: Some("@münchen.example".into()), ..strict() };
+    let shared = JwtSettings { is_shared: true, audience: Some("a.example".into()), ..suffix.clone() };
+    for (settings, typ, changes, expected) in [
+        (&email, "JWT", json!({ "email": "b@a.example", "email_verified": true }), "yes: b."),
+        (&email, "JWT", json!({ "email": "b@a.example", "email_verified": false }), "no: the token says"),
+        (&email, "JWT", json!({ "email": "b@a.example", "email_verified": "false" }), "no: the token says"),
+        (&email, "logout+jwt", json!({ "email": "b@a.example" }), "no: the token reports"),
+        (&required, "JWT", json!({ "realm": { "roles": ["mail", "chat"] }, "email_verified": false }), "yes"),
+        (&required, "JWT", json!({ "realm.roles": "chat" }), "yes"),
+        (
+            &required,
+            "JWT",
+            json!({ "realm": { "roles": ["mail"] } }),
+            "no: the token has no claim realm.roles",
+        ),
+        (&suffix, "JWT", json!({ "sub": "b@XN--mnchen-3ya.example" }), "yes: b."),
+        (&suffix, "JWT", json!({ "sub": "b@a.example" }), "no: the token's sub"),
+        (&suffix, "JWT", json!({ "sub": "b" }), "no: the token's sub"),
+        (&shared, "JWT", json!({ "sub": "b@münchen.example" }), "no: the token would open"),
+    ] {
+        let jwt = with_file(SECRET, |secret_file| JwtSettings { secret_file, ..settings.clone() }).unwrap();
+        check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256", "typ": typ }), &changes), expected).await;
+    }
+}
+
+#[tokio::test]
+async fn all_keys_in_pem_count_except_issuers() {
+    let keys = [(); 4].map(|()| rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap());
+    let [first, leaf, authority, last] = &keys;
+    let named = |name: &str| {
+        let mut parameters = rcgen::CertificateParams::default();
+        parameters.distinguished_name.push(rcgen::DnType::CommonName, name);
+        parameters
+    };
+    let issued = named("leaf").signed_by(leaf, &rcgen::Issuer::new(named("authority"), authority)).unwrap();
+    let root = named("authority").self_signed(authority).unwrap();
+    let text = [first.public_key_pem(), issued.pem(), root.pem(), last.public_key_pem()].concat();
+    let read = |text: &str| with_file(text, |key_file| JwtSettings { key_file, ..strict() });
+    let jwt = read(&text).unwrap();
+    for (key, expected) in keys.iter().zip(["yes", "yes", "no", "yes"]) {
+        let sign = |message: &[u8]| rcgen::SigningKey::sign(key, message).unwrap();
+        check(&jwt, &token(&json!({ "alg": "EdDSA" }), &json!({}), sign), expected).await;
+    }
+    assert!(read(&format!("{text}-----BEGIN PUBLIC KEY-----\nAA")).unwrap_err().contains("block 5"));
 }

@@ -1,20 +1,24 @@
 //! One connection to a directory server. It has no task of its own, so it ends when it is dropped.
 
 use std::future::{pending, poll_fn};
+use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::task::Poll;
 
-use ldap3::asn1::parse_tag;
+use futures_util::FutureExt as _;
+use futures_util::future::try_join;
 use ldap3::controls::{Control, ControlType, PagedResults};
 use ldap3::{LdapConnAsync, LdapConnSettings, LdapError, LdapResult, Scope, SearchOptions, StdStream};
-use tokio::net::TcpStream;
+use tokio::net::UnixStream;
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
 use super::entry::Entry;
 use super::limits::{ENTRIES_MAX, MATCHES_MAX, PAGE_ENTRIES, PAGE_TIME, PAGES_MAX};
 use super::results::{INVALID_DN, LIMIT_EXCEEDED, NO_SUCH_OBJECT, REFERRAL, SUCCESS, describe};
 use super::url::ServerUrl;
+use super::{ber, transport};
 
 /// The name that asks for no attributes (RFC 4511 4.5.1.8).
 pub(super) const NO_ATTRIBUTES: &[&str] = &["1.1"];
@@ -33,15 +37,22 @@ pub(super) enum Failure {
     Question(String),
 }
 
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            ErrorKind::InvalidData => Self::Server(error.to_string()),
+            ErrorKind::UnexpectedEof => Self::Connection("the server has closed the connection".to_owned()),
+            _ => Self::Connection(error.to_string()),
+        }
+    }
+}
+
 impl From<LdapError> for Failure {
     fn from(error: LdapError) -> Self {
         match error {
-            LdapError::Io { source } => Self::Connection(source.to_string()),
+            LdapError::Io { source } => source.into(),
             LdapError::OpSend { .. } | LdapError::ResultRecv { .. } | LdapError::EndOfStream => {
-                Self::Connection("the server has closed the connection".to_owned())
-            }
-            LdapError::LdapResult { result } => {
-                Self::Server(format!("the server refuses StartTLS: {}", describe(&result)))
+                io::Error::from(ErrorKind::UnexpectedEof).into()
             }
             other => Self::Question(other.to_string()),
         }
@@ -67,22 +78,23 @@ pub(super) enum Size {
 /// See the module.
 pub(super) struct Connection {
     ldap: ldap3::Ldap,
-    /// Reads and writes the socket while it is polled. It never resolves.
-    driver: Pin<Box<dyn Future<Output = ()> + Send>>,
+    /// Reads and writes the socket while it is polled. It resolves only if the server sends something invalid.
+    driver: Pin<Box<dyn Future<Output = Failure> + Send>>,
 }
 
 impl Connection {
-    pub(super) async fn open(url: &ServerUrl, settings: LdapConnSettings) -> Result<Self, Failure> {
-        let socket = TcpStream::connect((url.host.as_str(), url.port)).await.map_err(LdapError::from)?;
-        let socket = socket.set_nodelay(true).and_then(|()| socket.into_std()).map_err(LdapError::from)?;
-        let (settings, url) = (settings.set_std_stream(StdStream::Tcp(socket)), url.to_string());
-        let (connection, ldap) = guarded(LdapConnAsync::with_settings(settings, &url)).await??;
-        let driver = Box::pin(async move {
-            // The operation that waits learns of the end by itself.
-            let _ = connection.drive().await;
-            pending().await
-        });
-        Ok(Self { ldap, driver })
+    pub(super) async fn open(url: &ServerUrl, tls: Option<&TlsConnector>) -> Result<Self, Failure> {
+        let (server, (near, far)) = (transport::connect(url, tls).await?, UnixStream::pair()?);
+        let settings = LdapConnSettings::new().set_std_stream(StdStream::Unix(far.into_std()?));
+        let (connection, ldap) = LdapConnAsync::with_settings(settings, "ldapi://relay").await?;
+        let driver = async move {
+            // The operation that waits learns of any other end by itself.
+            match try_join(transport::relay(server, near), connection.drive().map(Ok)).await {
+                Err(failure) => failure,
+                Ok(_) => pending().await,
+            }
+        };
+        Ok(Self { ldap, driver: Box::pin(driver.fuse()) })
     }
 
     /// A simple bind (RFC 4513 5.1).
@@ -171,11 +183,11 @@ impl Connection {
 
     async fn drive<T>(&mut self, operation: impl Future<Output = T>) -> Result<T, Failure> {
         let (mut operation, driver) = (pin!(operation), &mut self.driver);
-        guarded(poll_fn(|context| {
-            let _ = driver.as_mut().poll(context);
-            operation.as_mut().poll(context)
+        guarded(poll_fn(|context| match driver.as_mut().poll(context) {
+            Poll::Ready(failure) => Poll::Ready(Err(failure)),
+            Poll::Pending => operation.as_mut().poll(context).map(Ok),
         }))
-        .await
+        .await?
     }
 }
 
@@ -189,7 +201,7 @@ async fn guarded<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
     .await
 }
 
-fn malformed() -> Failure {
+pub(super) fn malformed() -> Failure {
     Failure::Server("the answer is not valid LDAP".to_owned())
 }
 
@@ -197,6 +209,5 @@ fn malformed() -> Failure {
 fn next_page(controls: &[Control]) -> Option<Vec<u8>> {
     let paging = controls.iter().find(|control| matches!(control.0, Some(ControlType::PagedResults)));
     let Some(Control(_, paging)) = paging else { return Some(Vec::new()) };
-    let (_, value) = parse_tag(paging.val.as_deref()?).ok()?;
-    value.expect_constructed()?.into_iter().nth(1)?.expect_primitive()
+    ber::parse(paging.val.as_deref()?)?.expect_constructed()?.into_iter().nth(1)?.expect_primitive()
 }

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ldap3::LdapConnSettings;
 use stentor_files::SecretLine;
 use tokio::time::timeout;
 
@@ -50,12 +49,8 @@ impl Ldap {
         };
         let tls = Arc::new(stentor_outbound::tls_client(login.authority.as_deref())?);
         let servers = settings.servers.iter().map(|url| {
-            let connection = LdapConnSettings::new().set_config(Arc::clone(&tls));
-            Server::new(
-                url.clone(),
-                connection.set_starttls(url.is_encrypted(settings.starttls)),
-                searcher.clone(),
-            )
+            let tls = url.is_encrypted(settings.starttls).then(|| Arc::clone(&tls).into());
+            Server::new(url.clone(), tls, searcher.clone())
         });
         // It ends before the caller's limit, so that the error can name the servers.
         Ok(Self { servers: servers.collect(), time_max: login.timeout().mul_f32(0.9), settings })

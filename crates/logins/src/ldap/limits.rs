@@ -4,6 +4,18 @@ use std::time::Duration;
 
 use stentor_engine::Backoff;
 
+/// Bytes of one message. OpenLDAP sends a group with all its members, and a DN has about 60 bytes.
+pub(super) const MESSAGE_BYTES_MAX: usize = 32 << 20;
+
+/// The same for the answer to StartTLS, for which no certificate vouches.
+pub(super) const START_TLS_BYTES_MAX: usize = 16 << 10;
+
+/// Elements of one message. Each member of a group is one.
+pub(super) const ELEMENTS_MAX: usize = 500_000;
+
+/// Levels of one message. An entry has five.
+pub(super) const DEPTH_MAX: usize = 16;
+
 /// Entries that one page of a search asks for. OpenLDAP allows 500 by default, and Active Directory 1,000.
 pub(super) const PAGE_ENTRIES: i32 = 500;
 

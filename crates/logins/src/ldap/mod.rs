@@ -2,6 +2,7 @@
 //!
 //! It only reads, and follows no referral. A DN is only ever taken from the directory, never built from a name.
 
+mod ber;
 mod breaker;
 mod connection;
 mod directory;
@@ -16,8 +17,10 @@ mod server;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod transport;
 mod url;
 
+pub use ber::fuzz;
 pub use directory::{Ldap, Listing};
 pub use dn::is_dn;
 pub use groups::Group;

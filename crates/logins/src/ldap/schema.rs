@@ -132,11 +132,21 @@ impl Schema {
 fn filled(filter: &str, domain: &str) -> String {
     let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let now = (seconds + SECONDS_BEFORE_1970).saturating_mul(10_000_000);
-    filter.replace(NOW, &now.to_string()).replace(DOMAIN, &ldap_escape(domain))
+    compact(filter).replace(NOW, &now.to_string()).replace(DOMAIN, &ldap_escape(domain))
 }
 
-/// True if the text is one filter in parentheses (RFC 4515).
+/// The filter without blanks and line ends between its parts. Those in values stay, since a value has no bare
+/// parenthesis.
+fn compact(filter: &str) -> String {
+    let parts = filter.split_inclusive(['(', ')']).map(str::trim_start);
+    parts
+        .flat_map(|part| part.strip_suffix('(').map_or([part, ""], |before| [before.trim_end(), "("]))
+        .collect()
+}
+
+/// True if the text is one filter in parentheses (RFC 4515). It may have blanks between its parts.
 pub fn is_filter(text: &str) -> bool {
+    let text = compact(text);
     text.starts_with('(') && ldap3::parse_filter(text).is_ok()
 }
 
@@ -172,5 +182,12 @@ mod tests {
             let disabled = schema.disabled(None).unwrap();
             assert!(is_filter(&disabled) && !disabled.contains('{') && is_filter(&schema.group_filter));
         }
+    }
+
+    #[test]
+    fn blanks_between_parts_are_dropped() {
+        let filter = " (&\n  (cn= a b ) (! ( ou=c))\r\n)\n";
+        assert!(is_filter(filter));
+        assert_eq!(filled(filter, "example.org"), "(&(cn= a b )(!(ou=c)))");
     }
 }

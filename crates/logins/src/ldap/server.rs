@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use ldap3::LdapConnSettings;
 use stentor_files::SecretLine;
+use tokio_rustls::TlsConnector;
 
 use super::breaker::Breaker;
 use super::connection::{Connection, Failure};
@@ -22,8 +22,8 @@ pub(super) struct Searcher {
 /// See the module.
 pub(super) struct Server {
     pub(super) url: ServerUrl,
-    settings: LdapConnSettings,
-    is_encrypted: bool,
+    /// `None`: connections are not encrypted.
+    tls: Option<TlsConnector>,
     /// `None`: searches are anonymous.
     searcher: Option<Arc<Searcher>>,
     breaker: Mutex<Breaker>,
@@ -32,15 +32,14 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn new(url: ServerUrl, settings: LdapConnSettings, searcher: Option<Arc<Searcher>>) -> Self {
-        let is_encrypted = settings.starttls();
-        Self { url, settings, is_encrypted, searcher, breaker: Mutex::default(), idle: Mutex::default() }
+    pub(super) fn new(url: ServerUrl, tls: Option<TlsConnector>, searcher: Option<Arc<Searcher>>) -> Self {
+        Self { url, tls, searcher, breaker: Mutex::default(), idle: Mutex::default() }
     }
 
     /// A new connection that is ready to search.
     pub(super) async fn connect(&self, steps: &mut Steps) -> Result<Connection, Failure> {
-        let mut connection = Connection::open(&self.url, self.settings.clone()).await?;
-        let security = if self.is_encrypted { "with TLS and a valid certificate" } else { "without TLS" };
+        let mut connection = Connection::open(&self.url, self.tls.as_ref()).await?;
+        let security = if self.tls.is_some() { "with TLS and a valid certificate" } else { "without TLS" };
         steps.note(format_args!("connected to {}, {security}", self.url));
         self.bind_searcher(&mut connection, steps).await?;
         Ok(connection)

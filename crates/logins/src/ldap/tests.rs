@@ -129,3 +129,18 @@ async fn only_the_directory_makes_a_password_wrong() {
         assert_eq!(word, expected, "{answer:?}");
     }
 }
+
+/// S188
+#[tokio::test]
+async fn deep_answer_is_an_outage() {
+    let deep = (0..15_000).fold(Vec::new(), |inner, _| tag(0x30, &inner));
+    let login = Login { user: Some("a"), domain: "a.example", secret: "p" };
+    for (starttls, expected) in [(StartTls::Never, "levels deep"), (StartTls::Always, "bytes")] {
+        let (ldap, _server) = scripted(vec![vec![deep.clone()]]).await;
+        let ldap = LdapSettings { starttls, ..ldap.settings().clone() };
+        let ldap =
+            Ldap::new(&LoginSettings { ldap, timeout_seconds: 120, ..LoginSettings::default() }).unwrap();
+        let found = ldap.verify(login, &mut Steps::default()).await;
+        assert!(matches!(&found, Err(Refusal::Unavailable(why)) if why.0.contains(expected)), "{found:?}");
+    }
+}

@@ -42,11 +42,6 @@ impl ServerUrl {
         self.host == "localhost" || self.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     }
 
-    /// True if the host is an IPv6 address. `ldap3` cannot check a certificate for one.
-    pub fn is_ipv6(&self) -> bool {
-        self.host.contains(':')
-    }
-
     /// True if connections to it use TLS.
     pub fn is_encrypted(&self, starttls: StartTls) -> bool {
         self.has_tls || starttls == StartTls::Always || starttls == StartTls::Auto && !self.is_loopback()
@@ -56,7 +51,7 @@ impl ServerUrl {
 impl fmt::Display for ServerUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (scheme, Self { host, port, .. }) = (if self.has_tls { "ldaps" } else { "ldap" }, self);
-        match self.is_ipv6() {
+        match host.contains(':') {
             true => write!(f, "{scheme}://[{host}]:{port}"),
             false => write!(f, "{scheme}://{host}:{port}"),
         }

@@ -158,6 +158,7 @@ pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream:
     stream.authentication = stentor_auth::Settings {
         families: families(config, host),
         has_provider: host.login.has_provider(),
+        openid_configuration: host.login.openid_configuration(&host.domain),
         iterations: iterations(config),
         ..stentor_auth::Settings::default()
     };

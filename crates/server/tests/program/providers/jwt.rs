@@ -184,3 +184,22 @@ fn provider_waits_for_the_format_level() {
     has(&plain(&server, "new@example.net", &of("new")).1, "<success");
     stop(server);
 }
+
+/// RFC 7628 3.2.2
+#[test]
+fn refusal_names_the_issuer() {
+    let (server, service) = (Server::start(&[]), MockService::start());
+    let keys = format!(
+        "jwt = {{ jwks_url = '{}', issuer = 'https://id.example/{{domain}}/', audience = 'a' }}",
+        service.url
+    );
+    configure(&server, &format!("provider = 'jwt'\n{keys}"), "");
+    let mut client = connect(&server, "example.net");
+    auth(&mut client, "OAUTHBEARER", "n,,\u{1}auth=\u{1}\u{1}");
+    let refusal = BASE64.decode(answer(&mut client).split(['>', '<']).nth(2).unwrap()).unwrap();
+    let url = "https://id.example/example.net/.well-known/openid-configuration";
+    let expected = json!({ "status": "invalid_token", "openid-configuration": url });
+    assert_eq!(serde_json::from_slice::<Value>(&refusal).unwrap(), expected);
+    drop(client);
+    stop(server);
+}
