@@ -89,16 +89,28 @@ tests:
   - name: one member has missed the renewal
     interval: 1m
     input_series:
-      - { series: 'stentor_certificate_expiry_seconds{job="stentor", instance="a"}', values: 1209700-60x20 }
-      - { series: 'stentor_certificate_expiry_seconds{job="stentor", instance="b"}', values: 7000000x20 }
-      - { series: 'stentor_certificate_expiry_seconds{job="stentor-calm", instance="c"}', values: 1300000-60x20 }
+      - { series: 'stentor_certificates_expiring{job="stentor", instance="a"}', values: 0 0 1x18 }
+      - { series: 'stentor_certificates_expiring{job="stentor", instance="b"}', values: 0x20 }
+      - { series: 'stentor_certificates_expiring{job="stentor-calm", instance="c"}', values: 0x20 }
     alert_rule_test:
       - { alertname: StentorCertificateExpiring, eval_time: 11m, exp_alerts: [] }
       - alertname: StentorCertificateExpiring
         eval_time: 12m
         exp_alerts:
           - exp_labels: { severity: warning, job: stentor }
-            exp_annotations: { summary: "A certificate of stentor expires in less than two weeks, or has expired." }
+            exp_annotations: { summary: "A certificate of stentor expires soon, or has expired." }
+
+  - name: a domain gets no certificate
+    interval: 1m
+    input_series:
+      - { series: 'stentor_certificate_orders_failing{job="stentor", instance="a"}', values: 2x40 }
+      - { series: 'stentor_certificate_orders_failing{job="stentor-calm", instance="b"}', values: 1x11 0x28 }
+    alert_rule_test:
+      - alertname: StentorCertificateOrdersFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: stentor }
+            exp_annotations: { summary: "Domains of stentor get no new certificate: 2." }
 
   - name: a failover of the database is no outage
     interval: 1m

@@ -28,10 +28,16 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has started {{ $value }} times in 30 minutes." }
       - alert: StentorCertificateExpiring
-        expr: min by (job) (stentor_certificate_expiry_seconds) < 14 * 86400
+        expr: max by (job) (stentor_certificates_expiring) > 0
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "A certificate of {{ $labels.job }} expires in less than two weeks, or has expired." }
+        annotations: { summary: "A certificate of {{ $labels.job }} expires soon, or has expired." }
+      - alert: StentorCertificateOrdersFailing
+        # The first three attempts are within 11 minutes.
+        expr: max by (job) (stentor_certificate_orders_failing) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations: { summary: "Domains of {{ $labels.job }} get no new certificate: {{ $value }}." }
 
   - name: stentor-cluster
     rules:

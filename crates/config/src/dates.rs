@@ -1,13 +1,13 @@
 //! The dates of certificates: whether one is not valid yet, has expired, or will soon.
 
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// If a certificate expires within this time, there is a warning.
-const ENDS_SOON: Duration = Duration::from_secs(14 * 86_400);
+/// No warning comes more seconds than these before a certificate's end.
+const WARNING_SECONDS_MAX: i64 = 14 * 86_400;
 
 /// The problem with a certificate's dates: it is not valid yet, has expired, or will soon.
 pub(super) fn wrong_dates(path: &Path, certificate: &X509Certificate<'_>, now: SystemTime) -> Option<String> {
@@ -19,8 +19,20 @@ pub(super) fn wrong_dates(path: &Path, certificate: &X509Certificate<'_>, now: S
     } else if seconds(now) > ends.timestamp() {
         Some(format!("{file} expired on {ends}: clients and other servers refuse it"))
     } else {
-        (seconds(now + ENDS_SOON) > ends.timestamp()).then(|| format!("{file} expires on {ends}"))
+        is_near_end(certificate, now).then(|| format!("{file} expires on {ends}"))
     }
+}
+
+/// Renewals begin in the last third of a certificate's life. In the last sixth, they have failed for some time.
+fn is_near_end(certificate: &X509Certificate<'_>, now: SystemTime) -> bool {
+    let validity = certificate.validity();
+    let (begins, ends) = (validity.not_before.timestamp(), validity.not_after.timestamp());
+    ends.saturating_sub(seconds(now)) < WARNING_SECONDS_MAX.min(ends.saturating_sub(begins) / 6)
+}
+
+/// True if a certificate has expired, or will so soon that an operator must be warned.
+pub fn is_expiring(certificate: &CertificateDer<'_>, now: SystemTime) -> bool {
+    X509Certificate::from_der(certificate).is_ok_and(|(_, certificate)| is_near_end(&certificate, now))
 }
 
 /// The seconds until a certificate from the file at `path` expires, and the problem with its dates, if there is one.
@@ -38,4 +50,24 @@ pub fn expiry(
 pub(super) fn seconds(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn warning_follows_the_lifetime() {
+        let hours = |count: u64| Duration::from_secs(count * 3_600);
+        for (days, warning_hours) in [(6, 24), (45, 180), (90, 14 * 24), (398, 14 * 24)] {
+            let mut parameters = rcgen::CertificateParams::default();
+            parameters.not_before = rcgen::date_time_ymd(1970, 1, 1);
+            parameters.not_after = parameters.not_before + hours(24 * days);
+            let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+            let is_warned = |left| is_expiring(certificate.der(), UNIX_EPOCH + hours(24 * days - left));
+            assert!(!is_warned(warning_hours) && is_warned(warning_hours - 1), "{days} days");
+        }
+    }
 }

@@ -65,7 +65,7 @@ pub use cluster::{
 };
 pub use components::ComponentsConfig;
 pub use control::ControlConfig;
-pub use dates::expiry;
+pub use dates::{expiry, is_expiring};
 pub use federation::{FederationConfig, Proof};
 pub use host::{ContactConfig, HostConfig, Registration};
 pub use http::HttpConfig;

@@ -8,7 +8,7 @@ use tokio::task::spawn_blocking;
 
 use super::sampler::{Counters, growth, percentile};
 use crate::Context;
-use crate::limits::{CERTIFICATE_DAYS_MIN, COMMIT_SECONDS_MAX, FREE_BYTES_ENOUGH, FREE_PERCENT_MIN};
+use crate::limits::{COMMIT_SECONDS_MAX, FREE_BYTES_ENOUGH, FREE_PERCENT_MIN};
 use crate::operations::server::UploadStatus;
 
 /// Something that needs attention.
@@ -60,9 +60,10 @@ pub(super) async fn find(
 ) -> (Vec<Concern>, Vec<UnreachableServer>) {
     let mut found = Vec::new();
     let files = context.services.certificates.given().into_iter();
+    let files = files.filter(|(_, leaf)| stentor_config::is_expiring(leaf, SystemTime::now()));
     for (domain, leaf) in files.filter(|(domain, _)| !context.keystore.has_certificate(domain)) {
         let left = stentor_config::expiry("".as_ref(), &leaf, SystemTime::now());
-        found.extend(left.and_then(|(seconds, _)| certificate(&domain, seconds)));
+        found.extend(left.map(|(seconds, _)| certificate(&domain, seconds)));
     }
     for warning in context.keystore.warnings() {
         let text = format!("Renewal is overdue: {warning}. `stentor certificate list` says more.");
@@ -90,15 +91,14 @@ pub(super) async fn find(
     (found, unreachable.map(|(domain, reason)| UnreachableServer { domain, reason }).collect())
 }
 
-fn certificate(domain: &str, seconds: i64) -> Option<Concern> {
+fn certificate(domain: &str, seconds: i64) -> Concern {
     let days = seconds.div_euclid(86_400);
     let state = match days {
-        CERTIFICATE_DAYS_MIN.. => return None,
         2.. => format!("expires in {days} days"),
         0.. => "expires within two days".to_owned(),
         _ => "has expired".to_owned(),
     };
-    Some(concern(Subject::Certificate, days < 2, format!("The certificate of {domain} {state}. Renew it.")))
+    concern(Subject::Certificate, days < 2, format!("The certificate of {domain} {state}. Renew it."))
 }
 
 /// A space of size 0 has not been measured yet, or has no size.
@@ -137,10 +137,9 @@ mod tests {
         const DAY: i64 = 86_400;
         const GB: u64 = 1_000_000_000;
         for (found, expected) in [
-            (certificate("a", 14 * DAY), None),
-            (certificate("a", 14 * DAY - 1), Some((false, "in 13 days"))),
-            (certificate("a", 1), Some((true, "within two days"))),
-            (certificate("a", -1), Some((true, "has expired"))),
+            (Some(certificate("a", 14 * DAY - 1)), Some((false, "in 13 days"))),
+            (Some(certificate("a", 1)), Some((true, "within two days"))),
+            (Some(certificate("a", -1)), Some((true, "has expired"))),
             (space("a", GB, 10 * GB), None),
             (space("a", GB, 20 * GB), Some((false, "1000 MB free, which is 5%"))),
             (space("a", 0, GB), Some((true, "0 MB free"))),

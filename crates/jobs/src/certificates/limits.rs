@@ -22,9 +22,6 @@ pub(crate) const CHANGED_NAMES_MAX: usize = 1_024;
 /// Entries in a page of `certificate list`. Each can have several reasons of the authority.
 pub(crate) const CERTIFICATES_PAGE: usize = 100;
 
-/// Seconds before the end of a stored certificate from which the log warns of it.
-pub(crate) const STORED_CERTIFICATE_WARNING: i64 = 14 * 24 * 3_600;
-
 /// Stored certificates of which the log warns each day. The others expire later.
 pub(crate) const CERTIFICATE_WARNINGS_MAX: usize = 100;
 
@@ -52,8 +49,11 @@ pub(crate) const MISSING_NAME_PAUSES: [u64; 3] = [3_600, 24 * 3_600, 7 * 24 * 3_
 /// Seconds that a domain waits at most if the authority asks for that. The limits of Let's Encrypt last for a week.
 pub(crate) const RETRY_AFTER_MAX: u64 = 7 * 24 * 3_600;
 
-/// The same for the other domains.
+/// The same for the other domains, if the limit is not one of a name.
 pub(crate) const AUTHORITY_PAUSE_MAX: u64 = 900;
+
+/// Names whose limits are remembered. Below further ones, each domain learns of the limit by its own order.
+pub(crate) const PAUSED_NAMES_MAX: usize = 100;
 
 /// The pauses between questions for the state of an order.
 pub(crate) const ACME_POLL_PAUSES: Backoff = Backoff::from_millis(250, 4_000);

@@ -10,7 +10,7 @@ use super::Keystore;
 use super::acme::{self, Failure, Refused};
 use super::https::Https;
 use super::keystore::Writes;
-use super::limits::{AUTHORITY_PAUSE_MAX, MISSING_NAME_PAUSES, NAME_ATTEMPTS, ORDER_TIME};
+use super::limits::{MISSING_NAME_PAUSES, NAME_ATTEMPTS, ORDER_TIME};
 use super::record::{Certificate, Order, Record, authority_name, now};
 use super::report::date;
 use super::schedule::{Need, retry_time};
@@ -261,9 +261,9 @@ impl<'a> Attempt<'a> {
         let mut writes = Writes::from([(self.domain.to_owned(), Some(record))]);
         if limited_until.is_some() || failure.is_account_gone {
             writes.extend([self.authority(table, |record| {
-                // The limit may be one of the account, or only one of these names.
-                record.authority.paused_until =
-                    limited_until.unwrap_or_default().min(now + AUTHORITY_PAUSE_MAX);
+                if let Some(until) = limited_until {
+                    record.authority.pause(&failure.text, until, now);
+                }
                 record.key.take_if(|_| failure.is_account_gone);
             })]);
         }

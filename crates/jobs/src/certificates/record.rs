@@ -86,8 +86,11 @@ pub(super) struct Authority {
     pub(super) contact: Vec<String>,
     /// Each order moves this time on, by its share of an hour. In milliseconds.
     pub(super) booked_until: u64,
-    /// No order begins before this time, since the authority is overloaded, or a limit was reached.
+    /// No order begins before this time, since the authority is overloaded, or a limit of the account was reached.
     pub(super) paused_until: u64,
+    /// The same for new certificates at and below each of these names, which are in ASCII.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) paused_names: BTreeMap<String, u64>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

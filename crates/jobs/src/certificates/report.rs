@@ -1,6 +1,7 @@
 //! Describes the certificates for operators: a list, warnings, and the numbers for metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Keystore;
 use super::changes::prepared;
-use super::limits::{CERTIFICATE_WARNINGS_MAX, CERTIFICATES_PAGE, STORED_CERTIFICATE_WARNING};
+use super::limits::{CERTIFICATE_WARNINGS_MAX, CERTIFICATES_PAGE};
 use super::record::{Record, authority_name, now};
 use super::schedule::has_orders;
 use crate::{Answer, ControlError};
@@ -140,14 +141,12 @@ impl Keystore {
 
     /// Warnings of the stored certificates that expire soon. One whose renewal is not due yet needs none.
     pub fn warnings(&self) -> Vec<String> {
-        let soon = self
-            .expiring(CERTIFICATE_WARNINGS_MAX)
-            .into_iter()
-            .filter(|(_, left)| *left < STORED_CERTIFICATE_WARNING);
+        let soon = self.expiring(CERTIFICATE_WARNINGS_MAX).into_iter();
         let warning = |(name, left): (Box<str>, i64)| {
             let certificate = self.table().get(&name)?.certificate.clone()?;
             let verb = if left < 0 { "expired" } else { "expires" };
-            (certificate.renews < now() || self.ordered_names(&name).is_none())
+            let is_overdue = certificate.renews < now() || self.ordered_names(&name).is_none();
+            (is_overdue && stentor_config::is_expiring(&certificate.leaf(), SystemTime::now()))
                 .then(|| format!("the stored certificate of {name} {verb} on {}", date(certificate.expires)))
         };
         soon.filter_map(warning).collect()

@@ -6,8 +6,10 @@ use stentor_config::Config;
 use stentor_entities::{Host, State};
 
 use super::Keystore;
-use super::limits::{ORDER_PAUSE_SHORTEST_LATE, ORDER_PAUSES, ORDERS_RESUMED_MAX};
-use super::record::{Authority, Certificate, Order};
+use super::limits::{
+    AUTHORITY_PAUSE_MAX, ORDER_PAUSE_SHORTEST_LATE, ORDER_PAUSES, ORDERS_RESUMED_MAX, PAUSED_NAMES_MAX,
+};
+use super::record::{Authority, Certificate, Order, authority_name};
 
 const HOUR_MILLISECONDS: u64 = 3_600_000;
 
@@ -73,9 +75,14 @@ impl Keystore {
         else {
             return Vec::new();
         };
-        let Some(entry) = entry else { return vec![(Need::First, 0)] };
+        let authority = self.table().entry(&authority_name(directory)).cloned();
+        let paused = authority.zip(names.first()).map_or(0, |(it, name)| it.record.authority.pause_of(name));
+        let Some(entry) = entry else { return vec![(Need::First, paused)] };
         let certificate = entry.record.readable(&settings.secrets).filter(|_| !entry.is_damaged());
-        needs(certificate, &entry.record.order, &names, directory)
+        let needs = needs(certificate, &entry.record.order, &names, directory).into_iter();
+        // Let's Encrypt exempts renewals from the limit of a name.
+        let is_new = |need| matches!(need, Need::First | Need::Names);
+        needs.map(|(need, at)| (need, if is_new(need) { at.max(paused) } else { at })).collect()
     }
 }
 
@@ -117,6 +124,26 @@ impl Authority {
     pub(super) fn free_at(&self, per_hour_max: u64) -> u64 {
         let booked = self.booked_until + HOUR_MILLISECONDS / per_hour_max;
         self.paused_until.max(booked.saturating_sub(HOUR_MILLISECONDS).div_ceil(1_000))
+    }
+
+    /// The end of the pause for new certificates of this name.
+    fn pause_of(&self, name: &str) -> u64 {
+        let names = std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1));
+        names.filter_map(|name| self.paused_names.get(name)).copied().max().unwrap_or_default()
+    }
+
+    /// Notes a limit that the authority has reported. Only the words of its reason say whom the limit is for: Let's
+    /// Encrypt quotes a name, or speaks of the "exact set" of one certificate's names.
+    pub(super) fn pause(&mut self, reason: &str, until: u64, now: u64) {
+        self.paused_names.retain(|_, until| *until > now);
+        let quoted = reason.split_once(" for \"").and_then(|(_, rest)| rest.split_once('"'));
+        match quoted {
+            Some((name, _)) if self.paused_names.len() < PAUSED_NAMES_MAX => {
+                self.paused_names.insert(name.to_owned(), until);
+            }
+            None if !reason.contains("exact set") => self.paused_until = until.min(now + AUTHORITY_PAUSE_MAX),
+            _ => {}
+        }
     }
 
     /// Counts an order.
@@ -239,5 +266,21 @@ mod tests {
         }
         let due: Vec<_> = std::iter::from_fn(|| schedule.take_due(10)).collect();
         assert_eq!(due.join(" "), "old new gap");
+    }
+
+    #[test]
+    fn limit_pauses_only_those_it_is_for() {
+        for (reason, expected) in [
+            (r#"too many certificates (50) already issued for "a.example" in the last 168h"#, [0, 5_000, 0]),
+            (r#"too many failed authorizations (5) for "rooms.x.a.example" in the last 1h"#, [0, 0, 0]),
+            ("too many certificates (5) already issued for this exact set of identifiers", [0, 0, 0]),
+            ("the service is down", [AUTHORITY_PAUSE_MAX, 0, 0]),
+        ] {
+            let mut authority = Authority::default();
+            authority.pause(reason, 5_000, 0);
+            let found =
+                [authority.free_at(90), authority.pause_of("x.a.example"), authority.pause_of("xa.example")];
+            assert_eq!(found, expected, "{reason}");
+        }
     }
 }

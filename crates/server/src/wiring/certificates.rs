@@ -79,13 +79,17 @@ fn seconds_left(used: &Certificates, is_stored: impl Fn(&str) -> bool) -> Option
     shown.filter_map(|(_, leaf)| expiry("".as_ref(), &leaf, now)).map(|(seconds, _)| seconds).min()
 }
 
-pub(crate) fn metrics(used: &Certificates, keystore: &Keystore) -> [Metric; 4] {
+pub(crate) fn metrics(used: &Certificates, keystore: &Keystore) -> [Metric; 5] {
     let stored = keystore.expiring(1).into_iter().map(|(_, seconds)| seconds);
     let first =
         stored.chain(seconds_left(used, |host| keystore.has_certificate(host))).min().unwrap_or_default();
     let counts = keystore.counts();
+    let files = used.given().into_iter().filter(|(domain, _)| !keystore.has_certificate(domain));
+    let files = files.filter(|(_, leaf)| stentor_config::is_expiring(leaf, SystemTime::now()));
+    let expiring = files.count() + keystore.warnings().len();
     [
         ("stentor_certificate_expiry_seconds", "Seconds until the first certificate expires", first as f64),
+        ("stentor_certificates_expiring", "Certificates that are near their end", expiring as f64),
         ("stentor_certificates_stored", "Certificates in the store", counts.stored as f64),
         (
             "stentor_certificate_keys_unreadable",
