@@ -7,12 +7,15 @@ use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
-use actix_web::dev::{Server, ServerHandle};
+use actix_http::HttpService;
+use actix_service::{IntoServiceFactory as _, ServiceFactoryExt as _, fn_service, map_config};
+use actix_web::dev::{AppConfig, Server, ServerHandle};
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use actix_web::rt::System;
 use actix_web::rt::time::timeout;
 use actix_web::{App, HttpResponse, web};
+use tokio::net::TcpStream;
 
 use crate::limits::{CONNECTIONS_MAX, IDLE, LINGER, REQUEST_TIME, SOURCE_TIME};
 use crate::{Source, metrics};
@@ -70,17 +73,28 @@ impl Drop for HttpServer {
 
 fn server(listeners: Vec<TcpListener>, source: Arc<dyn Source>) -> io::Result<Server> {
     let source = web::Data::from(source);
-    let mut server =
-        actix_web::HttpServer::new(move || App::new().app_data(source.clone()).configure(routes))
-            .workers(1)
-            .max_connections(CONNECTIONS_MAX)
+    let service = move || {
+        let app = App::new().app_data(source.clone()).configure(routes).into_factory();
+        let app = app.map_err(|error: actix_web::Error| error.error_response());
+        let http = HttpService::build()
             .client_request_timeout(REQUEST_TIME)
             .client_disconnect_timeout(LINGER)
             .keep_alive(IDLE)
-            .shutdown_timeout(LINGER.as_secs())
-            .disable_signals();
+            .h1(map_config(app, |()| AppConfig::default()));
+        let source = source.clone();
+        let greet = fn_service(move |mut socket: TcpStream| {
+            let source = source.clone();
+            async move { source.greet(&mut socket).await.then_some((socket, None)).ok_or(()) }
+        });
+        greet.and_then(http.map_err(drop))
+    };
+    let mut server = Server::build()
+        .workers(1)
+        .max_concurrent_connections(CONNECTIONS_MAX)
+        .shutdown_timeout(LINGER.as_secs())
+        .disable_signals();
     for listener in listeners {
-        server = server.listen(listener)?;
+        server = server.listen("http", listener, service.clone())?;
     }
     Ok(server.run())
 }

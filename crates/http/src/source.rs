@@ -3,6 +3,8 @@
 use std::future::Future;
 use std::pin::Pin;
 
+use tokio::net::TcpStream;
+
 use crate::Metric;
 
 /// The future answer of a [`Source`].
@@ -10,6 +12,11 @@ pub type Told<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// The rest of the server, as this crate uses it. It is called on the HTTP thread, and must not block it.
 pub trait Source: Send + Sync + 'static {
+    /// Reads what comes before the first request of a connection, such as a PROXY header. False closes the connection.
+    fn greet<'a>(&'a self, _socket: &'a mut TcpStream) -> Told<'a, bool> {
+        Box::pin(async { true })
+    }
+
     /// Checks that clients should connect to this server.
     ///
     /// # Errors

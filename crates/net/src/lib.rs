@@ -27,6 +27,7 @@ pub use bosh::Bosh;
 pub use keyring::CertificateSource;
 pub use listener::{Listener, Port, Security, listen};
 pub use proxy::Proxy;
+pub use proxy_protocol::skip_proxy_header;
 pub use session::{Services, SessionLimits, invitation_label};
 pub use tls::{Certificates, HostCertificate, OldestTls, TlsError};
 pub use web::{Passed, Visitor, Web, WebLimits};

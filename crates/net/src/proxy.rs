@@ -2,7 +2,7 @@
 
 use ipnet::IpNet;
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// The address of a proxy, or a network in which it has a changing one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +18,24 @@ impl Proxy {
     /// True if the address is one of these proxies'.
     pub(crate) fn is_among(proxies: &[Self], address: IpAddr) -> bool {
         proxies.iter().any(|proxy| proxy.0.contains(&address.to_canonical()))
+    }
+
+    /// The client's address. Normally that is `peer`. If `peer` is one of the proxies, it is the last address in
+    /// `forwarded`, the values of `X-Forwarded-For`, that is no proxy's.
+    pub fn client<'a>(proxies: &[Self], peer: IpAddr, forwarded: impl Iterator<Item = &'a [u8]>) -> IpAddr {
+        if !Self::is_among(proxies, peer) {
+            return peer;
+        }
+        let named: Vec<_> = forwarded.flat_map(|value| value.split(|byte| *byte == b',')).collect();
+        for address in named.into_iter().rev().map(|it| str::from_utf8(it).unwrap_or_default().trim()) {
+            // Some load balancers add the client's port.
+            match address.parse().or_else(|_| address.parse().map(|address: SocketAddr| address.ip())) {
+                Ok(address) if Self::is_among(proxies, address) => {}
+                Ok(address) => return address.to_canonical(),
+                Err(_) => break,
+            }
+        }
+        peer
     }
 }
 

@@ -4,6 +4,7 @@
 //! The settings say who sends a header. Section 2 forbids to guess that from the bytes.
 
 use crate::limits::{FIRST_BYTES_TIME, PROXY_HEADER_BYTES_MAX, PROXY_HEADER_TIME};
+use crate::proxy::Proxy;
 use proxy_header::{Error, ParseConfig, ProxyHeader};
 use std::net::IpAddr;
 use tokio::io::AsyncReadExt;
@@ -41,6 +42,15 @@ pub(crate) async fn client(socket: &mut TcpStream, balancer: IpAddr) -> Result<O
     Ok(matches!(more, Ok(Ok(1..))).then_some(address))
 }
 
+/// Skips the header of a connection from one of `balancers`, if it has one. This is only for a port that makes no use of
+/// the client's address. Returns false if the connection is to be closed.
+pub async fn skip_proxy_header(socket: &mut TcpStream, balancers: &[Proxy]) -> bool {
+    let Ok(peer) = socket.peer_addr().map(|peer| peer.ip()) else { return false };
+    !Proxy::is_among(balancers, peer)
+        || !is_next(socket).await
+        || matches!(client(socket, peer).await, Ok(Some(_)))
+}
+
 /// Reads a header, and returns the address in it, if it has one. `None` if the connection ends first.
 async fn read(socket: &mut TcpStream) -> Result<Option<Option<IpAddr>>, BadHeader> {
     let (mut header, mut segment) = (Vec::new(), [0; SEGMENT_BYTES]);
@@ -72,8 +82,8 @@ fn parse(bytes: &[u8]) -> Result<Option<(Option<IpAddr>, usize)>, BadHeader> {
     }
 }
 
-/// True if the next bytes of a connection are a header. They stay unread. This only serves to explain a failure: a
-/// header that comes later is invalid XML, TLS or HTTP, and ends the connection too.
+/// True if the next bytes of a connection are a header. They stay unread. A header that comes later is invalid XML,
+/// TLS or HTTP, and ends the connection.
 pub(crate) async fn is_next(socket: &TcpStream) -> bool {
     let mut first = [0; 6];
     let peeked = timeout(FIRST_BYTES_TIME, socket.peek(&mut first)).await;

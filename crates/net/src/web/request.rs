@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use httparse::{Header, Status};
 use sha1::{Digest, Sha1};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 /// The path for streams.
 const PATH: &str = "/ws";
@@ -92,27 +92,15 @@ fn is_forwarded_in_clear(headers: &[Header<'_>]) -> bool {
     })
 }
 
-/// The client's address. Normally that is `peer`. If `peer` is a trusted proxy, it is the last address in
-/// `X-Forwarded-For` that is no trusted proxy. The header is ignored if it comes from any other address.
+/// The address of the client that has sent this request. See [`Proxy::client`].
 pub(super) fn client_address(bytes: &[u8], peer: IpAddr, proxies: &[Proxy]) -> IpAddr {
     let mut headers = [httparse::EMPTY_HEADER; HTTP_HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
-    if !Proxy::is_among(proxies, peer) || request.parse(bytes).is_err() {
+    if request.parse(bytes).is_err() {
         return peer;
     }
     let named = request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("x-forwarded-for"));
-    let named =
-        named.filter_map(|header| std::str::from_utf8(header.value).ok()).flat_map(|value| value.split(','));
-    let named: Vec<&str> = named.collect();
-    for address in named.into_iter().rev().map(str::trim) {
-        // Some load balancers add the client's port.
-        match address.parse().or_else(|_| address.parse().map(|address: SocketAddr| address.ip())) {
-            Ok(address) if Proxy::is_among(proxies, address) => {}
-            Ok(address) => return address.to_canonical(),
-            Err(_) => break,
-        }
-    }
-    peer
+    Proxy::client(proxies, peer, named.map(|header| header.value))
 }
 
 fn value<'h>(headers: &[Header<'h>], name: &str) -> Option<&'h str> {

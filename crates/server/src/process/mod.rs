@@ -1,12 +1,15 @@
-//! The server as a process of the system: its log, its file descriptors and memory, its service manager and its end.
+//! The server as a process of the system: its log, its file descriptors and memory, its metrics, its service manager
+//! and its end.
 
 mod descriptors;
 mod logging;
 mod memory;
+mod metrics;
 mod shutdown;
 mod systemd;
 
 pub(crate) use descriptors::{prepare_descriptors, streams_allowed};
 pub(crate) use logging::{LogControl, start_logging};
+pub(crate) use metrics::metrics;
 pub(crate) use shutdown::{Parts, shut_down};
 pub(crate) use systemd::{State, notify};

@@ -7,8 +7,10 @@ use std::time::Instant;
 use stentor_admin::{Context, Phase};
 use stentor_config::Config;
 use stentor_http::{HttpServer, Kind, Metric, Source, Told};
+use stentor_net::{Proxy, skip_proxy_header};
 use stentor_runtime::cluster::ClusterStatus;
 use stentor_xmpp::BareJid;
+use tokio::net::TcpStream;
 
 use super::error::ServeError;
 use super::metrics;
@@ -33,7 +35,8 @@ impl Http {
         if config.http.listen.is_empty() {
             return Ok(None);
         }
-        let told = Arc::new(Teller { started: Instant::now(), running: OnceLock::new() });
+        let balancers = config.listen.load_balancers.clone();
+        let told = Arc::new(Teller { started: Instant::now(), balancers, running: OnceLock::new() });
         let listeners = bind_http(SETTING, &config.http.listen)?;
         log_listening(SETTING, &listeners);
         let server = HttpServer::start(listeners, Arc::clone(&told) as Arc<dyn Source>);
@@ -169,10 +172,16 @@ fn gauge(name: &'static str, help: &'static str, value: usize) -> Metric {
 /// Answers HTTP requests from the start of the process, with the data that exist so far.
 struct Teller {
     started: Instant,
+    balancers: Vec<Proxy>,
     running: OnceLock<Running>,
 }
 
 impl Source for Teller {
+    /// Some load balancers begin their health checks with a PROXY header too, and others do not.
+    fn greet<'a>(&'a self, socket: &'a mut TcpStream) -> Told<'a, bool> {
+        Box::pin(skip_proxy_header(socket, &self.balancers))
+    }
+
     fn ready(&self) -> Told<'_, Result<(), String>> {
         Box::pin(async {
             match self.running.get() {
@@ -195,6 +204,7 @@ impl Source for Teller {
                 ),
                 gauge("stentor_ready", "Whether clients should be sent here, as /ready says it", ready),
             ];
+            metrics.extend(crate::process::metrics(self.started));
             if let Some(running) = self.running.get() {
                 metrics.extend(running.metrics().await);
             }

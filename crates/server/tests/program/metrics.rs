@@ -1,6 +1,7 @@
 //! S172: the HTTP endpoints for operators, and who may see them.
 
 use std::collections::BTreeSet;
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use rustix::process::Signal;
@@ -176,4 +177,27 @@ fn push_by_a_component_passes_the_check() {
     phone.until("id='push'");
     let checked = server.command(&["check", "push", "pushed@example.org"]);
     assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
+}
+
+#[test]
+fn health_check_may_begin_with_a_proxy_header() {
+    for (balancers, is_named) in [("['127.0.0.1']", true), ("['192.0.2.1']", false)] {
+        let server = Server::start(&[
+            ("STENTOR__LISTEN__LOAD_BALANCERS", balancers),
+            ("STENTOR__LISTEN__LOAD_BALANCED", "['components']"),
+        ]);
+        let is_ready = |header: &str| {
+            let (mut stream, mut answer) = (TcpStream::connect(server.http.unwrap()).unwrap(), String::new());
+            stream
+                .write_all(
+                    format!("{header}GET /ready HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").as_bytes(),
+                )
+                .unwrap();
+            let _ = stream.read_to_string(&mut answer);
+            answer.starts_with("HTTP/1.1 200")
+        };
+        assert!(is_ready(""));
+        // A header that comes after a pause is not looked for, so a busy machine may need another attempt.
+        assert_eq!((0..5).any(|_| is_ready("\r\n\r\n\0\r\nQUIT\n\x20\0\0\0")), is_named);
+    }
 }

@@ -1,0 +1,43 @@
+//! The metrics of the process, with the names that the client libraries of Prometheus use.
+
+use std::fs;
+use std::sync::OnceLock;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use stentor_http::{Kind, Metric};
+
+const DESCRIPTORS: &str = "/proc/self/fd";
+
+/// The metrics that the system shows. `started` is the start of the process.
+pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
+    // Rules take each change of this value for a restart.
+    static START: OnceLock<f64> = OnceLock::new();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let start = *START.get_or_init(|| now.saturating_sub(started.elapsed()).as_secs_f64());
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let bytes = |name| {
+        let kibibytes = status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"))?;
+        kibibytes.trim().parse::<u64>().ok()?.checked_mul(1_024)
+    };
+    let gauges = [
+        ("process_resident_memory_bytes", "Memory in use", bytes("VmRSS:")),
+        ("process_virtual_memory_bytes", "Address space in use", bytes("VmSize:")),
+        ("process_open_fds", "Open file descriptors", open_descriptors()),
+        ("process_max_fds", "The limit of file descriptors", getrlimit(Resource::Nofile).current),
+    ];
+    let gauges =
+        gauges.into_iter().filter_map(|(name, help, it)| Some(Metric::gauge(name, help, it? as f64)));
+    let cpu = clock_gettime(ClockId::ProcessCPUTime);
+    let cpu =
+        Metric::gauge("process_cpu_seconds_total", "CPU time", cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);
+    let start = Metric::gauge("process_start_time_seconds", "The start, since 1970 UTC", start);
+    gauges.chain([Metric { kind: Kind::Counter, ..cpu }, start]).collect()
+}
+
+/// Newer kernels give the number as the folder's size, which saves reading a million entries.
+fn open_descriptors() -> Option<u64> {
+    let size = fs::metadata(DESCRIPTORS).ok()?.len();
+    if size > 0 { Some(size) } else { Some(fs::read_dir(DESCRIPTORS).ok()?.count() as u64) }
+}
