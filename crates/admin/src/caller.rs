@@ -1,13 +1,14 @@
 //! Who calls an operation, and with which rights.
 
 use std::fmt;
+use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::BareJid;
 use tokio::sync::watch;
 
-use crate::{About, Answer, ControlError, audit};
+use crate::{About, Answer, ControlError, Ticket, audit};
 
 /// A set of rights. Each role has those of the roles before it.
 #[derive(
@@ -75,6 +76,10 @@ pub struct Caller {
     pub role: Role,
     /// The only domain that it may touch, with that domain's rooms and nodes. `None` for the whole server.
     pub domain: Option<String>,
+    /// When its token ends, in milliseconds since 1970 UTC.
+    pub expires: Option<u64>,
+    /// The places of its request. See [`Context::admit`](crate::Context::admit).
+    pub ticket: Option<Arc<Ticket>>,
     /// Receives the progress of a long operation.
     pub progress: Option<watch::Sender<String>>,
 }
@@ -82,7 +87,7 @@ pub struct Caller {
 impl Caller {
     /// A caller that wants no progress.
     pub fn new(identity: Identity, role: Role, domain: Option<String>) -> Self {
-        Self { identity, role, domain, progress: None }
+        Self { identity, role, domain, expires: None, ticket: None, progress: None }
     }
 
     /// The caller of the control socket, who may do everything.
@@ -105,6 +110,30 @@ impl Caller {
     /// True if it has at least these rights.
     pub fn covers(&self, role: Role, domain: Option<&str>) -> bool {
         self.role >= role && self.domain.as_deref().is_none_or(|own| Some(own) == domain)
+    }
+
+    /// The name of its share: its domain if it is limited to one, or else its own.
+    pub(crate) fn holder(&self) -> String {
+        self.domain.clone().unwrap_or_else(|| self.identity.to_string())
+    }
+
+    /// Refuses an input that only an administrator may give to an operation of moderators.
+    pub(crate) fn expect_administrator(&self, what: &str) -> Answer<()> {
+        match self.role {
+            Role::Administer => Ok(()),
+            role => Err(ControlError::forbidden(format!(
+                "{what} needs the role administer, but you have the role {role}"
+            ))),
+        }
+    }
+
+    /// A login provider's reason, as this caller may see it. It can name the operator's servers and keys.
+    pub(crate) fn provider_reason(&self, reason: impl fmt::Display) -> String {
+        match self.domain {
+            Some(_) => "the login provider has said no, or has not answered; the server's operator sees why"
+                .to_owned(),
+            None => reason.to_string(),
+        }
     }
 
     /// Refuses, and logs, an operation that [`Self::may_call`] does not allow.

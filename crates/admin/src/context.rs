@@ -52,6 +52,8 @@ pub struct Context {
     pub process: Arc<dyn Process>,
     /// Records the last minutes, for the overview.
     pub monitor: Arc<crate::monitor::Monitor>,
+    /// The rates and places of callers from the network.
+    pub shares: Arc<crate::Shares>,
     /// A change of it stops the server.
     pub phase: watch::Sender<Phase>,
     /// When the server began to run.

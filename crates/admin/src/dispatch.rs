@@ -1,10 +1,13 @@
 //! The one way into every operation: rights, format level, time limit and audit log.
 
+use futures_util::future::try_join_all;
 use serde_json::Value;
+use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 
 use crate::audit::Audit;
 use crate::entry::Call;
+use crate::limits::WALK_PAGE;
 use crate::{
     About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Entry, Operation, Role, Target,
     audit,
@@ -20,7 +23,7 @@ impl Context {
         let about = &entry.about;
         let refused = |error: &ControlError| audit::log_refusal(about, caller, error);
         caller.expect_role(about)?;
-        let call = (entry.parse)(input).map_err(ControlError::bad_request)?;
+        let call = (entry.parse)(input)?;
         let target = call.touches();
         self.check_domain(caller, &target).inspect_err(refused)?;
         self.check_level(about)?;
@@ -51,8 +54,19 @@ impl Context {
 
     /// Otherwise a domain's administrator could set the password of the server's, or a moderator lock one out.
     async fn check_rank(&self, about: &About, caller: &Caller, target: &Target) -> Answer<()> {
-        let is_harmless = about.effect == Effect::Reads || caller.covers(Role::Administer, None);
-        let Some(subject) = target.subject.as_ref().filter(|_| !is_harmless) else { return Ok(()) };
+        if about.effect == Effect::Reads || caller.covers(Role::Administer, None) {
+            return Ok(());
+        }
+        // A limited caller changes no account of another domain, and must not learn which of them have a role.
+        let is_own = |jid: &&BareJid| caller.domain.as_ref().is_none_or(|own| own == jid.domain());
+        for some in target.subjects.chunks(WALK_PAGE) {
+            try_join_all(some.iter().filter(is_own).map(|subject| self.expect_covered(caller, subject)))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn expect_covered(&self, caller: &Caller, subject: &BareJid) -> Answer<()> {
         match self.grant_of(subject).await? {
             Some((grant, _)) if !caller.covers(grant.role, grant.domain.as_deref()) => {
                 Err(ControlError::forbidden(format!("{subject} has rights that you do not have")))

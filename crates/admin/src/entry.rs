@@ -15,7 +15,7 @@ use crate::{About, Answer, Caller, Context, ControlError, OPERATIONS, Operation,
 pub struct Entry {
     /// Its declaration.
     pub about: About,
-    pub(crate) parse: fn(Value) -> serde_json::Result<Box<dyn Call>>,
+    pub(crate) parse: fn(Value) -> Answer<Box<dyn Call>>,
     pub(crate) arguments: fn(clap::Command) -> clap::Command,
     pub(crate) command: fn(&ArgMatches, &mut Terminal) -> Result<(), Failure>,
     lines: fn(&Value, &Value) -> Option<Vec<String>>,
@@ -28,7 +28,7 @@ impl Entry {
     pub const fn of<O: Operation>() -> Self {
         Self {
             about: O::ABOUT,
-            parse: |input| Ok(Box::new(serde_json::from_value::<O>(input)?)),
+            parse: |input| Ok(Box::new(serde_path_to_error::deserialize::<_, O>(input).map_err(bad_input)?)),
             arguments: O::augment_args,
             command: |matches, terminal| O::from_arg_matches(matches).map_err(usage)?.command(terminal),
             lines: |input, output| {
@@ -73,6 +73,11 @@ impl Entry {
 
 fn settings() -> SchemaSettings {
     SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true)
+}
+
+/// The error begins with the name of the field, if it is about one.
+fn bad_input(error: serde_path_to_error::Error<serde_json::Error>) -> ControlError {
+    ControlError::bad_request(error)
 }
 
 fn usage(error: clap::Error) -> Failure {

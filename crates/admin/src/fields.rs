@@ -2,6 +2,8 @@
 
 use serde_json::{Map, Value};
 
+use crate::json::too_many_values;
+use crate::limits::INPUT_VALUES_MAX;
 use crate::{Answer, ControlError, Entry};
 
 /// A field of a form.
@@ -57,15 +59,18 @@ impl Entry {
     /// for each line, and its name may be repeated.
     ///
     /// # Errors
-    /// A number cannot be read.
+    /// A number cannot be read, or a list is too long.
     pub fn input_of(&self, form: &[(String, String)]) -> Answer<Value> {
         let mut input = Map::new();
         for field in self.fields() {
             let texts = form.iter().filter(|(name, _)| *name == field.name).map(|(_, text)| text.as_str());
             let texts: Vec<&str> = match field.is_list {
-                true => texts.flat_map(str::lines).map(str::trim).collect(),
+                true => texts.flat_map(str::lines).map(str::trim).take(INPUT_VALUES_MAX + 1).collect(),
                 false => texts.collect(),
             };
+            if texts.len() > INPUT_VALUES_MAX {
+                return Err(too_many_values());
+            }
             let values = texts.into_iter().filter(|text| !text.is_empty()).map(|text| field.value(text));
             let mut values = values.collect::<Answer<Vec<_>>>()?;
             let value = if field.is_list && !values.is_empty() { Some(values.into()) } else { values.pop() };
@@ -157,6 +162,7 @@ mod tests {
             &[("domains", "a\r\nb\n"), ("domains", "c")],
             Some(json!({ "domains": ["a", "b", "c"] })),
         );
+        check("domain.add", &[("domains", &"a\n".repeat(INPUT_VALUES_MAX + 1))], None);
         check("domain.remove", &[("wait", "on")], Some(json!({ "wait": true })));
     }
 }

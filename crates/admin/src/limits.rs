@@ -18,6 +18,18 @@ pub const INPUT_BYTES_MAX: usize = 64 << 10;
 /// The same if it holds a file, such as a list of a hundred thousand accounts.
 pub const LARGE_INPUT_BYTES_MAX: usize = 16 << 20;
 
+/// Values of one input. The longest list is that of a group's members.
+pub const INPUT_VALUES_MAX: usize = 2 * stentor_entities::groups::MEMBERS_MAX;
+
+/// Levels of an input: an object, and lists in it.
+pub const INPUT_DEPTH_MAX: usize = 2;
+
+/// Rows of a table of accounts.
+pub const TABLE_ROWS_MAX: usize = 250_000;
+
+/// Bytes of one such row. This also limits the columns, of which a spreadsheet has up to 16,384.
+pub const TABLE_ROW_BYTES_MAX: usize = 64 << 10;
+
 /// The longest line of a request on the control socket: an input, and what is around it.
 pub const CONTROL_REQUEST_BYTES_MAX: usize = LARGE_INPUT_BYTES_MAX + 1_024;
 
@@ -113,9 +125,6 @@ pub const CONCERN_STEPS: usize = 3;
 /// How long the overview waits for a member. It must stay live while one hangs.
 pub const REPORT_TIME: Duration = Duration::from_secs(1);
 
-/// A certificate with fewer days left needs attention, since its renewal has failed.
-pub const CERTIFICATE_DAYS_MIN: i64 = 14;
-
 /// A disk with a smaller free part needs attention, unless it has [`FREE_BYTES_ENOUGH`].
 pub const FREE_PERCENT_MIN: u64 = 10;
 
@@ -167,8 +176,18 @@ pub const HTTP_LINGER: Duration = Duration::from_secs(1);
 /// The pause after a connection could not be accepted. Most likely there are no descriptors left.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Operations of the API that run at the same time on one member, with those whose body is still arriving.
-pub const API_RUNNING_MAX: usize = 128;
+/// Calls from the network that run at the same time on one member, with those whose body is still arriving. One caller
+/// gets at most half of them.
+pub const RUNNING_MAX: usize = 256;
+
+/// The same for those with a large body. Each can take some times its size in memory.
+pub const LARGE_RUNNING_MAX: usize = 3;
+
+/// A body with more bytes is large.
+pub const SMALL_BODY_BYTES_MAX: usize = 512 << 10;
+
+/// Logins that one caller from the network may try with `check login`.
+pub const LOGIN_CHECKS_PER_SECOND_MAX: u64 = 2;
 
 /// A sender may use the requests of so much time at once.
 pub const API_BURST: Duration = Duration::from_secs(5);
@@ -176,7 +195,7 @@ pub const API_BURST: Duration = Duration::from_secs(5);
 /// Wrong tokens of one address. A token cannot be guessed, so this only protects the store.
 pub const WRONG_TOKENS_PER_SECOND_MAX: u64 = 20;
 
-/// Tokens, and addresses, whose rates are remembered.
+/// Tokens, domains and addresses whose rates are remembered.
 pub const API_RATES_MAX: usize = 4_096;
 
 /// The longest idempotency key.
@@ -188,8 +207,8 @@ pub const RECEIPT_TIME: Duration = Duration::from_secs(24 * 3_600);
 /// Receipts whose age is checked with each new one. So at most about one in so many is too old.
 pub const RECEIPTS_SWEPT: u32 = 8;
 
-/// Ad-hoc commands that run at the same time on one member.
-pub const AD_HOC_RUNNING_MAX: usize = 32;
+/// Ad-hoc commands whose sender's role is looked up at the same time on one member.
+pub const AD_HOC_ARRIVING_MAX: usize = 32;
 
 /// The text in the result of an ad-hoc command. Clients accept stanzas of this size.
 pub const AD_HOC_RESULT_BYTES_MAX: usize = 60 << 10;

@@ -75,6 +75,10 @@ impl Context {
     async fn caller_of_holder(&self, holder: &Holder) -> Answer<Option<Caller>> {
         match holder {
             Holder::Token(id) | Holder::Link(id) => match self.token_with_id(id).await? {
+                // The token of a link only measures the login. It does not limit the tokens that are created in it.
+                Some(token) if matches!(holder, Holder::Link(_)) => {
+                    Ok(self.caller_of_token(token).await?.map(|caller| Caller { expires: None, ..caller }))
+                }
                 Some(token) => self.caller_of_token(token).await,
                 None => Ok(None),
             },

@@ -11,8 +11,8 @@ pub struct Target {
     pub(crate) is_filtered: bool,
     /// True if it continues an operation that the audit log has already.
     pub(crate) is_continued: bool,
-    /// The account that it changes. A caller with fewer rights than this account is refused.
-    pub(crate) subject: Option<BareJid>,
+    /// The accounts that it changes. A caller with fewer rights than one of them is refused.
+    pub(crate) subjects: Vec<BareJid>,
     pub(crate) account: Option<String>,
     pub(crate) room: Option<String>,
     pub(crate) detail: Option<String>,
@@ -31,7 +31,7 @@ impl Target {
 
     /// An account.
     pub fn account(jid: &BareJid) -> Self {
-        Self { subject: Some(jid.clone()), ..Self::domain(jid.domain()).naming(jid) }
+        Self::domain(jid.domain()).changing(jid)
     }
 
     /// A room.
@@ -47,7 +47,13 @@ impl Target {
 
     /// It changes this account, which may be of any domain. A caller with fewer rights than the account is refused.
     pub fn changing(self, jid: &BareJid) -> Self {
-        Self { subject: Some(jid.clone()), ..self.naming(jid) }
+        self.naming(jid).also_changing([jid])
+    }
+
+    /// The same for further accounts, which the audit log does not name.
+    pub fn also_changing<'a>(mut self, accounts: impl IntoIterator<Item = &'a BareJid>) -> Self {
+        self.subjects.extend(accounts.into_iter().cloned());
+        self
     }
 
     /// It also touches this domain.

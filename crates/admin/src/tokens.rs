@@ -75,14 +75,15 @@ pub(crate) fn digest(text: &str) -> String {
 }
 
 impl Context {
-    /// Stores a new token, and deletes the expired ones of its domain.
+    /// Stores a new token, and deletes those of its domain that have ended.
     ///
     /// # Errors
     /// The domain has too many, or the store has not answered.
     pub async fn store_token(&self, token: &Token) -> Answer<()> {
         let others = self.records(&index(token.domain.as_deref()), "", TOKENS_MAX).await?;
         let expired = others.iter().filter_map(|record| decode::<Token>(&record.key, &record.value));
-        let expired: Vec<_> = expired.filter(Token::is_expired).collect();
+        let start = self.start_of(token.domain.as_deref()).await?;
+        let expired: Vec<_> = expired.filter(|token| token.is_expired() || token.created < start).collect();
         if others.len() - expired.len() >= TOKENS_MAX {
             let message = format!("the server and each domain can have {TOKENS_MAX} tokens: revoke some");
             return Err(ControlError::refused(message));
@@ -130,8 +131,8 @@ impl Context {
     /// The store has not answered.
     pub async fn caller_of_token(&self, token: Token) -> Answer<Option<Caller>> {
         let is_valid = !token.is_expired() && self.has_kept(token.domain.as_deref(), token.created).await?;
-        let Token { id, name, role, domain, .. } = token;
-        Ok(is_valid.then(|| Caller::new(Identity::Token { id, name }, role, domain)))
+        let Token { id, name, role, domain, expires, .. } = token;
+        Ok(is_valid.then(|| Caller { expires, ..Caller::new(Identity::Token { id, name }, role, domain) }))
     }
 
     /// The tokens after an id: those of a domain, or all.

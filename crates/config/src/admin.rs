@@ -2,9 +2,11 @@
 
 use std::net::SocketAddr;
 
+use stentor_net::Proxy;
+
 use super::rule::{Flag, Integer, ListenAddress, Optional, Several};
 use super::setting::{At, Component, Setting, restart};
-use super::web::PublicUrl;
+use super::web::{PROXIES, PublicUrl};
 
 /// The port for administration. It is off if there is no address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,13 +19,22 @@ pub struct AdminConfig {
     pub console: bool,
     /// The address by which browsers reach the port, if a proxy or a load balancer is in front of it.
     pub public_url: Option<String>,
-    /// The requests that one token may send to one member.
+    /// The reverse proxies whose `X-Forwarded-For` counts. Without any, those of `[web]` do.
+    pub proxies: Vec<Proxy>,
+    /// The requests that one token, or one domain, may send to one member.
     pub requests_per_second_max: u64,
 }
 
 impl Default for AdminConfig {
     fn default() -> Self {
-        Self { listen: Vec::new(), api: true, console: true, public_url: None, requests_per_second_max: 200 }
+        Self {
+            listen: Vec::new(),
+            api: true,
+            console: true,
+            public_url: None,
+            proxies: Vec::new(),
+            requests_per_second_max: 200,
+        }
     }
 }
 
@@ -36,6 +47,7 @@ impl Component for AdminConfig {
         restart("api", &At(|config: &mut Self| &mut config.api, Flag)),
         restart("console", &At(|config: &mut Self| &mut config.console, Flag)),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
+        restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
         restart(
             "requests_per_second_max",
             &At(

@@ -15,7 +15,7 @@ use crate::frame::status_of;
 use crate::limits::{BUTTON_BYTES_MAX, NEWS_BYTES_MAX};
 use crate::pages::{OPERATIONS_PATH, section_of};
 use crate::view::{Link, Notice, Page, Tone};
-use crate::visit::{Values, Visit};
+use crate::visit::{Values, Visit, too_large};
 use crate::words::{capital, sentence};
 
 /// Fields that nobody fills in. Buttons set them.
@@ -249,7 +249,7 @@ async fn call(visit: &Visit, entry: &Entry, values: &Values, is_dry_run: bool) -
         values.0.iter().map(|(name, text)| (name.clone(), text.replace("\r\n", "\n"))).collect();
     let (input, bytes_max) = (entry.input_of(&form)?, entry.about.input_bytes_max);
     if input.to_string().len() > bytes_max {
-        return Err(ControlError::bad_request(format!("the form has more than {bytes_max} bytes")));
+        return Err(too_large(bytes_max));
     }
     let output = visit.dispatch(entry.about.name, input.clone()).await?;
     Ok((input, output))

@@ -6,7 +6,7 @@ use actix_web::rt::time::timeout;
 use actix_web::{HttpRequest, HttpResponse, web};
 use data_encoding::BASE64URL_NOPAD;
 use stentor_admin::listener::Security;
-use stentor_admin::{Answer, Context, ControlError, Entry};
+use stentor_admin::{Answer, Caller, Context, ControlError, Entry, read_body};
 use stentor_http::browser::is_from_another_site;
 
 use crate::forms::{self, Outcome};
@@ -14,7 +14,7 @@ use crate::frame::{failure, framed, redirect, status_of};
 use crate::limits::{FORM_TIME, LOGIN_BYTES_MAX};
 use crate::login::{self, Login};
 use crate::view::{Notice, Tone};
-use crate::visit::{Values, Visit};
+use crate::visit::{Values, Visit, too_large};
 use crate::{assets, export, pages};
 
 /// The cookie that carries the result of a form to the next page.
@@ -36,13 +36,13 @@ async fn guarded(request: HttpRequest, body: web::Payload, context: web::Data<Co
         Ok(None) => return redirect("/console/login"),
         Err(error) => return login::refused(&error, ""),
     };
-    let visit = Visit::new(
-        Context::clone(&context),
-        login.caller.clone(),
-        login.proof(),
-        request.path(),
-        request.query_string(),
-    );
+    let visit = context.admit(login.caller.clone()).and_then(|caller| {
+        Visit::new(Context::clone(&context), caller, login.proof(), request.path(), request.query_string())
+    });
+    let visit = match visit {
+        Ok(visit) => visit,
+        Err(error) => return login::refused(&error, ""),
+    };
     let answer = match *request.method() {
         Method::GET | Method::HEAD => show(&visit, &request).await,
         Method::POST => submit(&visit, &context, login, &request, body).await,
@@ -82,9 +82,8 @@ async fn submit(
         None if visit.path == "/console/logout" => None,
         None => return Err(ControlError::not_found("there is no such form")),
     };
-    // A form has three bytes for each that is not a letter.
-    let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| 3 * entry.about.input_bytes_max);
-    let values = read_form(request, body, bytes_max).await?;
+    let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| entry.about.input_bytes_max);
+    let values = read_form(request, body, bytes_max, Some(&visit.caller)).await?;
     if !login.is_proof(values.get("_proof")) {
         return Err(foreign());
     }
@@ -110,15 +109,19 @@ fn foreign() -> ControlError {
 }
 
 /// The values of a form, unless the browser says that another site has sent it.
-pub(crate) async fn read_form(request: &HttpRequest, body: web::Payload, bytes_max: usize) -> Answer<Values> {
+pub(crate) async fn read_form(
+    request: &HttpRequest,
+    body: web::Payload,
+    bytes_max: usize,
+    caller: Option<&Caller>,
+) -> Answer<Values> {
     if is_from_another_site(request) {
         return Err(foreign());
     }
-    match timeout(FORM_TIME, body.to_bytes_limited(bytes_max)).await {
-        Ok(Ok(Ok(bytes))) => Ok(Values::parse(&bytes)),
-        Ok(Err(_)) => Err(ControlError::bad_request(format!("the form has more than {bytes_max} bytes"))),
-        _ => Err(ControlError::bad_request("the form did not arrive whole")),
-    }
+    // A form has three bytes for each that is not a letter.
+    let bytes = timeout(FORM_TIME, read_body(body, 3 * bytes_max, caller)).await;
+    let bytes = bytes.map_err(|_| ControlError::bad_request("the form did not arrive in time"))??;
+    Values::parse(&bytes.ok_or_else(|| too_large(bytes_max))?, bytes_max)
 }
 
 /// The value of a cookie.

@@ -19,3 +19,4 @@ mod visit;
 mod words;
 
 pub use guard::routes;
+pub use visit::fuzz;

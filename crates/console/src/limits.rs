@@ -8,8 +8,11 @@ pub(crate) const PAGE_ROWS: usize = 50;
 /// Unreachable servers that the first page names. The page of other servers has all.
 pub(crate) const UNREACHABLE_NAMED_MAX: usize = 3;
 
-/// Bytes of a form that is no operation's: the longest address and password, percent-encoded.
+/// Bytes of a form that is no operation's: the longest address and password.
 pub(crate) const LOGIN_BYTES_MAX: usize = 16 * 1024;
+
+/// Fields of a form, and parameters of a page. The largest form has about ten.
+pub(crate) const FIELDS_MAX: usize = 1_000;
 
 /// The longest time from the head of a request to the end of its form. A form may hold a file of accounts.
 pub(crate) const FORM_TIME: Duration = Duration::from_secs(60);

@@ -1,8 +1,6 @@
 //! Logging in: by a link, with an administrator's account, or with a token. The browser keeps the login's secret in a
 //! cookie.
 
-use std::net::Ipv4Addr;
-
 use actix_web::http::StatusCode;
 use actix_web::rt::time::timeout;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -11,6 +9,7 @@ use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 use stentor_admin::inputs::Account;
 use stentor_admin::limits::LOGIN_TIME;
+use stentor_admin::listener::client_address;
 use stentor_admin::{Answer, Caller, Context, ControlError};
 use subtle::ConstantTimeEq as _;
 
@@ -70,7 +69,7 @@ pub(crate) fn routes(app: &mut web::ServiceConfig) {
 }
 
 async fn submit(request: HttpRequest, body: web::Payload, context: web::Data<Context>) -> HttpResponse {
-    let values = match read_form(&request, body, LOGIN_BYTES_MAX).await {
+    let values = match read_form(&request, body, LOGIN_BYTES_MAX, None).await {
         Ok(values) => values,
         Err(error) => return refused(&error, ""),
     };
@@ -86,7 +85,7 @@ async fn submit(request: HttpRequest, body: web::Payload, context: web::Data<Con
 
 /// Returns the secret of the new login.
 async fn log_in(context: &Context, request: &HttpRequest, values: &Values) -> Answer<String> {
-    let peer = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
+    let peer = client_address(request, context);
     if let Some(link) = request.match_info().get("link") {
         let message = "this link was used, or it has expired. The command “stentor console” prints a new one";
         let secret = context.log_in_by_link(link).await?.ok_or_else(|| ControlError::forbidden(message))?;
@@ -100,10 +99,10 @@ async fn log_in(context: &Context, request: &HttpRequest, values: &Values) -> An
                 "the address or the password is wrong, or the account is no administrator",
             ),
             ("", Err(_)) => (None, "write the whole address, such as juliet@example.org"),
-            (token, _) => match context.token(token).await? {
-                Some(token) => (context.caller_of_token(token).await?, "this token has expired"),
-                None => (None, "this token is not known, or was revoked"),
-            },
+            (token, _) => (
+                context.caller_of_secret(token, peer).await?,
+                "this token is wrong, has expired, or was revoked",
+            ),
         };
     let caller = caller.ok_or_else(|| ControlError::forbidden(message))?;
     tracing::info!(address = %peer, by = %caller.identity, "somebody logged in to the console");

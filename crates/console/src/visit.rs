@@ -2,8 +2,10 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use stentor_admin::limits::INPUT_BYTES_MAX;
 use stentor_admin::{Answer, Caller, Context, ControlError, Effect, Entry};
 
+use crate::limits::FIELDS_MAX;
 use crate::view::{Link, Weight, address};
 
 /// The names and values of a query or a form.
@@ -11,14 +13,34 @@ use crate::view::{Link, Weight, address};
 pub(crate) struct Values(pub Vec<(String, String)>);
 
 impl Values {
-    pub(crate) fn parse(text: &[u8]) -> Self {
-        Self(form_urlencoded::parse(text).into_owned().collect())
+    /// Reads them, unless they are too many, or have more than `bytes_max` bytes together.
+    pub(crate) fn parse(text: &[u8], bytes_max: usize) -> Answer<Self> {
+        let pairs: Vec<_> = form_urlencoded::parse(text).take(FIELDS_MAX + 1).collect();
+        if pairs.len() > FIELDS_MAX {
+            return Err(ControlError::bad_request(format!("the form has more than {FIELDS_MAX} fields")));
+        }
+        if pairs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > bytes_max {
+            return Err(too_large(bytes_max));
+        }
+        Ok(Self(pairs.into_iter().map(|(name, value)| (name.into_owned(), value.into_owned())).collect()))
     }
 
     /// The value with this name. It is empty if there is none.
     pub(crate) fn get(&self, name: &str) -> &str {
         self.0.iter().rfind(|(key, _)| key == name).map_or("", |(_, value)| value)
     }
+}
+
+pub(crate) fn too_large(bytes_max: usize) -> ControlError {
+    ControlError::bad_request(format!("the form has more than {bytes_max} bytes"))
+}
+
+/// The fuzz body: a form that is read is within the limits, and means the same when a page sends it again.
+pub fn fuzz(bytes: &[u8]) {
+    let Ok(Values(pairs)) = Values::parse(bytes, INPUT_BYTES_MAX) else { return };
+    assert!(pairs.len() <= FIELDS_MAX);
+    let again = form_urlencoded::Serializer::new(String::new()).extend_pairs(&pairs).finish();
+    assert_eq!(Values::parse(again.as_bytes(), INPUT_BYTES_MAX).map(|values| values.0), Ok(pairs));
 }
 
 #[derive(Clone)]
@@ -33,8 +55,15 @@ pub(crate) struct Visit {
 
 impl Visit {
     /// The context stays private, so that pages can only call operations.
-    pub(crate) fn new(context: Context, caller: Caller, proof: String, path: &str, query: &str) -> Self {
-        Self { context, caller, proof, path: path.to_owned(), query: Values::parse(query.as_bytes()) }
+    pub(crate) fn new(
+        context: Context,
+        caller: Caller,
+        proof: String,
+        path: &str,
+        query: &str,
+    ) -> Answer<Self> {
+        let query = Values::parse(query.as_bytes(), INPUT_BYTES_MAX)?;
+        Ok(Self { context, caller, proof, path: path.to_owned(), query })
     }
 
     /// Calls an operation with the rights of the person.
@@ -84,5 +113,20 @@ impl Visit {
         let first = (!self.parameter("after").is_empty()).then_some(("First page", ""));
         let links = first.into_iter().chain(next.map(|next| ("Next page", next)));
         links.map(|(label, after)| Link::new(label, self.here_with(&[("after", after)]))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn form_is_read_up_to_each_limit() {
+        let is_read = |form: &str, bytes_max| Values::parse(form.as_bytes(), bytes_max).is_ok();
+        assert!(
+            is_read(&"a&".repeat(FIELDS_MAX), usize::MAX)
+                && !is_read(&"a&".repeat(FIELDS_MAX + 1), usize::MAX)
+        );
+        assert!(is_read("a=%22%22", 3) && !is_read("a=\"\"\"", 3));
     }
 }

@@ -40,6 +40,8 @@ pub enum ControlErrorKind {
     Refused,
     /// Not possible at the moment: the server starts, drains, or lacks something.
     Unavailable,
+    /// The caller has used up its share. Only callers from the network get this.
+    TooManyRequests,
     /// It took too long. It may still be carried out.
     TimedOut,
     /// A fault of the server or its disk. The log has the details.
@@ -82,6 +84,11 @@ impl ControlError {
         Self::new(ControlErrorKind::Unavailable, message.to_string())
     }
 
+    /// The caller has used up its share, and may try again soon.
+    pub fn too_many(message: impl Display) -> Self {
+        Self::new(ControlErrorKind::TooManyRequests, message.to_string())
+    }
+
     /// It took too long, and may still be carried out.
     pub fn timed_out(message: impl Display) -> Self {
         Self::new(ControlErrorKind::TimedOut, message.to_string())
@@ -112,6 +119,7 @@ impl ControlError {
             ControlErrorKind::Refused => 422,
             ControlErrorKind::Unavailable if self.is_lasting => 409,
             ControlErrorKind::Unavailable => 503,
+            ControlErrorKind::TooManyRequests => 429,
             ControlErrorKind::TimedOut => 504,
             ControlErrorKind::Fault => 500,
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use stentor_admin::monitor::Monitor;
 use stentor_admin::socket::{ControlServer, Desk};
-use stentor_admin::{Context, Phase, Process, ad_hoc};
+use stentor_admin::{Context, Phase, Process, Shares, ad_hoc};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
@@ -120,6 +120,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
     let connections =
         Connections { services: Arc::clone(&services), federation: federation.clone(), jobs: jobs.clone() };
+    let shares = Arc::new(Shares::new(config.admin.requests_per_second_max));
     let server = Arc::new(Server::new(config, source, logs, connections, cluster.clone(), sender.clone()));
     let context = Context {
         jobs,
@@ -129,6 +130,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         files,
         process: Arc::clone(&server) as _,
         monitor,
+        shares,
         phase: sender,
         started: Instant::now(),
     };

@@ -4,7 +4,6 @@ use stentor_entities::user::OPERATION_NODES;
 use stentor_entities::xep_0004_forms::{self as forms, Submitted};
 use stentor_xml::Element;
 
-use crate::limits::AD_HOC_RESULT_BYTES_MAX;
 use crate::{Answer, Caller, Context, Effect, Entry, Field, FieldKind, OPERATIONS};
 
 /// The operations that have such a command. Exports do not fit into a stanza. A client cannot choose the member that
@@ -69,16 +68,7 @@ pub(super) async fn run(
     let input = entry.input_of(&texts)?;
     let output = context.dispatch(caller, entry.about.name, input.clone()).await?;
     let lines = entry.lines(&input, &output);
-    let mut bytes = 0;
-    let fits = |line: &&String| {
-        // Each is in an element of its own.
-        bytes += line.len() + 16;
-        bytes <= AD_HOC_RESULT_BYTES_MAX
-    };
-    let mut values: Vec<_> = lines.iter().take_while(fits).map(String::as_str).collect();
-    if values.len() < lines.len() || output.get("has_more").is_some_and(|has_more| has_more == true) {
-        values.push("There may be more. The command line and the console show everything.");
-    }
+    let values = super::fitting(&lines, output.get("has_more").is_some_and(|has_more| has_more == true));
     let result =
         forms::Field { name: "result", kind: "text-multi", label: "Result", values, ..Default::default() };
     Ok(forms::write("result", &form_type(entry), [result]))

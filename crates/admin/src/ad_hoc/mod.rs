@@ -14,24 +14,23 @@ use stentor_runtime::OnCall;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, ns};
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::limits::AD_HOC_RUNNING_MAX;
+use crate::limits::{AD_HOC_ARRIVING_MAX, AD_HOC_RESULT_BYTES_MAX};
 use crate::{Answer, Caller, Context, ControlError, ControlErrorKind, Entry};
 use xep_0133::{STANDARD, Standard};
 
 /// The receiver of the requests that accounts pass on. They run on the caller's thread.
 pub fn receiver(context: &Context) -> OnCall {
-    let (context, thread, running) =
-        (context.clone(), Handle::current(), Arc::new(Semaphore::new(AD_HOC_RUNNING_MAX)));
+    let (context, thread, arriving) =
+        (context.clone(), Handle::current(), Arc::new(Semaphore::new(AD_HOC_ARRIVING_MAX)));
     Box::new(move |request| {
-        let Ok(running) = Arc::clone(&running).try_acquire_owned() else {
+        let Ok(arriving) = Arc::clone(&arriving).try_acquire_owned() else {
             return reply(&context, &request, Err(Condition::ResourceConstraint.into()));
         };
         let context = context.clone();
         thread.spawn(async move {
-            let _running = running;
-            reply(&context, &request, answer(&context, &request).await);
+            reply(&context, &request, answer(&context, &request, arriving).await);
         });
     })
 }
@@ -96,17 +95,29 @@ impl Command {
         }
     }
 
-    async fn run(self, context: &Context, caller: &Caller, form: &Submitted) -> Answer<Element> {
+    async fn run(
+        self,
+        context: &Context,
+        caller: &Caller,
+        domain: &str,
+        form: &Submitted,
+    ) -> Answer<Element> {
         match self {
-            Self::Standard(command) => command.run(context, caller, form).await,
+            Self::Standard(command) => command.run(context, caller, domain, form).await,
             Self::Derived(entry) => derived::run(entry, context, caller, form).await,
         }
     }
 }
 
-async fn answer(context: &Context, request: &Stanza) -> Result<Element, StanzaError> {
+async fn answer(
+    context: &Context,
+    request: &Stanza,
+    arriving: OwnedSemaphorePermit,
+) -> Result<Element, StanzaError> {
     let (payload, from) = request.payload().zip(request.from()).ok_or(Condition::BadRequest)?;
     let caller = context.caller_of_account(&from.to_bare()).await.map_err(refusal)?;
+    let caller = caller.map(|caller| context.admit(caller)).transpose().map_err(refusal)?;
+    drop(arriving);
     if payload.namespace() == ns::DISCO_ITEMS {
         return Ok(menu(request, from.domain(), caller.as_ref()));
     }
@@ -140,7 +151,8 @@ async fn answer(context: &Context, request: &Stanza) -> Result<Element, StanzaEr
         ("cancel", _) => Ok(stage("canceled").build()),
         ("execute" | "next" | "complete", Some(form)) if form.is_cancelled() => Ok(stage("canceled").build()),
         ("execute" | "next" | "complete", Some(form)) => {
-            let result = command.run(context, &caller, &form).await.map_err(refusal)?;
+            let domain = request.to().unwrap_or(from).domain();
+            let result = command.run(context, &caller, domain, &form).await.map_err(refusal)?;
             Ok(stage("completed").child(result.root()).build())
         }
         ("execute" | "next" | "complete", None) => {
@@ -178,6 +190,21 @@ fn info(command: Command) -> Element {
         .build()
 }
 
+/// The first lines of an answer that fit into a stanza. A last one says if there are more.
+fn fitting(lines: &[String], has_more: bool) -> Vec<&str> {
+    let mut bytes = 0;
+    let fits = |line: &&String| {
+        // Each may be in an element of its own.
+        bytes += line.len() + 16;
+        bytes <= AD_HOC_RESULT_BYTES_MAX
+    };
+    let mut shown: Vec<_> = lines.iter().take_while(fits).map(String::as_str).collect();
+    if has_more || shown.len() < lines.len() {
+        shown.push("There may be more. The command line and the console show everything.");
+    }
+    shown
+}
+
 /// XEP-0050 4.3: a text for the person.
 fn note(text: &str) -> Element {
     ElementBuilder::new("note", ns::COMMANDS).attr("type", "info").text(text).build()
@@ -191,7 +218,7 @@ fn refusal(error: ControlError) -> StanzaError {
         ControlErrorKind::Conflict => Condition::Conflict,
         ControlErrorKind::Refused => Condition::NotAcceptable,
         ControlErrorKind::Unavailable if error.is_lasting => Condition::NotAllowed,
-        ControlErrorKind::Unavailable => Condition::ResourceConstraint,
+        ControlErrorKind::Unavailable | ControlErrorKind::TooManyRequests => Condition::ResourceConstraint,
         ControlErrorKind::TimedOut | ControlErrorKind::Fault => Condition::InternalServerError,
     };
     StanzaError::new(condition).with_text(error.message)

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use stentor_entities::xep_0004_forms::{self as forms, Field, Submitted};
 use stentor_xml::Element;
 
-use super::note;
+use super::{fitting, note};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{Answer, Caller, Context, ControlError, Entry};
 
@@ -149,19 +149,39 @@ impl Standard {
         Ok(calls.into_iter().map(Value::Object).collect())
     }
 
-    pub(super) async fn run(&self, context: &Context, caller: &Caller, form: &Submitted) -> Answer<Element> {
+    /// Runs the command, which was sent to `domain`. If it names no account, it is about that domain alone.
+    pub(super) async fn run(
+        &self,
+        context: &Context,
+        caller: &Caller,
+        domain: &str,
+        form: &Submitted,
+    ) -> Answer<Element> {
         let (entry, mut lines, mut output) = (Entry::named(self.operation)?, Vec::new(), Value::Null);
-        for input in self.calls(form)? {
+        let (mut caller, mut failures) = (caller.clone(), Vec::new());
+        if self.inputs.iter().all(|input| input.field != ACCOUNT.field) {
+            caller.domain.get_or_insert_with(|| domain.to_owned());
+        }
+        let calls = self.calls(form)?;
+        let is_single = calls.len() == 1;
+        for input in calls {
             let subject =
                 input.get("jid").and_then(Value::as_str).map(|jid| format!("{jid}: ")).unwrap_or_default();
-            output = context.dispatch(caller, self.operation, input.clone()).await.map_err(|error| {
-                let done = lines.iter().map(|line| format!("; {line}")).collect::<String>();
-                ControlError { message: format!("{}{done}", error.message), ..error }
-            })?;
-            lines.extend(entry.lines(&input, &output).iter().map(|line| format!("{subject}{line}")));
+            match context.dispatch(&caller, self.operation, input.clone()).await {
+                Ok(answer) => {
+                    lines.extend(entry.lines(&input, &answer).iter().map(|line| format!("{subject}{line}")));
+                    output = answer;
+                }
+                Err(error) if is_single => return Err(error),
+                Err(error) => failures.push(ControlError { message: format!("{subject}{error}"), ..error }),
+            }
+        }
+        if let Some(first) = failures.first() {
+            let lines: Vec<_> = failures.iter().map(ToString::to_string).chain(lines).collect();
+            return Err(ControlError { message: fitting(&lines, false).join("; "), ..first.clone() });
         }
         if self.results.is_empty() {
-            return Ok(note(&lines.join("\n")));
+            return Ok(note(&fitting(&lines, false).join("\n")));
         }
         let items_max =
             form.value(ITEMS_MAX.name).and_then(|it| it.parse().ok()).unwrap_or(CONTROL_PAGE_ENTRIES_MAX);

@@ -3,11 +3,8 @@
 //! One handler serves all operations. It checks the token, the rate and the role before it reads the body.
 
 mod openapi;
-mod rates;
 
-use std::net::Ipv4Addr;
-use std::sync::{Arc, LazyLock};
-use std::time::Instant;
+use std::sync::LazyLock;
 
 use actix_web::http::header::{
     ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_LENGTH, RETRY_AFTER, WWW_AUTHENTICATE,
@@ -15,23 +12,15 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::limits::{API_RUNNING_MAX, HTTP_BODY_TIME};
-use crate::listener::Routes;
-use crate::{Caller, Context, ControlError, Entry};
-use rates::Rates;
+use crate::limits::HTTP_BODY_TIME;
+use crate::listener::client_address;
+use crate::{Caller, Context, ControlError, Entry, json, read_body};
 
 /// The header that stands for the field [`IDEMPOTENCY_FIELD`].
 const IDEMPOTENCY_HEADER: &str = "Idempotency-Key";
 const IDEMPOTENCY_FIELD: &str = "idempotency_key";
-
-/// The limits that all requests share.
-struct Api {
-    rates: Rates,
-    running: Arc<Semaphore>,
-}
 
 /// An answer that is no output.
 struct Refusal {
@@ -43,10 +32,6 @@ struct Refusal {
 impl Refusal {
     fn new(status: u16, kind: &str, message: impl Into<String>) -> Self {
         Self { status, kind: kind.into(), message: message.into() }
-    }
-
-    fn too_many(message: &str) -> Self {
-        Self::new(429, "too-many-requests", message)
     }
 
     fn response(self) -> HttpResponse {
@@ -73,13 +58,10 @@ fn respond(status: u16) -> HttpResponseBuilder {
     response
 }
 
-pub(crate) fn routes(context: &Context) -> Routes {
-    let rates = Rates::new(context.config().admin.requests_per_second_max);
-    let api = web::Data::new(Api { rates, running: Arc::new(Semaphore::new(API_RUNNING_MAX)) });
-    Arc::new(move |routes| {
-        routes.route("/api/v1/openapi.json", web::to(description));
-        routes.service(web::resource("/api/v1/{operation}").app_data(api.clone()).to(operation));
-    })
+pub(crate) fn routes(routes: &mut web::ServiceConfig) {
+    routes
+        .route("/api/v1/openapi.json", web::to(description))
+        .route("/api/v1/{operation}", web::to(operation));
 }
 
 /// The answer for a path that the port does not have.
@@ -101,43 +83,29 @@ async fn description(request: HttpRequest) -> HttpResponse {
     }
 }
 
-async fn operation(
-    request: HttpRequest,
-    body: web::Payload,
-    api: web::Data<Api>,
-    context: web::Data<Context>,
-) -> HttpResponse {
+async fn operation(request: HttpRequest, body: web::Payload, context: web::Data<Context>) -> HttpResponse {
     if request.method() != Method::POST {
         return wrong_method("POST");
     }
-    match answer(&request, body, &api, &context).await {
+    match answer(&request, body, &context).await {
         Ok(output) => respond(200).json(output),
         Err(refusal) => refusal.response(),
     }
 }
 
-async fn answer(
-    request: &HttpRequest,
-    body: web::Payload,
-    api: &Api,
-    context: &Context,
-) -> Result<Value, Refusal> {
-    let caller = authenticate(request, api, context).await?;
+async fn answer(request: &HttpRequest, body: web::Payload, context: &Context) -> Result<Value, Refusal> {
+    let caller = authenticate(request, context).await?;
     let entry = Entry::named(request.match_info().query("operation"))?;
     caller.expect_role(&entry.about)?;
-    let running = Arc::clone(&api.running).try_acquire_owned();
-    let running = running.map_err(|_| Refusal::too_many("too many operations are under way; try again"))?;
-    let input = input(request, body, entry).await?;
+    let caller = context.admit(caller)?;
+    let input = input(request, body, entry, &caller).await?;
     let context = context.clone();
-    // The operation goes on if the client leaves, and counts until it ends.
-    let answer = tokio::spawn(async move {
-        let _running = running;
-        context.dispatch(&caller, entry.about.name, input).await
-    });
+    // The operation goes on if the client leaves.
+    let answer = tokio::spawn(async move { context.dispatch(&caller, entry.about.name, input).await });
     Ok(answer.await.map_err(|_| ControlError::failed())??)
 }
 
-async fn authenticate(request: &HttpRequest, api: &Api, context: &Context) -> Result<Caller, Refusal> {
+async fn authenticate(request: &HttpRequest, context: &Context) -> Result<Caller, Refusal> {
     let header = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer =
         header.and_then(|it| it.split_once(' ')).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
@@ -145,18 +113,16 @@ async fn authenticate(request: &HttpRequest, api: &Api, context: &Context) -> Re
         let message = "send a token in the header `Authorization: Bearer`; `stentor token create` makes one";
         return Err(Refusal::new(401, "unauthorized", message));
     };
-    let (text, address) =
-        (text.trim(), request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip()));
-    api.rates.admit(text, address, Instant::now()).map_err(Refusal::too_many)?;
-    let caller = match context.token(text).await? {
-        Some(token) => context.caller_of_token(token).await?,
-        None => None,
-    };
-    api.rates.checked(text, address, caller.is_some(), Instant::now());
+    let caller = context.caller_of_secret(text.trim(), client_address(request, context)).await?;
     caller.ok_or_else(|| Refusal::new(401, "unauthorized", "the token is wrong, has expired, or was revoked"))
 }
 
-async fn input(request: &HttpRequest, body: web::Payload, entry: &Entry) -> Result<Value, Refusal> {
+async fn input(
+    request: &HttpRequest,
+    body: web::Payload,
+    entry: &Entry,
+    caller: &Caller,
+) -> Result<Value, Refusal> {
     let (header, bytes_max) = (|name| request.headers().get(name), entry.about.input_bytes_max);
     let too_large = || {
         Refusal::new(413, "too-large", format!("the body of this operation has at most {bytes_max} bytes"))
@@ -165,16 +131,9 @@ async fn input(request: &HttpRequest, body: web::Payload, entry: &Entry) -> Resu
     if length.is_some_and(|length| length > bytes_max as u64) {
         return Err(too_large());
     }
-    let bytes = timeout(HTTP_BODY_TIME, body.to_bytes_limited(bytes_max)).await;
+    let bytes = timeout(HTTP_BODY_TIME, read_body(body, bytes_max, Some(caller))).await;
     let bytes = bytes.map_err(|_| Refusal::new(408, "timed-out", "the body did not arrive in time"))?;
-    let bytes = bytes.map_err(|_| too_large())?.map_err(ControlError::bad_request)?;
-    // serde's errors about the syntax quote nothing, so they cannot show a password.
-    let parsed = if bytes.is_empty() { Ok(json!({})) } else { serde_json::from_slice(&bytes) };
-    let parsed =
-        parsed.map_err(|error| ControlError::bad_request(format!("the body is not JSON: {error}")))?;
-    let Value::Object(mut fields) = parsed else {
-        return Err(ControlError::bad_request("the body must be a JSON object").into());
-    };
+    let mut fields = json::read(&bytes?.ok_or_else(too_large)?)?;
     if let Some(key) = header(IDEMPOTENCY_HEADER).filter(|_| takes_key(entry)) {
         let key = key
             .to_str()

@@ -4,7 +4,7 @@
 
 mod places;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::{io, thread};
@@ -15,7 +15,8 @@ use actix_service::{
 };
 use actix_web::dev::AppConfig;
 use actix_web::rt::{System, spawn};
-use actix_web::{App, web};
+use actix_web::{App, HttpRequest, web};
+use stentor_net::Proxy;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
@@ -38,6 +39,14 @@ pub enum Security {
     Tls,
 }
 
+/// The address against which a request's wrong passwords and tokens count.
+pub fn client_address(request: &HttpRequest, context: &Context) -> IpAddr {
+    let config = context.config();
+    let proxies = if config.admin.proxies.is_empty() { &config.web.proxies } else { &config.admin.proxies };
+    let peer = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
+    Proxy::client(proxies, peer, request.headers().get_all("x-forwarded-for").map(|value| value.as_bytes()))
+}
+
 trait Connection: AsyncRead + AsyncWrite + Unpin {}
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
@@ -55,7 +64,7 @@ pub fn start(
         return Ok(());
     }
     if context.config().admin.api {
-        routes.push(api::routes(context));
+        routes.push(Arc::new(api::routes));
     }
     let context = context.clone();
     let serve = move || async move {

@@ -4,7 +4,12 @@
 //! A password that was read wrongly would lock its user out, and nobody would see why. So a row whose password is in
 //! doubt is a bad row.
 
-use csv::{ReaderBuilder, StringRecord};
+use std::cmp::Reverse;
+use std::io::Read as _;
+
+use csv::{ByteRecord, ReaderBuilder, StringRecord};
+
+use crate::limits::{TABLE_ROW_BYTES_MAX, TABLE_ROWS_MAX};
 
 const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Rows in which the header is looked for.
@@ -27,133 +32,156 @@ const DOMAIN: &[&str] = &["domain", "host"];
 /// Ignored columns that are named, and the characters of each name.
 const IGNORED_MAX: usize = 40;
 
+/// The error for a file without the columns that it needs.
+pub(super) const NO_HEADER: &str = "the file has no header: above the accounts, it needs a row with the columns jid (or username) and password";
+
 /// The rows of a table.
-pub(super) struct Sheet {
-    pub(super) rows: Vec<Row>,
+pub(crate) struct Sheet {
+    pub(crate) rows: Vec<Row>,
+    /// True if it has a column for passwords.
+    pub(super) has_passwords: bool,
     /// The names of the columns that are not used.
     pub(super) ignored: Vec<String>,
 }
 
 /// A row that is not empty.
-pub(super) struct Row {
+pub(crate) struct Row {
     /// Its first line in the file, from 1.
-    pub(super) line: u64,
+    pub(crate) line: u64,
     /// An address, or only its localpart.
     pub(super) name: String,
     pub(super) domain: Option<String>,
+    /// Empty if it has none.
     pub(super) password: String,
     /// Why its cells cannot be trusted.
     pub(super) problem: Option<String>,
 }
 
-/// The header, and the places of its columns.
+/// The header, and the places of its columns. The cost of a row does not depend on the header's width.
 struct Header {
     cells: StringRecord,
+    /// The cells, as [`plain`] makes them.
+    names: Vec<String>,
     name: usize,
-    password: usize,
+    password: Option<usize>,
     domain: Option<usize>,
+    /// The columns up to the last one with a name.
+    columns: usize,
+    /// True if it has spaces around its cells. Then they are no part of any cell.
+    is_padded: bool,
 }
 
 fn plain(cell: &str) -> String {
     cell.chars().filter(|it| it.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
-/// The records of a text, each with its own part of the text.
+/// The records of a text, each with its own part of the text. A part above the limit of a row may be cut, and the last.
 fn records(text: &str, delimiter: u8) -> impl Iterator<Item = (StringRecord, &str)> {
     let mut reader = ReaderBuilder::new()
         .delimiter(delimiter)
         .has_headers(false)
         .flexible(true)
-        .from_reader(text.as_bytes());
+        .from_reader(text.as_bytes().take(0));
     std::iter::from_fn(move || {
-        let (start, mut record) = (reader.position().byte() as usize, StringRecord::new());
-        // A reader of text in memory that allows any number of cells has no errors.
-        reader.read_record(&mut record).ok().filter(|has_record| *has_record)?;
-        Some((record, text.get(start..reader.position().byte() as usize)?))
+        let (start, mut record) = (reader.position().byte() as usize, ByteRecord::new());
+        // The reader has no limit of its own, and takes eight bytes for each cell. A character has up to four bytes.
+        reader.get_mut().set_limit(TABLE_ROW_BYTES_MAX as u64 + 4);
+        // A reader of bytes in memory that allows any number of cells has no errors.
+        reader.read_byte_record(&mut record).ok()?;
+        let raw = text.get(start..text.floor_char_boundary(reader.position().byte() as usize))?;
+        (!raw.is_empty()).then(|| (StringRecord::from_byte_record_lossy(record), raw))
     })
 }
 
 impl Sheet {
-    /// Reads a table. The error says what the file lacks.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    /// Reads a table. The error says what the file lacks, or which limit it is above.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = text
             .trim_start_matches('\u{feff}')
             .trim_end_matches('\u{1a}')
             .replace("\r\n", "\n")
             .replace('\r', "\n");
-        let place = |delimiter| {
-            records(&text, delimiter).take(TITLE_ROWS_MAX).position(|(cells, _)| Header::of(&cells).is_some())
-        };
-        let found = DELIMITERS.into_iter().filter_map(|delimiter| Some((place(delimiter)?, delimiter))).min();
-        let (place, delimiter) = found.ok_or(
-            "the file has no header: above the accounts, it needs a row with the columns jid (or username) and password",
-        )?;
-        let (mut header, mut rows, mut line) = (None::<Header>, Vec::new(), 1);
+        let headers = DELIMITERS.into_iter().flat_map(|delimiter| {
+            let titles = records(&text, delimiter).take(TITLE_ROWS_MAX).enumerate();
+            titles.filter_map(move |(place, (cells, _))| Some((place, delimiter, Header::of(cells)?)))
+        });
+        // A title such as "User" looks like a header without passwords.
+        let found =
+            headers.min_by_key(|(place, _, it)| (it.password.is_none(), *place, Reverse(it.cells.len())));
+        let (place, delimiter, header) = found.ok_or(NO_HEADER)?;
+        let (mut rows, mut line) = (Vec::new(), 1);
         for (number, (cells, raw)) in records(&text, delimiter).enumerate() {
             // The reader skips empty lines before a record.
             let first = line + raw.bytes().take_while(|byte| *byte == b'\n').count() as u64;
             line += raw.matches('\n').count() as u64;
-            match &header {
-                None if number == place => header = Header::of(&cells),
-                Some(header) if !header.is_filler(&cells) => {
-                    rows.push(header.row(first, &cells, raw.trim_matches('\n')))
-                }
-                _ => {}
+            if raw.len() > TABLE_ROW_BYTES_MAX {
+                return Err(format!(
+                    "the row at line {first} has more than {TABLE_ROW_BYTES_MAX} bytes, or a quote that is not closed"
+                ));
+            }
+            if number > place && !header.is_filler(&cells) {
+                rows.push(header.row(first, &cells, raw.trim_matches('\n')));
+            }
+            if rows.len() > TABLE_ROWS_MAX {
+                return Err(format!("the file has more than {TABLE_ROWS_MAX} rows: split it"));
             }
         }
-        let ignored = header.map(|header| header.ignored()).transpose()?.unwrap_or_default();
-        Ok(Self { rows, ignored })
+        Ok(Self { rows, has_passwords: header.password.is_some(), ignored: header.ignored()? })
     }
 }
 
 impl Header {
-    fn of(cells: &StringRecord) -> Option<Self> {
+    fn of(cells: StringRecord) -> Option<Self> {
         let names: Vec<String> = cells.iter().map(plain).collect();
         let find =
             |known: &[&str]| known.iter().find_map(|known| names.iter().position(|name| name == known));
+        let named = cells.iter().enumerate().filter(|(_, cell)| !cell.trim().is_empty());
         Some(Self {
             name: find(NAME)?,
-            password: find(PASSWORD)?,
+            password: find(PASSWORD),
             domain: find(DOMAIN),
-            cells: cells.clone(),
+            columns: named.last().map_or(0, |(at, _)| at + 1),
+            is_padded: cells.iter().any(|cell| cell != cell.trim()),
+            names,
+            cells,
         })
     }
 
     /// The other columns. None may have the name of one that is used.
     fn ignored(&self) -> Result<Vec<String>, String> {
-        let used: Vec<usize> = [self.name, self.password].into_iter().chain(self.domain).collect();
-        let names: Vec<String> = used.iter().filter_map(|at| self.cells.get(*at)).map(plain).collect();
+        let used: Vec<usize> = [Some(self.name), self.password, self.domain].into_iter().flatten().collect();
+        let names: Vec<&String> = used.iter().filter_map(|at| self.names.get(*at)).collect();
         let others =
             self.cells.iter().enumerate().filter(|(at, cell)| !used.contains(at) && !cell.trim().is_empty());
         let others: Vec<&str> = others.map(|(_, cell)| cell.trim()).collect();
-        match others.iter().map(|cell| plain(cell)).find(|other| names.contains(other)) {
+        match others.iter().map(|cell| plain(cell)).find(|other| names.contains(&other)) {
             Some(twice) => Err(format!("the file has two columns {twice}: remove one")),
             None => Ok(others.iter().take(IGNORED_MAX).map(|cell| format!("{cell:.IGNORED_MAX$}")).collect()),
         }
     }
 
+    fn is_repeated(&self, cells: &StringRecord, at: usize) -> bool {
+        cells.get(at).map(plain).as_ref() == self.names.get(at)
+    }
+
     /// True for an empty row, and for the header that comes again where two files were joined.
     fn is_filler(&self, cells: &StringRecord) -> bool {
-        let is_same = |at| cells.get(at).map(plain) == self.cells.get(at).map(plain);
-        cells.iter().all(|cell| cell.trim().is_empty()) || (is_same(self.name) && is_same(self.password))
+        cells.iter().all(|cell| cell.trim().is_empty())
+            || self.is_repeated(cells, self.name)
+                && self.password.is_some_and(|at| self.is_repeated(cells, at))
     }
 
     fn row(&self, line: u64, cells: &StringRecord, raw: &str) -> Row {
         let cell = |at| cells.get(at).unwrap_or_default();
         let domain = self.domain.map(|at| cell(at).trim().to_owned()).filter(|domain| !domain.is_empty());
-        // If the header has spaces around its cells, they are no part of any cell.
-        let is_padded = self.cells.iter().any(|cell| cell != cell.trim());
-        let written = cell(self.password);
-        let password = if is_padded && !written.contains('"') { written.trim() } else { written };
-        let named =
-            self.cells.iter().enumerate().filter(|(_, cell)| !cell.trim().is_empty()).map(|(at, _)| at + 1);
-        let columns = named.last().unwrap_or_default();
+        let (name, written) = (cell(self.name).trim(), self.password.map_or("", cell));
+        let password = if self.is_padded && !written.contains('"') { written.trim() } else { written };
         let further = raw.matches('\n').count() as u64;
         let problem = match () {
             () if further > 0 && (raw.matches('"').count() % 2 == 1 || password.contains('\n')) => {
                 Some(format!("a quote is not closed, so the row goes on to line {}", line + further))
             }
-            () if cells.iter().skip(columns).any(|cell| !cell.trim().is_empty()) => Some(
+            () if cells.iter().skip(self.columns).any(|cell| !cell.trim().is_empty()) => Some(
                 "the row has more cells than the header: put a password that has the separator in quotes"
                     .to_owned(),
             ),
@@ -161,30 +189,30 @@ impl Header {
                 "the quotes in the password are unclear: put it in quotes, and write each quote in it twice"
                     .to_owned(),
             ),
-            () => doubt(password).map(str::to_owned),
+            () if password.trim().len() < password.len() => {
+                Some("the password begins or ends with a space".to_owned())
+            }
+            () if self.password.is_none() && self.is_repeated(cells, self.name) => Some(
+                "the row may be the header again; `stentor user add` creates an account with this name"
+                    .to_owned(),
+            ),
+            () => damage("name", name).or_else(|| damage("password", password)),
         };
-        Row { line, name: cell(self.name).trim().to_owned(), domain, password: password.to_owned(), problem }
+        Row { line, name: name.to_owned(), domain, password: password.to_owned(), problem }
     }
 }
 
-/// Why a password is probably not the one that somebody has typed.
-fn doubt(password: &str) -> Option<&'static str> {
-    let is_rounded = password.split_once("E+").is_some_and(|(digits, power)| {
-        digits.replace(',', ".").parse::<f64>().is_ok() && power.parse::<u16>().is_ok()
-    });
-    let is_formula = ["#NAME?", "#VALUE!", "#REF!", "#N/A", "#DIV/0!", "#ERROR!"].contains(&password)
-        || (password.starts_with("=\"") && password.ends_with('"'));
-    match () {
-        () if password.trim().is_empty() => Some("the password is missing"),
-        () if password.trim().len() < password.len() => Some("the password begins or ends with a space"),
-        () if is_rounded => {
-            Some("the spreadsheet has made a number of the password: format its column as text")
-        }
-        () if is_formula => {
-            Some("the spreadsheet has made a formula of the password: format its column as text")
-        }
-        () => None,
-    }
+/// Why a cell is probably not what somebody has typed.
+fn damage(column: &str, cell: &str) -> Option<String> {
+    // A formula can put a rounded number into an address.
+    let is_rounded =
+        cell.split('@').next().and_then(|it| it.split_once("E+")).is_some_and(|(digits, power)| {
+            digits.replace(',', ".").parse::<f64>().is_ok() && power.parse::<u16>().is_ok()
+        });
+    let is_formula = ["#NAME?", "#VALUE!", "#REF!", "#N/A", "#DIV/0!", "#NUM!", "#ERROR!"].contains(&cell)
+        || (cell.starts_with("=\"") && cell.ends_with('"'));
+    let result = [(is_rounded, "number"), (is_formula, "formula")].into_iter().find(|(is, _)| *is)?.1;
+    Some(format!("the spreadsheet has made a {result} of the {column}: format its column as text"))
 }
 
 #[cfg(test)]
@@ -218,6 +246,8 @@ mod tests {
         );
         check("sep=;\rStaff, 2026;;\r;;\rName;User name;PASSWORD\rAnn Lee;ann;007\r", &["5 ann 007"]);
         check("Password\tDomain\tUser\nx y\tx\t ann \n", &["2 ann@x x y"]);
+        check("User\njid,password\na,one", &["3 a one"]);
+        check("username;\nann;\n", &["2 ann "]);
         check("jid, password\na@x, one \n", &["2 a@x one"]);
         check(
             "jid,notes,password,,\na@x,\"two\nlines\",one,,\njid,notes,password\nb@x,,it\"s",
@@ -230,7 +260,6 @@ mod tests {
         let row = |row: &str, problem: &str| {
             check(&format!("jid,password\n\na,{row}\n"), &[&format!("3 a ! {problem}…")])
         };
-        row("", "the password is missing");
         row("one ", "the password begins or ends with a space");
         row("o,ne", "the row has more cells");
         row("\"o\"ne", "the quotes in the password are unclear");
@@ -238,7 +267,27 @@ mod tests {
         row("1.23457E+11", "the spreadsheet has made a number");
         row("#NAME?", "the spreadsheet has made a formula");
         check("jid,password,notes\na,one,\"x\nb,two,y\n", &["2 a ! a quote is not closed…"]);
+        for name in ["4.91701E+11", "4.91701E+11@x", "#REF!"] {
+            check(
+                &format!("jid,password\n{name},one"),
+                &[&format!("2 {name} ! the spreadsheet has made a…")],
+            );
+        }
+        check("user\nann\nUser", &["2 ann ", "3 User ! the row may be the header…"]);
         check("jid,password,Password\na,one,two", &["the file has two columns password: remove one"]);
-        ["", "a@x,one\n", "jid,secret\n"].iter().for_each(|text| check(text, &["the file has no header…"]));
+        ["", "a@x,one\n"].iter().for_each(|text| check(text, &["the file has no header…"]));
+    }
+
+    #[test]
+    fn table_is_read_up_to_each_limit() {
+        let count =
+            |rows: String| Sheet::parse(&format!("jid,password\n{rows}")).map(|sheet| sheet.rows.len());
+        assert!(count("a\n".repeat(TABLE_ROWS_MAX + 1)).unwrap_err().contains("more than 250000 rows"));
+        let wide = |bytes| format!("a{}\n", ",".repeat(bytes - 2));
+        assert_eq!(count(wide(TABLE_ROW_BYTES_MAX).repeat(2)), Ok(2));
+        let long = ["\n", "€"].map(|part| format!("a,b\n{}c,d", part.repeat(10 * TABLE_ROW_BYTES_MAX)));
+        for rows in long.into_iter().chain([wide(TABLE_ROW_BYTES_MAX + 1)]) {
+            assert!(count(rows).unwrap_err().contains("more than 65536 bytes"));
+        }
     }
 }

@@ -92,6 +92,9 @@ impl Operation for List {
                 .await?;
             for jid in &listed {
                 let Some((grant, _)) = context.grant_of(jid).await? else { continue };
+                if grant.since < context.start_of(grant.domain.as_deref()).await? {
+                    continue;
+                }
                 let since = Context::timestamp(grant.since);
                 entries.push(AdministratorEntry {
                     jid: jid.to_string(),

@@ -10,7 +10,7 @@ use stentor_engine::{Key, Query, Rows};
 use stentor_entities::user::{CREDENTIALS, collection};
 use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
 
-use super::account_sheet::{Row, Sheet};
+use super::account_sheet::{NO_HEADER, Row, Sheet};
 use super::users;
 use crate::cli::{Failure, Terminal};
 use crate::inputs::{Account, Domain, Password, TextFile};
@@ -21,8 +21,9 @@ use crate::{
 
 /// Create many accounts from a CSV file
 ///
-/// The file has a header with the columns `jid` (or `username`) and `password`, as any spreadsheet saves it. Accounts
-/// that exist stay as they are, so you can repeat the command. Bad rows are named and left out.
+/// The file has a header with the columns `jid` (or `username`) and `password`, as any spreadsheet saves it. With a
+/// login provider, it has no passwords. Accounts that exist stay as they are, so you can repeat the command. Bad rows
+/// are named and left out.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bulk {
@@ -79,7 +80,13 @@ impl Operation for Bulk {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         let Self { file, dry_run, .. } = self;
         let sheet = tokio::task::spawn_blocking(move || Sheet::parse(&file.text)).await;
-        let Sheet { rows, ignored } = sheet.map_err(ControlError::fault)?.map_err(ControlError::refused)?;
+        let Sheet { rows, has_passwords, ignored } =
+            sheet.map_err(ControlError::fault)?.map_err(ControlError::refused)?;
+        let has_provider =
+            |row| address(row, &host).is_ok_and(|jid| context.providers.of(jid.domain()).is_some());
+        if !has_passwords && !rows.iter().take(WALK_PAGE).any(has_provider) {
+            return Err(ControlError::refused(NO_HEADER));
+        }
         let mut report =
             BulkReport { is_dry_run: dry_run, ignored_columns: ignored, ..BulkReport::default() };
         let mut lines = HashMap::new();
@@ -108,6 +115,7 @@ impl Operation for Bulk {
             ));
             tokio::task::yield_now().await;
         }
+        report.bad.sort_by_key(|row| row.line);
         Ok(report)
     }
 
@@ -167,10 +175,13 @@ fn check(context: &Context, caller: &Caller, jid: &BareJid, password: &str) -> R
     context
         .expect_served(jid.domain())
         .and_then(|()| context.expect_open(jid.domain()))
-        .and_then(|()| context.expect_no_provider(jid.domain()))
         .map_err(|error| error.message)?;
     if stentor_xmpp::is_guest(jid) {
         return Err("such names are reserved for guests".to_owned());
+    }
+    match context.expect_no_provider(jid.domain()) {
+        Err(_) if password.is_empty() => return Ok(()),
+        result => result.map_err(|error| error.message)?,
     }
     match prepare_password(password) {
         Ok(_) => Ok(()),
@@ -195,11 +206,22 @@ impl BulkReport {
         let new: Vec<_> =
             rows.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(row, _)| row).collect();
         self.existing += (rows.len() - new.len()) as u64;
+        let reserved = try_join_all(new.iter().map(|(_, jid)| context.providers.is_reserved(jid))).await?;
+        let mut free = Vec::new();
+        for (it @ (row, jid), is_reserved) in new.into_iter().zip(reserved) {
+            if is_reserved {
+                let problem =
+                    "this account was removed; only `stentor user add` gives its name out again".to_owned();
+                self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem });
+            } else {
+                free.push(it);
+            }
+        }
         if self.is_dry_run {
-            self.created += new.len() as u64;
+            self.created += free.len() as u64;
             return Ok(());
         }
-        for some in new.chunks(CREATED_AT_ONCE) {
+        for some in free.chunks(CREATED_AT_ONCE) {
             for is_created in
                 try_join_all(some.iter().map(|(row, jid)| add(context, caller, row, jid))).await?
             {
@@ -219,7 +241,11 @@ async fn exists(context: &Context, jid: &BareJid) -> Answer<bool> {
 async fn add(context: &Context, caller: &Caller, row: &Row, jid: &BareJid) -> Answer<bool> {
     let add = users::Add {
         jid: Account(jid.clone()),
-        password: Password::new(row.password.clone()),
+        password: if row.password.is_empty() {
+            Password::default()
+        } else {
+            Password::new(row.password.clone())
+        },
         no_password: false,
     };
     match add.run(context, caller).await {

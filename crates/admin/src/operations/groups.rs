@@ -43,7 +43,7 @@ fn target(group: &Group, members: &[Account]) -> Target {
         1..=AUDITED_MAX => format!("{group}: {}", named.join(", ")),
         count => format!("{group}: {} and {} more", named.join(", "), count - AUDITED_MAX),
     };
-    Target::domain(group.domain()).detail(detail)
+    Target::domain(group.domain()).also_changing(members.iter().map(|member| &member.0)).detail(detail)
 }
 
 /// These accounts as members. Refused if one does not exist.

@@ -222,6 +222,7 @@ impl Operation for Revoke {
 
     fn target(&self) -> Target {
         let target = self.contact.as_deref().map_or_else(|| Target::filtered(None), Target::account);
+        let target = target.also_changing(self.id.iter().map(|id| &id.keeper));
         self.id.iter().fold(target, |target, id| target.and_domain(id.keeper.domain()).detail(id.to_string()))
     }
 

@@ -14,7 +14,7 @@ use crate::groups::other_source;
 use crate::inputs::{Account, Domain, Group};
 use crate::limits::GROUPS_OF_INVITATION_MAX;
 use crate::qr::qr_lines;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Identity, Operation, Role, Target};
 
 const DAYS: u16 = 7;
 const DAYS_MAX: u16 = 365;
@@ -66,7 +66,7 @@ impl Operation for Invite {
         let target = self.groups.iter().fold(target, |target, group| target.and_domain(group.domain()));
         self.contact
             .iter()
-            .fold(target, |target, contact| target.and_domain(contact.domain()).naming(contact))
+            .fold(target, |target, contact| target.and_domain(contact.domain()).changing(contact))
     }
 
     async fn run(self, context: &Context, caller: &Caller) -> Answer<InvitationDetails> {
@@ -77,12 +77,16 @@ impl Operation for Invite {
         }
         let Venue { host, is_open, url } = self.venue(context, caller)?;
         if let Some(contact) = &self.contact {
+            // Whoever has the link becomes that account's contact.
+            if caller.identity != Identity::Account(contact.0.clone()) {
+                caller.expect_administrator("an invitation in another account's name")?;
+            }
             context.ask(contact, Command::Describe).await?;
         }
         let groups = self.group_ids(context, caller, &host, is_open).await?;
         let name = match &self.name {
             None => None,
-            Some(name) => Some(free_name(context, &host, name).await?),
+            Some(name) => Some(free_name(context, caller, &host, name).await?),
         };
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(ControlError::fault)?;
@@ -190,10 +194,14 @@ impl Invite {
 }
 
 /// The prepared localpart that is reserved for a guest. Refused if an account has it.
-async fn free_name(context: &Context, host: &BareJid, name: &str) -> Answer<String> {
+async fn free_name(context: &Context, caller: &Caller, host: &BareJid, name: &str) -> Answer<String> {
     let account = BareJid::new(Some(name), host.domain());
     let account = account.map_err(|error| ControlError::refused(format!("{name}: {error}")))?;
-    match context.administration.ask(Key::User(account.clone()), Command::Describe).await {
+    let reply = context.administration.ask(Key::User(account.clone()), Command::Describe).await;
+    if matches!(reply, Some(Reply::NotFound)) && context.providers.is_reserved(&account).await? {
+        caller.expect_administrator("giving out a reserved name, such as that of a removed account,")?;
+    }
+    match reply {
         Some(Reply::NotFound) => Ok(account.local().unwrap_or_default().to_owned()),
         Some(Reply::Account { .. }) => {
             Err(ControlError::conflict(format!("there is an account {account} already")))

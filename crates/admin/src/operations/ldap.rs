@@ -58,7 +58,7 @@ impl Operation for Synchronise {
             relinks: self.relink,
             progress: caller.progress.as_ref(),
         };
-        let report = Round::run(context, &self.domain, ldap, options).await;
+        let report = shown(Round::run(context, &self.domain, ldap, options).await, caller);
         match &report.error {
             Some(error) if report.server.is_none() => Err(ControlError::unavailable(error)),
             Some(error) if !self.dry_run => Err(ControlError::refused(error)),
@@ -90,10 +90,10 @@ impl Operation for Status {
         Target::domain(&self.domain)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Report> {
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Report> {
         gate(context, &self.domain)?;
         let none = || ControlError::not_found("no round has ended yet; `stentor ldap sync` runs one");
-        Report::last(context, &self.domain).await?.ok_or_else(none)
+        Report::last(context, &self.domain).await?.map(|report| shown(report, caller)).ok_or_else(none)
     }
 
     fn lines(&self, report: &Report) -> Vec<String> {
@@ -119,16 +119,16 @@ impl Operation for Relink {
         Target::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &Context, caller: &Caller) -> Answer {
         let (jid, domain) = (&self.jid.0, self.jid.domain());
         let gate = gate(context, domain)?;
         if context.providers.external_state(jid).await?.is_none() {
             return Err(ControlError::not_found(format!("there is no account {jid}")));
         }
         let standing = gate.standing(jid.local().unwrap_or_default(), domain, &mut Steps::default()).await;
-        match standing.map_err(ControlError::unavailable)? {
+        match standing.map_err(|why| ControlError::unavailable(caller.provider_reason(why)))? {
             Standing::Enabled(person) => context.providers.relink(jid, &person).await.and(Done::OK),
-            Standing::Disabled(why) => Err(ControlError::refused(why)),
+            Standing::Disabled(why) => Err(ControlError::refused(caller.provider_reason(why))),
             Standing::Unknown => Err(no_directory(domain)),
         }
     }
@@ -136,6 +136,16 @@ impl Operation for Relink {
     fn lines(&self, _: &Done) -> Vec<String> {
         vec!["the account belongs to the person who has its name now".to_owned()]
     }
+}
+
+/// A limited caller does not see the operator's servers.
+fn shown(mut report: Report, caller: &Caller) -> Report {
+    match &mut report.server {
+        Some(server) if caller.domain.is_some() => "the directory".clone_into(server),
+        Some(_) => {}
+        None => report.error = report.error.map(|error| caller.provider_reason(error)),
+    }
+    report
 }
 
 /// The provider of a domain that has a directory.

@@ -1,17 +1,19 @@
 //! `stentor check login`: each step of a login. It creates and changes nothing.
 
+use std::time::Instant;
+
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_auth::{Found, Iterations, PlainCheck, ProviderLogin};
-use stentor_logins::{Person, Provider, Refusal, Standing, Steps};
+use stentor_logins::{Person, Provider, Refusal, Standing, Steps, Unavailable};
 use stentor_xmpp::BareJid;
 
 use crate::cli::{Failure, Terminal};
 use crate::inputs::{Account, Password};
 use crate::providers::{Admission, Gate};
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Identity, Operation, Role, Target,
 };
 
 /// Try a login, and show each step
@@ -48,15 +50,20 @@ impl Operation for Check {
         Target::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<LoginReport> {
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<LoginReport> {
         let (jid, secret) = (self.jid.0, self.password.password);
         context.expect_served(jid.domain())?;
         context.expect_open(jid.domain())?;
-        let mut steps = Steps::recorded();
+        if secret.is_some() && caller.identity != Identity::Operator {
+            context.shares.rates.admit_login_check(caller.holder(), Instant::now())?;
+        }
+        // The steps name the operator's servers, so a limited caller gets only the verdict.
+        let mut steps = if caller.domain.is_some() { Steps::default() } else { Steps::recorded() };
         let result = match context.providers.of(jid.domain()) {
             Some(gate) => match ask_provider(&gate, &jid, secret, &mut steps).await {
                 Ok(person) => check_account(context, &jid, &person, &mut steps).await?,
-                Err(refusal) => Err(refusal),
+                Err(Refusal::Denied(why)) => Err(Refusal::Denied(caller.provider_reason(why))),
+                Err(Refusal::Unavailable(why)) => Err(Unavailable(caller.provider_reason(why)).into()),
             },
             None => check_stored(context, &jid, secret, &mut steps).await?,
         };

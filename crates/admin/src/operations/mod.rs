@@ -1,6 +1,6 @@
 //! The table of operations. Each file has one group of commands.
 
-mod account_sheet;
+pub(crate) mod account_sheet;
 pub mod administrators;
 pub mod announce;
 pub mod archives;

@@ -43,7 +43,7 @@ impl Operation for Send {
         Target::account(&self.from).detail(format!("to {}", self.to))
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Accepted> {
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Accepted> {
         let key = Key::User(self.from.0.clone());
         let request = Repeatable::new(key, self.idempotency_key.as_deref(), &self)?;
         let mut message = message(MessageType::Chat, &self.text, self.xml.as_deref())?;
@@ -51,8 +51,11 @@ impl Operation for Send {
             return Ok(first);
         }
         match context.hosts().entity_of(&self.to) {
-            Some(Key::User(recipient)) => drop(context.ask(&recipient, Command::Describe).await?),
-            Some(Key::Domain(_)) => {}
+            // A limited caller must not learn which accounts another domain has.
+            Some(Key::User(recipient)) if caller.covers(Role::Read, Some(recipient.domain())) => {
+                context.ask(&recipient, Command::Describe).await?;
+            }
+            Some(Key::User(_) | Key::Domain(_)) => {}
             Some(_) => {
                 return Err(ControlError::refused("the recipient is no person; for a room, use `room post`"));
             }

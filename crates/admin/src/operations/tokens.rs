@@ -42,6 +42,8 @@ pub struct Created {
     pub id: String,
     /// The secret, for the header `Authorization: Bearer`.
     pub token: String,
+    /// When it expires, in the format of RFC 3339. That is no later than the token that has created it.
+    pub expires: Option<String>,
 }
 
 impl Operation for Create {
@@ -66,9 +68,10 @@ impl Operation for Create {
             )));
         }
         let (mut token, text) = Token::new(self.name, self.role, limit(context, caller, self.domain)?)?;
-        token.expires = self.days.map(|days| token.created + u64::from(days) * 24 * 3_600_000);
+        let wanted = self.days.map(|days| token.created + u64::from(days) * 24 * 3_600_000);
+        token.expires = wanted.into_iter().chain(caller.expires).min();
         context.store_token(&token).await?;
-        Ok(Created { id: token.id, token: text })
+        Ok(Created { id: token.id, token: text, expires: token.expires.map(Context::timestamp) })
     }
 
     fn created(created: &Created) -> Option<String> {
@@ -123,13 +126,23 @@ impl Operation for List {
     }
 
     async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
-        let (domain, after) = (caller.domain.as_deref(), self.after.unwrap_or_default());
+        let (domain, mut after) = (caller.domain.as_deref(), self.after.unwrap_or_default());
         if after.len() > 64 || !after.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(ControlError::bad_request("after must be the id of a token"));
         }
-        let tokens = context.tokens(domain, &after, CONTROL_PAGE_ENTRIES_MAX).await?;
-        let (has_more, start) = (tokens.len() == CONTROL_PAGE_ENTRIES_MAX, context.start_of(domain).await?);
-        let entries = tokens.into_iter().filter(|token| token.created >= start).map(|token| TokenEntry {
+        let (mut tokens, mut has_more) = (Vec::new(), true);
+        // The next page begins after an entry, so a page of tokens of removed domains cannot be the answer.
+        while has_more && tokens.is_empty() {
+            let page = context.tokens(domain, &after, CONTROL_PAGE_ENTRIES_MAX).await?;
+            has_more = page.len() == CONTROL_PAGE_ENTRIES_MAX;
+            for token in page {
+                after.clone_from(&token.id);
+                if token.created >= context.start_of(token.domain.as_deref()).await? {
+                    tokens.push(token);
+                }
+            }
+        }
+        let entries = tokens.into_iter().map(|token| TokenEntry {
             id: token.id,
             name: token.name,
             role: token.role,

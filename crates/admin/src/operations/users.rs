@@ -164,7 +164,11 @@ impl Operation for Enable {
         Target::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &Context, caller: &Caller) -> Answer {
+        // If the provider has given the name to another person, this hands the account over with its data.
+        if context.providers.external_state(&self.jid).await?.is_some_and(|state| state.is_suspended) {
+            caller.expect_administrator("enabling an account that its login provider has disabled")?;
+        }
         context.tell(&self.jid, accounts::Enable {}).await?;
         Done::OK
     }
@@ -233,7 +237,10 @@ impl Operation for Befriend {
     type Output = Done;
 
     fn target(&self) -> Target {
-        Target::account(&self.jid).and_domain(self.contact.domain()).detail(self.contact.to_string())
+        Target::account(&self.jid)
+            .and_domain(self.contact.domain())
+            .also_changing([&self.contact.0])
+            .detail(self.contact.to_string())
     }
 
     /// Both must exist before either roster is changed.

@@ -51,17 +51,21 @@ function offerCopy(button) {
   });
 }
 
-// Puts the text of a file into its field. Spreadsheets also save UTF-16, and the old encoding of Windows.
+// Puts the text of a file into its field. Spreadsheets also save UTF-16. An older encoding cannot be told from the bytes.
 function offerFile(chooser) {
   chooser.hidden = false;
   chooser.addEventListener("change", async () => {
     if (chooser.files.length === 0) return;
     const bytes = new Uint8Array(await chooser.files[0].arrayBuffer());
     const field = document.getElementById(chooser.dataset.fill);
+    const encoding = { 0xff: "utf-16le", 0xfe: "utf-16be" }[bytes[0]] ?? "utf-8";
+    const refusal = chooser.nextElementSibling;
     try {
-      field.value = new TextDecoder(bytes[0] === 0xff ? "utf-16" : "utf-8", { fatal: true }).decode(bytes);
+      field.value = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+      refusal.textContent = "";
     } catch {
-      field.value = new TextDecoder("windows-1252").decode(bytes);
+      field.value = chooser.value = "";
+      refusal.textContent = "This file is no text in UTF-8 or UTF-16. Save it as UTF-8, and choose it again.";
     }
   });
 }

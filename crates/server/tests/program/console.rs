@@ -400,3 +400,39 @@ fn reset_link_sets_one_password() {
     assert_eq!(logins.map(|login| login.is_some()), [true, false]);
     console.stop(&[&good]);
 }
+
+/// S191
+#[test]
+fn wrong_passwords_count_against_the_forwarded_address() {
+    for (proxies, expected) in [("['127.0.0.1']", true), ("['192.0.2.1']", false)] {
+        let server = Server::start(&[
+            ("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']"),
+            ("STENTOR__ADMIN__PROXIES", proxies),
+        ]);
+        server.account(JULIET);
+        let console = Console::of(server);
+        console.run(&format!("admin grant {JULIET} --role read"), "");
+        let status = |from: &str, password: &str| {
+            let (headers, form) =
+                (format!("X-Forwarded-For: {from}\r\n"), format!("address={JULIET}&password={password}"));
+            exchange(console.address, "POST /console/login", &headers, &form).status
+        };
+        assert!((0..1_000).any(|_| status("192.0.2.66", "guess") != 403));
+        assert_eq!(status("198.51.100.7", PASSWORD) == 303, expected, "{proxies}");
+        console.stop(&[PASSWORD]);
+    }
+}
+
+#[test]
+fn token_outlasts_the_link_that_created_it() {
+    let console = Console::start();
+    assert_eq!(console.post(&console.by_link(""), "do/token.create", "name=backend").status, 200);
+    let list = console.server.command(&["token", "list"]).stdout;
+    assert!(
+        String::from_utf8(list)
+            .unwrap()
+            .lines()
+            .any(|line| line.contains("backend") && line.ends_with("never"))
+    );
+    console.stop(&[]);
+}

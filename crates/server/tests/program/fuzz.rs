@@ -1,4 +1,4 @@
-//! Runs the fuzz bodies of the configuration and of the control socket, each with a hundred thousand seeded inputs.
+//! Runs the fuzz bodies of the configuration, of administration and of LDAP with seeded inputs.
 
 #[allow(dead_code, reason = "of the documents, only the generator and the damage are of use here")]
 #[path = "../../../xml/tests/support/mod.rs"]
@@ -87,4 +87,19 @@ fn control() {
         }
         check(seed, fuzz::control, &bytes);
     }
+}
+
+#[test]
+fn damaged_seeds() {
+    let check_all = |body: fn(&[u8]), sample: &[u8]| {
+        for seed in 0..INPUTS / 20 {
+            let mut bytes = sample.to_vec();
+            damage(&mut Random::new(seed), &mut bytes);
+            check(seed, body, &bytes);
+        }
+    };
+    check_all(fuzz::body, include_bytes!("../../../../fuzz/seeds/body/group"));
+    check_all(fuzz::table, include_bytes!("../../../../fuzz/seeds/table/staff"));
+    check_all(fuzz::form, include_bytes!("../../../../fuzz/seeds/form/user"));
+    check_all(stentor_logins::ldap::fuzz, include_bytes!("../../../../fuzz/seeds/ldap/entry"));
 }

@@ -3,6 +3,7 @@
 mod limits;
 mod rights;
 mod sending;
+mod tenants;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -143,6 +144,16 @@ fn errors_have_a_status_and_a_sentence() {
         ("user.show", "[\"a@b\"]", 400, "bad-request", "must be a JSON object"),
         ("user.show", "", 400, "bad-request", "missing field `jid`"),
         ("user.show", r#"{"jid":"example.org"}"#, 400, "bad-request", "an account is written name@domain"),
+        ("user.list", r#"{"limit":"10"}"#, 400, "bad-request", "limit: invalid type"),
+        (
+            "group.add",
+            r#"{"group":"a@b","members":["a@b",7]}"#,
+            400,
+            "bad-request",
+            "members[1]: invalid type",
+        ),
+        ("user.show", "\u{feff}{\"jid\":\"a@example.org\"}", 404, "not-found", "there is no account"),
+        ("user.show", r#"{"jid":[{}]}"#, 400, "bad-request", "nested too deeply"),
         ("user.show", r#"{"jid":"a@example.org","x":1}"#, 400, "bad-request", "unknown field `x`"),
         ("user.show", r#"{"jid":"a@example.org"}"#, 404, "not-found", "there is no account a@example.org"),
         ("user.add", r#"{"jid":"juliet@example.org","password":"x"}"#, 409, "conflict", "already"),
@@ -242,8 +253,11 @@ fn token_ends_by_revocation_or_with_its_domain() {
     api.run("domain add tenant.example");
     let first = api.token("--role administer --domain tenant.example");
     assert_eq!(status(&first), 200);
+    api.server.account(JULIET);
+    api.run(&format!("admin grant {JULIET} --role read --domain tenant.example"));
     api.run("domain remove tenant.example --wait");
     api.run("domain add tenant.example");
+    assert!(!(api.run("token list") + &api.run("admin list")).contains("tenant.example"));
     let second = api.token("--role administer --domain tenant.example");
     assert_eq!((status(&first), status(&second)), (401, 200));
     assert_eq!(column(&api.call_by(&second, "token.list", &json!({})).1, "id"), [&second[8..20]]);

@@ -6,7 +6,9 @@ use serde_json::{Map, Value, json};
 use stentor_admin::{Effect, Entry, Field, FieldKind, OPERATIONS, Role};
 
 use super::{Api, JULIET, ROMEO, ROOM, column};
-use stentor_testkit::checked::PASSWORD;
+use crate::providers;
+use stentor_testkit::checked::{PASSWORD, wait_for};
+use stentor_testkit::mock_service::MockService;
 
 /// An input whose addresses are all of `example.org`. With `is_full`, it has the optional addresses too.
 fn input(entry: &Entry, is_full: bool) -> Value {
@@ -213,5 +215,113 @@ fn commands_in_a_client_follow_the_role() {
     api.server.account(ROMEO);
     assert!(run(ROMEO, list, "").contains("<forbidden"));
     assert_eq!(api.call("admin.list", json!({}))["entries"], json!([]));
+    api.stop();
+}
+
+/// S183
+#[test]
+fn every_changed_account_is_compared() {
+    let api = start();
+    api.run(&format!("admin grant {ROMEO} --role administer"));
+    for name in ["nurse", "leaver"] {
+        api.server.account(&format!("{name}@example.org"));
+    }
+    api.run("user remove leaver@example.org");
+    api.run(&format!("group create all@example.org {ROMEO}"));
+    let (own, moderator) =
+        (api.token("--role administer --domain example.org"), api.token("--role moderate"));
+    let status = |token: &str, operation: &str, input: Value| api.call_by(token, operation, &input).0;
+    for (jid, expected) in [(ROMEO, 403), ("nurse@example.org", 200)] {
+        assert_eq!(status(&own, "user.befriend", json!({ "jid": JULIET, "contact": jid })), expected);
+        assert_eq!(status(&own, "invite", json!({ "contact": jid })), expected);
+        assert_eq!(status(&moderator, "invite", json!({ "contact": jid })), 403);
+        for (operation, id) in [("group.create", "new"), ("group.add", "all"), ("group.remove", "all")] {
+            let input = json!({ "group": format!("{id}@example.org"), "members": [JULIET, jid] });
+            assert_eq!(status(&own, operation, input), expected, "{operation}");
+        }
+    }
+    api.stop();
+}
+
+/// S183
+#[test]
+fn removed_name_needs_an_administrator() {
+    let api = start();
+    api.server.account("leaver@example.net");
+    api.run("user remove leaver@example.net");
+    let table = json!({ "file": "jid,password\nleaver@example.net,a\nnew@example.net,b", "dry_run": true });
+    wait_for("the name is reserved", || api.call("user.bulk", table.clone())["bad"][0]["line"] == 2);
+    let moderator = api.token("--role moderate");
+    let status =
+        |token, name| api.call_by(token, "invite", &json!({ "host": "example.net", "name": name })).0;
+    assert_eq!(
+        [status(&moderator, "leaver"), status(&moderator, "new"), status(&api.token, "leaver")],
+        [403, 200, 200]
+    );
+    api.stop();
+}
+
+/// S183
+#[test]
+fn moderator_cannot_hand_an_account_over() {
+    let (api, service) = (start(), MockService::start());
+    providers::configure(&api.server, &format!("provider = 'http'\nhttp.url = '{}'", service.url), "");
+    assert_eq!(
+        api.call("user.bulk", json!({ "file": "name\nann\nbob", "host": "example.net" }))["created"],
+        2
+    );
+    for (id, expected) in [(1, "<success"), (2, "account-disabled")] {
+        service.always(200, &json!({ "allow": true, "id": id }).to_string());
+        assert!(providers::plain(&api.server, "ann@example.net", PASSWORD).1.contains(expected));
+    }
+    let (moderator, ann) = (api.token("--role moderate"), json!({ "jid": "ann@example.net" }));
+    for operation in ["user.enable", "user.unban"] {
+        assert_eq!(api.call_by(&moderator, operation, &ann).0, 403);
+    }
+    api.call("user.enable", ann);
+    api.stop();
+}
+
+/// S183
+#[test]
+fn token_ends_with_its_creator() {
+    let api = Api::start(&[]);
+    let first = api.call("token.create", json!({ "name": "a", "role": "administer", "days": 2 }));
+    let end = |days: Value| {
+        let input = json!({ "name": "b", "days": days });
+        api.call_by(first["token"].as_str().unwrap(), "token.create", &input).1["expires"].clone()
+    };
+    assert!(
+        first["expires"].is_string()
+            && end(Value::Null) == first["expires"]
+            && end(json!(3)) == first["expires"]
+    );
+    assert!(end(json!(1)).as_str() < first["expires"].as_str());
+    api.stop();
+}
+
+#[test]
+fn standard_command_serves_its_domain_and_each_address() {
+    let api = start();
+    api.server.account("ann@example.net");
+    api.run(&format!("admin grant {ROMEO} --role administer"));
+    let [mut romeo, mut juliet, ann] = [ROMEO, JULIET, "ann@example.net"].map(|jid| api.online(jid));
+    let mut run = |node: &str, field: &str, values: &[&str]| {
+        let values: String = values.iter().map(|value| format!("<value>{value}</value>")).collect();
+        romeo.send(&format!(
+            "<iq type='set' id='asked' to='example.org'><command xmlns='http://jabber.org/protocol/commands' \
+             node='http://jabber.org/protocol/admin#{node}'><x xmlns='jabber:x:data' type='submit'>\
+             <field var='{field}'>{values}</field></x></command></iq>"
+        ));
+        romeo.until("asked");
+        romeo.until("</iq>")
+    };
+    assert!(run("announce", "announcement", &["Prices rise"]).contains("got it: 2"));
+    let online = run("get-online-users-list", "max_items", &["25"]);
+    assert!(online.contains(JULIET) && !online.contains("ann@"), "{online}");
+    let answer = run("end-user-session", "accountjids", &["away@example.org", JULIET]);
+    assert!(answer.contains("<item-not-found") && answer.contains("away@example.org: "), "{answer}");
+    juliet.until("</stream:error>");
+    drop((romeo, juliet, ann));
     api.stop();
 }

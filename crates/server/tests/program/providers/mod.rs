@@ -62,7 +62,7 @@ fn answer(client: &mut Client) -> String {
     tag + &rest
 }
 
-fn plain(server: &Server, jid: &str, password: &str) -> (Client, String) {
+pub(crate) fn plain(server: &Server, jid: &str, password: &str) -> (Client, String) {
     let (name, domain) = jid.split_once('@').unwrap();
     let mut client = connect(server, domain);
     auth(&mut client, "PLAIN", &format!("\0{name}\0{password}"));

@@ -1,7 +1,7 @@
 //! The limits for the rate of requests.
 //!
-//! Each token has a rate. Wrong tokens count against their address, because each costs a question to the store. A token
-//! that was right lately is not held up by them, so a stranger behind the same proxy locks nobody out.
+//! Each token has a rate, and so has each tenant. Wrong tokens count against their address, because each costs a question
+//! to the store. A token that was right lately is not held up by them, so a stranger behind the same proxy locks nobody out.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -9,13 +9,17 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::limits::{API_BURST, API_RATES_MAX, WRONG_TOKENS_PER_SECOND_MAX};
+use crate::limits::{API_BURST, API_RATES_MAX, LOGIN_CHECKS_PER_SECOND_MAX, WRONG_TOKENS_PER_SECOND_MAX};
 use crate::tokens::digest;
+use crate::{Answer, ControlError};
 
-pub(super) struct Rates {
+pub(crate) struct Rates {
     /// By the digests of right tokens.
     tokens: Mutex<Allowances<String>>,
     addresses: Mutex<Allowances<IpAddr>>,
+    tenants: Mutex<Allowances<String>>,
+    /// By [`Caller::holder`](crate::Caller::holder).
+    login_checks: Mutex<Allowances<String>>,
 }
 
 /// For each sender, the time at which its earlier requests are paid for.
@@ -36,6 +40,11 @@ impl<K: Hash + Eq + Clone> Allowances<K> {
         self.paid_at.get(sender).is_some_and(|paid_at| *paid_at + self.cost > now + API_BURST)
     }
 
+    /// Counts a request. `None` if the allowance is spent.
+    fn spend(&mut self, sender: K, now: Instant) -> Option<()> {
+        (!self.is_spent(&sender, now)).then(|| self.charge(sender, now))
+    }
+
     /// If there are too many senders, the one that was silent for longest is forgotten.
     fn charge(&mut self, sender: K, now: Instant) {
         if self.paid_at.len() >= API_RATES_MAX && !self.paid_at.contains_key(&sender) {
@@ -47,33 +56,45 @@ impl<K: Hash + Eq + Clone> Allowances<K> {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Rates {
-    pub(super) fn new(per_second: u64) -> Self {
-        Self { tokens: Allowances::new(per_second), addresses: Allowances::new(WRONG_TOKENS_PER_SECOND_MAX) }
+    pub(crate) fn new(per_second: u64) -> Self {
+        Self {
+            tokens: Allowances::new(per_second),
+            addresses: Allowances::new(WRONG_TOKENS_PER_SECOND_MAX),
+            tenants: Allowances::new(per_second),
+            login_checks: Allowances::new(LOGIN_CHECKS_PER_SECOND_MAX),
+        }
+    }
+
+    /// Counts a request of a caller who is limited to this domain.
+    pub(crate) fn admit_tenant(&self, domain: &str, now: Instant) -> Answer<()> {
+        let message = "this domain has sent too many requests; the setting is admin.requests_per_second_max";
+        lock(&self.tenants).spend(domain.to_owned(), now).ok_or_else(|| ControlError::too_many(message))
+    }
+
+    /// Counts a password that a caller tries for another person.
+    pub(crate) fn admit_login_check(&self, holder: String, now: Instant) -> Answer<()> {
+        let message = "too many logins were tried; try again";
+        lock(&self.login_checks).spend(holder, now).ok_or_else(|| ControlError::too_many(message))
     }
 
     /// Decides about a request before its token is checked. The error is the reason, for the caller.
-    pub(super) fn admit(&self, text: &str, address: IpAddr, now: Instant) -> Result<(), &'static str> {
+    pub(crate) fn admit(&self, text: &str, address: IpAddr, now: Instant) -> Result<(), &'static str> {
         let (name, mut tokens) = (digest(text), lock(&self.tokens));
         if !tokens.paid_at.contains_key(&name) {
             let is_spent = lock(&self.addresses).is_spent(&address, now);
             return if is_spent { Err("too many wrong tokens have come from your address") } else { Ok(()) };
         }
-        if tokens.is_spent(&name, now) {
-            return Err(
-                "this token has sent too many requests; the setting is admin.requests_per_second_max",
-            );
-        }
-        tokens.charge(name, now);
-        Ok(())
+        let message = "this token has sent too many requests; the setting is admin.requests_per_second_max";
+        tokens.spend(name, now).ok_or(message)
     }
 
     /// Notes whether the token of an admitted request was right.
-    pub(super) fn checked(&self, text: &str, address: IpAddr, is_right: bool, now: Instant) {
+    pub(crate) fn checked(&self, text: &str, address: IpAddr, is_right: bool, now: Instant) {
         let (name, mut tokens) = (digest(text), lock(&self.tokens));
         if !is_right {
             tokens.paid_at.remove(&name);
@@ -103,6 +124,16 @@ mod tests {
         assert_eq!(passing(&rates, "a", now), 10 * API_BURST.as_secs());
         assert_eq!(passing(&rates, "b", now), 10 * API_BURST.as_secs());
         assert_eq!(passing(&rates, "a", now + Duration::from_secs(1)), 10);
+    }
+
+    #[test]
+    fn each_tenant_has_its_own_rate() {
+        let (rates, now) = (Rates::new(10), Instant::now());
+        let passing = |domain| std::iter::from_fn(|| rates.admit_tenant(domain, now).ok()).count() as u64;
+        assert_eq!(
+            [passing("a"), passing("a"), passing("b")],
+            [10, 0, 10].map(|it| it * API_BURST.as_secs())
+        );
     }
 
     #[test]

@@ -1,0 +1,66 @@
+//! A tenant gets only its share of the server, and learns nothing of the others.
+
+use std::io::Write as _;
+
+use serde_json::{Value, json};
+use stentor_admin::limits::RUNNING_MAX;
+use stentor_testkit::checked::wait_for;
+use stentor_testkit::mock_service::MockService;
+
+use super::{Api, JULIET, ROMEO, connect, request};
+use crate::providers;
+
+const ANN: &str = "ann@example.net";
+const TENANT: &str = "--role administer --domain example.net";
+
+/// S184
+#[test]
+fn slow_bodies_stop_only_their_tenant() {
+    let api = Api::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
+    let (token, other) = (api.token("--domain example.net"), api.token("--domain example.org"));
+    let status = |token: &str| api.call_by(token, "whoami", &json!({})).0;
+    let (sibling, mut slow) = (api.token(TENANT), Vec::new());
+    while status(&sibling) != 429 {
+        assert!(slow.len() < RUNNING_MAX * 3 / 4, "the tenant has more than its share");
+        let mut stream = connect(api.address);
+        stream.write_all(request(&token, "whoami", "", "{}").trim_end_matches('}').as_bytes()).unwrap();
+        slow.push(stream);
+    }
+    assert_eq!((status(&other), status(&api.token)), (200, 200));
+    drop(slow);
+    wait_for("the places are free", || status(&sibling) == 200);
+    api.stop();
+}
+
+/// S190
+#[test]
+fn tenant_learns_nothing_of_others() {
+    let (api, service) = (Api::start(&[]), MockService::start());
+    [JULIET, ROMEO].iter().for_each(|jid| api.server.account(jid));
+    api.run(&format!("admin grant {ROMEO} --role read"));
+    providers::configure(
+        &api.server,
+        &format!("provider = 'http'\nhttp.url = '{}?key=OURS'", service.url),
+        "",
+    );
+    api.call("user.add", json!({ "jid": ANN }));
+    let token = api.token(TENANT);
+    let call = |operation, input: Value| api.call_by(&token, operation, &input);
+    for (status, body, is_outage) in [(200, r#"{"allow":false}"#, false), (500, "", true)] {
+        service.always(status, body);
+        let report = call("check.login", json!({ "jid": ANN })).1;
+        assert!(report["is_outage"] == is_outage && !report.to_string().contains("OURS"), "{report}");
+        assert!(api.call("check.login", json!({ "jid": ANN })).to_string().contains("OURS"));
+    }
+    for to in [JULIET, "nobody@example.org"] {
+        assert_eq!(call("message.send", json!({ "from": ANN, "to": to, "text": "a" })).0, 200, "{to}");
+    }
+    assert_eq!(call("message.send", json!({ "from": ANN, "to": "nobody@example.net", "text": "a" })).0, 404);
+    for operation in ["user.ban", "user.unban"] {
+        assert_eq!(call(operation, json!({ "jid": JULIET })), call(operation, json!({ "jid": ROMEO })));
+    }
+    let mut guesses = (0..1_000).map(|_| call("check.login", json!({ "jid": ANN, "password": "guess" })));
+    let refusal = guesses.find(|(status, _)| *status != 200).expect("a refusal").1;
+    assert!(refusal["error"].as_str().unwrap().contains("too many logins"), "{refusal}");
+    api.stop();
+}
