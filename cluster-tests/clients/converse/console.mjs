@@ -31,7 +31,7 @@ async function story(step) {
   await fits(page, "invite");
   await press(page, "Invite somebody");
   await fits(page, "invited");
-  await follow(page, other, "invitation", { username: "tybalt", password: "first", repeated: "first" }, "Create the account");
+  await follow(page, other, "invitation", { username: "tybalt", password: "the first one", repeated: "the first one" }, "Create the account");
   step("a guest has followed an invitation");
 
   await press(page, "Accounts");
@@ -44,7 +44,7 @@ async function story(step) {
   await press(page, "Reset the password");
   await press(page, "Create");
   await fits(page, "reset-link");
-  await follow(page, other, "reset", { password: "second", repeated: "second" }, "Change the password");
+  await follow(page, other, "reset", { password: "the second one", repeated: "the second one" }, "Change the password");
   assert.match(await other.content(), /Your password is changed/);
   assert.deepEqual(other.said.filter((line) => /Content.Security.Policy/.test(line)), []);
   step("the guest has a new password");

@@ -45,6 +45,7 @@ pub use operations::OPERATIONS;
 pub use shares::{Shares, Ticket, read_body};
 pub use stentor_jobs::{ControlError, ControlErrorKind};
 use stentor_jobs::{certificates, domains, groups, members, providers, registry, requests, walk};
+pub use stentor_runtime::Chooser;
 pub use submit::Accepted;
 pub use target::Target;
 pub use tokens::Token;

@@ -33,6 +33,8 @@ pub struct AuthConfig {
     pub mechanisms: Vec<Mechanism>,
     /// PBKDF2 rounds of newly set passwords.
     pub scram_iterations: u64,
+    /// The characters that every new password needs. 0 names no length.
+    pub password_length_min: u64,
     /// Failed attempts on one stream before it is closed.
     pub attempts_max: u64,
 }
@@ -50,6 +52,7 @@ impl Default for AuthConfig {
                 Mechanism::ScramSha1,
             ],
             scram_iterations: 10_000,
+            password_length_min: 0,
             attempts_max: 5,
         }
     }
@@ -70,6 +73,13 @@ impl Component for AuthConfig {
             &At(
                 |config: &mut Self| &mut config.scram_iterations,
                 Integer { min: 10_000, max: 1_000_000, unit: "rounds" },
+            ),
+        ),
+        live(
+            "password_length_min",
+            &At(
+                |config: &mut Self| &mut config.password_length_min,
+                Integer { min: 0, max: 128, unit: "characters" },
             ),
         ),
         // RFC 6120 6.4.5 recommends two to five.

@@ -96,7 +96,10 @@ impl Input {
 impl Form {
     /// The form with these values.
     fn new(visit: &Visit, entry: &'static Entry, values: &Values) -> Self {
-        let fields = entry.fields();
+        let mut fields = entry.fields();
+        for field in fields.iter_mut().filter(|field| is_new_password(entry, field)) {
+            field.description += &format!(". At least {} characters", visit.password_length_min());
+        }
         let is_reading = entry.about.effect == Effect::Reads;
         let own = if is_reading { ("_run", "yes") } else { ("_proof", visit.proof.as_str()) };
         let hidden = [own, ("_back", values.get("_back")), ("_next", values.get("_next"))];
@@ -125,6 +128,10 @@ impl Form {
     fn is_reading(&self) -> bool {
         self.entry.about.effect == Effect::Reads
     }
+}
+
+fn is_new_password(entry: &Entry, field: &Field) -> bool {
+    field.kind == FieldKind::Secret && entry.about.effect == Effect::Changes
 }
 
 fn question(entry: &Entry) -> Option<&'static str> {
@@ -244,6 +251,10 @@ async fn call(visit: &Visit, entry: &Entry, values: &Values, is_dry_run: bool) -
     if question(entry).is_some() && !is_dry_run && values.get("_sure").is_empty() {
         return Err(ControlError::bad_request("tick the box below to confirm it"));
     }
+    let fields = entry.fields();
+    let passwords =
+        fields.iter().filter(|field| is_new_password(entry, field)).map(|field| values.get(&field.name));
+    passwords.filter(|text| !text.is_empty()).try_for_each(|text| visit.check_password_length(text))?;
     // Browsers send each end of a line as CR LF.
     let form: Vec<_> =
         values.0.iter().map(|(name, text)| (name.clone(), text.replace("\r\n", "\n"))).collect();

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use stentor_admin::limits::INPUT_BYTES_MAX;
-use stentor_admin::{Answer, Caller, Context, ControlError, Effect, Entry};
+use stentor_admin::{Answer, Caller, Chooser, Context, ControlError, Effect, Entry};
 
 use crate::limits::FIELDS_MAX;
 use crate::view::{Link, Weight, address};
@@ -75,6 +75,19 @@ impl Visit {
     pub(crate) async fn ask<T: DeserializeOwned>(&self, name: &str, mut input: Value) -> Answer<T> {
         input.as_object_mut().into_iter().for_each(|input| input.retain(|_, value| value != ""));
         serde_json::from_value(self.dispatch(name, input).await?).map_err(ControlError::fault)
+    }
+
+    /// The characters that a new password needs.
+    pub(crate) fn password_length_min(&self) -> usize {
+        self.context.administration.password_length_min(Chooser::Page)
+    }
+
+    /// Refuses a new password that is too short.
+    pub(crate) fn check_password_length(&self, password: &str) -> Answer<()> {
+        self.context
+            .administration
+            .check_password_length(password, Chooser::Page)
+            .map_err(ControlError::refused)
     }
 
     /// A parameter of the page's address, without spaces around it.

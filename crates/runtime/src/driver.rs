@@ -153,7 +153,10 @@ impl Driver for Local {
     fn derive(&mut self, owner: &Key, epoch: Epoch, token: u64, password: Password) {
         let (shared, owner, arbiter) = (Arc::clone(&self.shared), owner.clone(), self.state.number());
         tokio::task::spawn_local(async move {
-            let keys = shared.derive(password.0).await;
+            let keys = match shared.check_password_length(&password.0, crate::Chooser::Program) {
+                Ok(()) => shared.derive(password.0).await,
+                Err(_) => None,
+            };
             shared.post(arbiter, Parcel::Own(owner, epoch, Event::Derived(token, keys)));
         });
     }

@@ -24,6 +24,7 @@ mod lists;
 mod local;
 mod members;
 mod metrics;
+mod passwords;
 mod planted;
 mod preload;
 mod questions;
@@ -46,6 +47,7 @@ pub use local::{
 };
 pub use members::Peers;
 pub use metrics::{Figure, Latency};
+pub use passwords::{Chooser, PASSWORD_LENGTH_ADVISED};
 pub use planted::planted_bug;
 pub use rarely::Rarely;
 pub use relayed::{AnswerRelayed, NotRelayed};

@@ -35,6 +35,7 @@ pub struct Shared {
     pub(crate) store: Store,
     pub(crate) settings: Settings,
     pub(crate) derive: ArcSwap<Derive>,
+    pub(crate) password_length_min: AtomicUsize,
     deriving: Semaphore,
     /// Why the store accepts no more writes, once it has failed.
     failure: watch::Sender<Option<Failure>>,
@@ -309,6 +310,7 @@ impl Runtime {
             store,
             settings: Settings::new(hosts),
             derive: ArcSwap::from_pointee(derive),
+            password_length_min: AtomicUsize::new(0),
             deriving: Semaphore::new(hashing_max()),
             failure: watch::Sender::new(None),
             asks: Asks::default(),

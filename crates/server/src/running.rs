@@ -135,6 +135,7 @@ impl Server {
         services.limits.store(Arc::new(wiring::session_limits(&next)));
         services.addresses.set_limits(wiring::address_limits(&next));
         let derive = wiring::derive(&next);
+        services.administration.set_password_length_min(next.auth.password_length_min);
         *config = Arc::new(next);
         loaded.warnings.log();
         self.log_reload(&changes);

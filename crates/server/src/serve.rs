@@ -241,7 +241,9 @@ async fn start_runtime(
     membership: Membership,
 ) -> Result<Runtime, ServeError> {
     let arbiters = config.runtime.arbiters(std::thread::available_parallelism().map_or(1, usize::from));
-    Ok(Runtime::start(arbiters, membership, hosts, store, wiring::derive(config)).await?)
+    let runtime = Runtime::start(arbiters, membership, hosts, store, wiring::derive(config)).await?;
+    runtime.administration().set_password_length_min(config.auth.password_length_min);
+    Ok(runtime)
 }
 
 fn services(

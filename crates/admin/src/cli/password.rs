@@ -4,6 +4,7 @@ use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use stentor_files::TextReader;
+use stentor_runtime::PASSWORD_LENGTH_ADVISED;
 use stentor_xmpp::{BareJid, prepare_password};
 
 use super::output::{Failure, Output};
@@ -32,6 +33,10 @@ pub(super) fn read(arguments: &Password, jid: &BareJid, output: &Output) -> Resu
         ask_twice(jid)?
     };
     prepare_password(&password).map_err(|error| refused(error.to_string()))?;
+    if password.chars().count() < PASSWORD_LENGTH_ADVISED {
+        let text = format!("a password of fewer than {PASSWORD_LENGTH_ADVISED} characters is easy to guess");
+        output.warning(&text, None);
+    }
     Ok(Password::new(password))
 }
 

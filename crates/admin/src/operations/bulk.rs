@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Key, Query, Rows};
 use stentor_entities::user::{CREDENTIALS, collection};
+use stentor_runtime::Chooser;
 use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
 
 use super::account_sheet::{NO_HEADER, Row, Sheet};
@@ -184,7 +185,7 @@ fn check(context: &Context, caller: &Caller, jid: &BareJid, password: &str) -> R
         result => result.map_err(|error| error.message)?,
     }
     match prepare_password(password) {
-        Ok(_) => Ok(()),
+        Ok(_) => context.administration.check_password_length(password, Chooser::Program),
         Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
         Err(_) => {
             Err("the password is too long, or has characters that no password may have (RFC 8265)".to_owned())

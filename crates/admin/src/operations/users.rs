@@ -7,6 +7,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Key, Reply};
+use stentor_runtime::Chooser;
 use stentor_runtime::limits::ASK_TIME;
 
 use crate::cli::{Failure, Terminal};
@@ -114,7 +115,12 @@ impl Operation for Passwd {
 /// The credentials for a password.
 pub(crate) async fn keys(context: &Context, password: Password) -> Answer<bytes::Bytes> {
     let message = "the password is empty or has characters that no password may have (RFC 8265)";
-    context.administration.derive(password.into_text()).await.ok_or_else(|| ControlError::refused(message))
+    let password = password.into_text();
+    context
+        .administration
+        .check_password_length(&password, Chooser::Program)
+        .map_err(ControlError::refused)?;
+    context.administration.derive(password).await.ok_or_else(|| ControlError::refused(message))
 }
 
 /// Disable an account: end its sessions, and refuse further logins

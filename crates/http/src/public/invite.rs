@@ -33,6 +33,8 @@ pub struct Invited {
     pub by: Option<String>,
     /// The localpart of the account, unless the guest may choose it.
     pub name: Option<String>,
+    /// The characters that the password needs.
+    pub password_length_min: usize,
     /// The page's own address as a QR code: `<svg>`.
     pub code: String,
 }
@@ -198,7 +200,7 @@ struct Offer<'a> {
 impl Offer<'_> {
     /// `username` is what the guest has typed, and `problem` what was wrong. A password is never sent back.
     fn page(&self, status: StatusCode, username: &str, problem: &str) -> HttpResponse {
-        let Invited { uri, by, name, code } = &self.invited;
+        let Invited { uri, by, name, password_length_min, code } = &self.invited;
         let title = match by {
             Some(by) => format!("{by} invites you to chat"),
             None => format!("You are invited to chat at {}", self.host),
@@ -214,7 +216,8 @@ impl Offer<'_> {
              required{readonly} autocomplete=\"username\" autocapitalize=\"none\" spellcheck=\"false\" \
              aria-describedby=\"hint\"><small id=\"hint\">{hint}</small>\
              <label for=\"password\">Password</label><input id=\"password\" name=\"password\" type=\"password\" \
-             required autocomplete=\"new-password\">\
+             required autocomplete=\"new-password\" aria-describedby=\"length\">\
+             <small id=\"length\">At least {password_length_min} characters.</small>\
              <label for=\"repeated\">Password, once more</label><input id=\"repeated\" name=\"repeated\" \
              type=\"password\" required autocomplete=\"new-password\">\
              <p><button class=\"button\">Create the account</button></p></form>\

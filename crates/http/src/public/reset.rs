@@ -29,8 +29,8 @@ pub struct ResetLink {
 
 /// The links to reset passwords.
 pub trait Resets: Send + Sync {
-    /// Checks that the link is valid.
-    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, ()>;
+    /// Checks that the link is valid. Returns the characters that the password needs.
+    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, usize>;
 
     /// Sets the password, and uses the link up.
     fn reset<'a>(&'a self, link: &'a ResetLink, password: String) -> Asking<'a, ()>;
@@ -71,7 +71,7 @@ async fn show(
 ) -> HttpResponse {
     let link = link(&request, path);
     match site.resets.check(&link).await {
-        Ok(()) => form(StatusCode::OK, &link, ""),
+        Ok(length_min) => form(StatusCode::OK, &link, length_min, ""),
         Err(error) => unavailable(&error),
     }
 }
@@ -89,18 +89,25 @@ async fn submit(
     let fields =
         timeout(FORM_TIME, web::Form::<Fields>::from_request(&request, &mut body.into_inner())).await;
     let link = link(&request, path);
-    if let Err(error) = site.resets.check(&link).await {
-        return unavailable(&error);
-    }
+    let length_min = match site.resets.check(&link).await {
+        Ok(length_min) => length_min,
+        Err(error) => return unavailable(&error),
+    };
     let Ok(Ok(web::Form(Fields { password, repeated }))) = fields else {
         return form(
             StatusCode::BAD_REQUEST,
             &link,
+            length_min,
             "The form was incomplete or too long. Fill it in again.",
         );
     };
     if password != repeated {
-        return form(StatusCode::BAD_REQUEST, &link, "The two passwords differ. Type them again.");
+        return form(
+            StatusCode::BAD_REQUEST,
+            &link,
+            length_min,
+            "The two passwords differ. Type them again.",
+        );
     }
     match site.resets.reset(&link, password).await {
         Ok(()) => {
@@ -112,18 +119,19 @@ async fn submit(
             page(StatusCode::OK, "Your password is changed", &content)
         }
         Err(GuestError::Invalid) => unavailable(&GuestError::Invalid),
-        Err(error) => form(error.status(), &link, error.text()),
+        Err(error) => form(error.status(), &link, length_min, error.text()),
     }
 }
 
 /// The field with the address tells a password manager whose password this is.
-fn form(status: StatusCode, link: &ResetLink, problem: &str) -> HttpResponse {
+fn form(status: StatusCode, link: &ResetLink, length_min: usize, problem: &str) -> HttpResponse {
     let content = format!(
         "<form method=\"post\"><p id=\"problem\" role=\"alert\">{problem}</p>\
          <label for=\"account\">Your address</label><input id=\"account\" value=\"{account}\" readonly \
          autocomplete=\"username\">\
          <label for=\"password\">New password</label><input id=\"password\" name=\"password\" type=\"password\" \
-         required autofocus autocomplete=\"new-password\">\
+         required autofocus autocomplete=\"new-password\" aria-describedby=\"length\">\
+         <small id=\"length\">At least {length_min} characters.</small>\
          <label for=\"repeated\">New password, once more</label><input id=\"repeated\" name=\"repeated\" \
          type=\"password\" required autocomplete=\"new-password\">\
          <small>Your contacts and messages stay. All your devices are logged out.</small>\

@@ -79,6 +79,7 @@ impl Services {
         }
         let account = register::checked(host, username, &password)?;
         self.invitation(host, token).await?;
+        self.expect_length(&password, stentor_runtime::Chooser::Page)?;
         register::make(Arc::clone(self), address, account.clone(), password, Some(token.into())).await?;
         Ok(account)
     }

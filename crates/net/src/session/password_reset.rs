@@ -5,8 +5,9 @@ use super::Services;
 use super::invitations::ask;
 use std::net::IpAddr;
 use std::time::Instant;
+use stentor_runtime::Chooser;
 use stentor_runtime::protocol::accounts::{CheckReset, UseReset};
-use stentor_xmpp::{BareJid, Condition};
+use stentor_xmpp::{BareJid, Condition, StanzaError};
 
 impl Services {
     /// Checks a link to reset a password.
@@ -31,10 +32,11 @@ impl Services {
         account: &BareJid,
         token: &str,
         password: String,
-    ) -> Result<(), Condition> {
+    ) -> Result<(), StanzaError> {
         let _counted = self.addresses.enter(address, Instant::now()).ok_or(Condition::ResourceConstraint)?;
         // Checked before the password is hashed, which costs most.
         self.check_reset(account, token).await?;
+        self.expect_length(&password, Chooser::Page)?;
         let keys = self.administration.derive(password).await.ok_or(Condition::NotAcceptable)?;
         let keys = str::from_utf8(&keys).map_err(|_| Condition::InternalServerError)?;
         ask(&self.administration, account, UseReset { token: token.into(), keys: keys.into() }).await?;

@@ -8,6 +8,7 @@ use actix::{AsyncContext, Context};
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{Command, Key, Reply};
+use stentor_runtime::Chooser;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
@@ -20,7 +21,10 @@ impl Session {
         if request.iq_type() == IqType::Get {
             return self.registration_answered(&request, Ok(Some(form())));
         }
-        let (account, password) = match account(host, &request) {
+        let wanted = account(host, &request).and_then(|(account, password)| {
+            self.services.expect_length(&password, Chooser::Program).and(Ok((account, password)))
+        });
+        let (account, password) = match wanted {
             Ok(wanted) => wanted,
             Err(error) => return self.registration_answered(&request, Err(error)),
         };
@@ -65,6 +69,15 @@ impl Session {
             answer.set_to(None);
             stream.registration_answered(&answer, &mut self.output);
         }
+    }
+}
+
+impl Services {
+    /// Refuses a new password that is too short.
+    pub(super) fn expect_length(&self, password: &str, chooser: Chooser) -> Result<(), StanzaError> {
+        let refused =
+            |why| StanzaError::from(Condition::NotAcceptable).with_text(format!("Too short: {why}."));
+        self.administration.check_password_length(password, chooser).map_err(refused)
     }
 }
 

@@ -7,6 +7,7 @@ use stentor_config::{Config, WebConfig};
 use stentor_entities::invitation_uri;
 use stentor_http::{Asking, Guest, GuestError, Invitations, Invited};
 use stentor_net::Services;
+use stentor_runtime::Chooser;
 use stentor_xmpp::{Condition, StanzaError};
 
 struct Pages {
@@ -28,6 +29,7 @@ impl Invitations for Pages {
                 uri: invitation_uri(host, token, name, by, true),
                 by: by.map(str::to_owned),
                 name: name.map(str::to_owned),
+                password_length_min: self.services.administration.password_length_min(Chooser::Page),
                 code: qr::svg(&format!("{}/invite/{host}/{token}", self.web.url(host))),
             })
         })

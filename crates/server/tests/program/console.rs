@@ -390,12 +390,16 @@ fn reset_link_sets_one_password() {
     let console = Console::of(console.server.kill_and_restart());
     let mut client = Client::online(&console.server, address("console"), &format!("{JULIET}/a"));
     assert_eq!(
-        [submit(&console, &good, ""), submit(&console, &good, "new"), submit(&console, &good, "newer")],
+        [
+            submit(&console, &good, ""),
+            submit(&console, &good, "a new password"),
+            submit(&console, &good, "newer")
+        ],
         [400, 200, 404]
     );
     assert!(client.rest().contains("the password was changed"));
     console.run(&format!("admin grant {JULIET} --role read"), "");
-    let logins = ["new", PASSWORD]
+    let logins = ["a new password", PASSWORD]
         .map(|it| console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(it))));
     assert_eq!(logins.map(|login| login.is_some()), [true, false]);
     console.stop(&[&good]);
@@ -434,5 +438,34 @@ fn token_outlasts_the_link_that_created_it() {
             .lines()
             .any(|line| line.contains("backend") && line.ends_with("never"))
     );
+    console.stop(&[]);
+}
+
+#[test]
+fn pages_ask_for_ten_characters() {
+    let console = Console::start();
+    let (login, reset) = (console.by_link(""), console.link(&format!("user reset {JULIET}")));
+    let invitation = console.link("invite --host example.net");
+    let web = |request: String, form: &str| exchange(console.server.web.unwrap(), &request, OWN_SITE, form);
+    let short = "password=123456789&repeated=123456789";
+    let check = |page: Answer, refusal: Answer| {
+        assert!(page.body.contains("At least 10 characters"), "{page:?}");
+        assert!(
+            refusal.status >= 400 && refusal.body.contains("needs at least 10 characters"),
+            "{refusal:?}"
+        );
+    };
+    check(
+        console.get(&login, "do/user.passwd"),
+        console.post(&login, "do/user.passwd", &format!("jid={JULIET}&{short}")),
+    );
+    for link in [reset, invitation] {
+        check(
+            web(format!("GET {link}"), ""),
+            web(format!("POST {link}"), &format!("username=guest&{short}")),
+        );
+    }
+    let command = console.server.command_with(&["user", "passwd", JULIET, "--password-stdin"], b"1\n");
+    assert!(command.status.success() && String::from_utf8(command.stderr).unwrap().contains("fewer than 10"));
     console.stop(&[]);
 }

@@ -84,7 +84,7 @@ fn mistakes_are_always_json_objects() {
         "{reloaded:?}"
     );
     std::fs::write(&file, text).expect("written");
-    let (code, added) = told(folder, &["user", "add", "juliet@example.org", "--password", "secret"]);
+    let (code, added) = told(folder, &["user", "add", "juliet@example.org", "--password", "a long secret"]);
     assert_eq!((code, added.len()), (Some(0), 1));
     assert_ne!(added[0]["warning"], json!(null));
     assert!(run(folder, &["stop"]).status.success());

@@ -10,7 +10,13 @@ pub(super) struct OneInvitation;
 impl Invitations for OneInvitation {
     fn find<'a>(&'a self, host: &'a str, token: &'a str) -> Asking<'a, Invited> {
         let uri = format!("xmpp:{host}?register;preauth={token}");
-        let invited = Invited { uri, by: Some("<romeo>".to_owned()), name: None, code: "<svg/>".to_owned() };
+        let invited = Invited {
+            uri,
+            by: Some("<romeo>".to_owned()),
+            name: None,
+            password_length_min: 10,
+            code: "<svg/>".to_owned(),
+        };
         Box::pin(async move {
             match token {
                 "good" => Ok(invited),
@@ -34,8 +40,8 @@ impl Invitations for OneInvitation {
 pub(super) struct OneReset;
 
 impl Resets for OneReset {
-    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, ()> {
-        Box::pin(async move { if link.token == "good" { Ok(()) } else { Err(GuestError::Invalid) } })
+    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, usize> {
+        Box::pin(async move { if link.token == "good" { Ok(10) } else { Err(GuestError::Invalid) } })
     }
 
     fn reset<'a>(&'a self, _: &'a ResetLink, password: String) -> Asking<'a, ()> {

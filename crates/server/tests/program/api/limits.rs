@@ -1,8 +1,10 @@
 //! S184: oversized and too many requests.
 
 use serde_json::json;
+use stentor_testkit::checked::address;
+use stentor_testkit::client::Client;
 
-use super::{Api, request};
+use super::{Api, JULIET, request};
 
 /// The answer comes although the body is never sent.
 #[test]
@@ -28,6 +30,32 @@ fn too_many_requests_stop_only_their_sender() {
         let (status, refusal) = answers.into_iter().find(|(status, _)| *status != usual).expect("a refusal");
         assert_eq!((status, &refusal["kind"]), (429, &json!("too-many-requests")));
         api.call("status", json!({}));
+    }
+    api.stop();
+}
+
+#[test]
+fn least_length_holds_for_every_way() {
+    let api = Api::start(&[("STENTOR__AUTH__PASSWORD_LENGTH_MIN", "6")]);
+    api.server.account(JULIET);
+    for (name, password, is_taken) in [("a", "ééééé", false), ("b", "éééééé", true)] {
+        let added = api.call_by(
+            &api.token,
+            "user.add",
+            &json!({ "jid": format!("{name}@example.org"), "password": password }),
+        );
+        let table =
+            api.call("user.bulk", json!({ "file": format!("jid,password\nc,{password}"), "dry_run": true }));
+        let choose = |client: &mut Client, name: &str| {
+            let fields = format!("<username>{name}</username><password>{password}</password>");
+            client.send(&format!(
+                "<iq type='set' id='chosen'><query xmlns='jabber:iq:register'>{fields}</query></iq>"
+            ));
+            (client.until("id='chosen'") + &client.until(">")).contains("type='result'")
+        };
+        let registered = choose(&mut Client::starttls(&api.server, address("api"), "example.net").0, name);
+        let changed = choose(&mut api.online(JULIET), "juliet");
+        assert_eq!([added.0 == 200, table["created"] == 1, registered, changed], [is_taken; 4], "{added:?}");
     }
     api.stop();
 }

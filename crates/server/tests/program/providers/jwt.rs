@@ -188,7 +188,7 @@ fn provider_waits_for_the_format_level() {
 /// RFC 7628 3.2.2
 #[test]
 fn refusal_names_the_issuer() {
-    let (server, service) = (Server::start(&[]), stentor_testkit::mock_service::MockService::start());
+    let (server, service) = (Server::start(&[]), MockService::start());
     let keys = format!(
         "jwt = {{ jwks_url = '{}', issuer = 'https://id.example/{{domain}}/', audience = 'a' }}",
         service.url
@@ -199,7 +199,7 @@ fn refusal_names_the_issuer() {
     let refusal = BASE64.decode(answer(&mut client).split(['>', '<']).nth(2).unwrap()).unwrap();
     let url = "https://id.example/example.net/.well-known/openid-configuration";
     let expected = json!({ "status": "invalid_token", "openid-configuration": url });
-    assert_eq!(serde_json::from_slice::<serde_json::Value>(&refusal).unwrap(), expected);
+    assert_eq!(serde_json::from_slice::<Value>(&refusal).unwrap(), expected);
     drop(client);
     stop(server);
 }
