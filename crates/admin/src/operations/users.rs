@@ -7,6 +7,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Key, Reply};
+use stentor_runtime::Chooser;
 use stentor_runtime::limits::ASK_TIME;
 
 use crate::cli::{Failure, Terminal};
@@ -114,7 +115,12 @@ impl Operation for Passwd {
 /// The credentials for a password.
 pub(crate) async fn keys(context: &Context, password: Password) -> Answer<bytes::Bytes> {
     let message = "the password is empty or has characters that no password may have (RFC 8265)";
-    context.administration.derive(password.into_text()).await.ok_or_else(|| ControlError::refused(message))
+    let password = password.into_text();
+    context
+        .administration
+        .check_password_length(&password, Chooser::Program)
+        .map_err(ControlError::refused)?;
+    context.administration.derive(password).await.ok_or_else(|| ControlError::refused(message))
 }
 
 /// Disable an account: end its sessions, and refuse further logins
@@ -164,7 +170,11 @@ impl Operation for Enable {
         Target::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &Context, caller: &Caller) -> Answer {
+        // If the provider has given the name to another person, this hands the account over with its data.
+        if context.providers.external_state(&self.jid).await?.is_some_and(|state| state.is_suspended) {
+            caller.expect_administrator("enabling an account that its login provider has disabled")?;
+        }
         context.tell(&self.jid, accounts::Enable {}).await?;
         Done::OK
     }
@@ -233,7 +243,10 @@ impl Operation for Befriend {
     type Output = Done;
 
     fn target(&self) -> Target {
-        Target::account(&self.jid).and_domain(self.contact.domain()).detail(self.contact.to_string())
+        Target::account(&self.jid)
+            .and_domain(self.contact.domain())
+            .also_changing([&self.contact.0])
+            .detail(self.contact.to_string())
     }
 
     /// Both must exist before either roster is changed.
