@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use stentor_auth::Iterations;
 use stentor_engine::{Key, Query, Rows};
 use stentor_entities::registry::Change;
-use stentor_entities::user::{DISABLED, ROLE, collection};
+use stentor_entities::standing::Permits;
+use stentor_entities::user::{ROLE, collection};
 use stentor_xmpp::{BareJid, Condition};
 
 use crate::registry::{VERSION, decode};
@@ -44,12 +45,18 @@ fn place(jid: &BareJid) -> [String; 2] {
 }
 
 impl Context {
-    /// An account's rights, and whether it is disabled.
-    pub(crate) async fn grant_of(&self, jid: &BareJid) -> Answer<Option<(Grant, bool)>> {
-        let state = |key: &str| Query::Record { collection: collection::STATE, key: key.into() };
-        let rows = self.read(Key::User(jid.clone()), vec![state(ROLE), state(DISABLED)]).await?;
-        let [Rows::Record(Some(role)), Rows::Record(disabled)] = &rows[..] else { return Ok(None) };
-        Ok(decode(ROLE, &role.value).map(|grant| (grant, disabled.is_some())))
+    /// An account's rights, also if it is disabled.
+    pub(crate) async fn grant_of(&self, jid: &BareJid) -> Answer<Option<Grant>> {
+        let role = Query::Record { collection: collection::STATE, key: ROLE.into() };
+        let rows = self.read(Key::User(jid.clone()), vec![role]).await?;
+        let [Rows::Record(Some(role))] = &rows[..] else { return Ok(None) };
+        Ok(decode(ROLE, &role.value))
+    }
+
+    /// Whether an account may act, and which of its permits hold.
+    pub(crate) async fn permits(&self, jid: &BareJid) -> Answer<Permits> {
+        let permits = self.administration.permits(jid).await;
+        permits.ok_or_else(|| ControlError::unavailable("the store did not answer; try again"))
     }
 
     /// Gives an account these rights, or none. The list never lacks an account that has some.
@@ -89,11 +96,15 @@ impl Context {
     /// # Errors
     /// The store has not answered.
     pub async fn caller_of_account(&self, jid: &BareJid) -> Answer<Option<Caller>> {
-        let Some((Grant { role, domain, since, .. }, false)) = self.grant_of(jid).await? else {
-            return Ok(None);
-        };
+        self.caller_since(jid, u64::MAX).await
+    }
+
+    /// The same for a permit that was given at this time. It must not be older than the role or the generation.
+    pub(crate) async fn caller_since(&self, jid: &BareJid, given: u64) -> Answer<Option<Caller>> {
+        let Some(Grant { role, domain, since, .. }) = self.grant_of(jid).await? else { return Ok(None) };
         let is_open = self.expect_served(jid.domain()).and(self.expect_open(jid.domain())).is_ok();
-        let is_valid = is_open && self.has_kept(domain.as_deref(), since).await?;
+        let holds = is_open && given >= since && self.permits(jid).await?.holds(given);
+        let is_valid = holds && self.has_kept(domain.as_deref(), since).await?;
         Ok(is_valid.then(|| Caller::new(Identity::Account(jid.clone()), role, domain)))
     }
 

@@ -68,7 +68,7 @@ impl Context {
 
     async fn expect_covered(&self, caller: &Caller, subject: &BareJid) -> Answer<()> {
         match self.grant_of(subject).await? {
-            Some((grant, _)) if !caller.covers(grant.role, grant.domain.as_deref()) => {
+            Some(grant) if !caller.covers(grant.role, grant.domain.as_deref()) => {
                 Err(ControlError::forbidden(format!("{subject} has rights that you do not have")))
             }
             _ => Ok(()),

@@ -36,9 +36,14 @@ enum Holder {
     Account { jid: String, credential: String },
 }
 
+/// When the login with this secret ends.
+fn end_of(secret: &str) -> Option<u64> {
+    secret.split_once('.')?.0.parse().ok()
+}
+
 /// The name of the record for a secret. `None` if its time is over, or it is none.
 fn name_of(kind: &str, secret: &str) -> Option<String> {
-    let ends: u64 = secret.split_once('.')?.0.parse().ok()?;
+    let ends = end_of(secret)?;
     (Context::now() < ends).then(|| format!("{kind} {ends:020} {}", digest(secret)))
 }
 
@@ -72,7 +77,7 @@ impl Context {
         Ok(found.into_account().map(|credential| digest(&credential.to_json())))
     }
 
-    async fn caller_of_holder(&self, holder: &Holder) -> Answer<Option<Caller>> {
+    async fn caller_of_holder(&self, holder: &Holder, given: u64) -> Answer<Option<Caller>> {
         match holder {
             Holder::Token(id) | Holder::Link(id) => match self.token_with_id(id).await? {
                 // The token of a link only measures the login. It does not limit the tokens that are created in it.
@@ -86,7 +91,7 @@ impl Context {
                 Ok(jid) if self.credential_of(&jid).await?.as_ref() == Some(credential) => {
                     // A login to the console is shorter than the time for which an outage is excused.
                     let is_admitted = self.providers.still_admits(&jid, Self::now()).await?;
-                    if is_admitted { self.caller_of_account(&jid).await } else { Ok(None) }
+                    if is_admitted { self.caller_since(&jid, given).await } else { Ok(None) }
                 }
                 _ => Ok(None),
             },
@@ -104,7 +109,7 @@ impl Context {
     /// The store has not answered.
     pub async fn log_in_by_link(&self, link: &str) -> Answer<Option<String>> {
         let Some(holder) = self.take_login(LINK, link).await? else { return Ok(None) };
-        if self.caller_of_holder(&holder).await?.is_none() {
+        if self.caller_of_holder(&holder, Self::now()).await?.is_none() {
             return Ok(None);
         }
         self.store_login(LOGIN, holder, LOGIN_TIME.as_millis() as u64).await.map(Some)
@@ -133,7 +138,8 @@ impl Context {
     pub async fn caller_of_login(&self, secret: &str) -> Answer<Option<Caller>> {
         let Some(name) = name_of(LOGIN, secret) else { return Ok(None) };
         let Some(Stored { holder, .. }) = self.record(&name).await? else { return Ok(None) };
-        self.caller_of_holder(&holder).await
+        let given = end_of(secret).unwrap_or(0).saturating_sub(LOGIN_TIME.as_millis() as u64);
+        self.caller_of_holder(&holder, given).await
     }
 
     /// Ends a login on all members.

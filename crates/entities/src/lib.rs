@@ -20,6 +20,7 @@ mod remote;
 mod room;
 mod room_service;
 pub mod specifications;
+pub mod standing;
 mod stanza;
 mod state;
 pub mod transfer;

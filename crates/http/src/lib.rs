@@ -22,7 +22,7 @@ pub use metrics::{Kind, Metric};
 pub use public::{
     AccessKey, Answering, Arriving, Asking, BoshRequests, Bucket, BucketError, Connection, Domain, Domains,
     Guest, GuestError, Invitations, Invited, PublicServer, ReadKey, RemovedAccounts, ResetLink, Resets,
-    Share, Shares, Site, UploadPlace, UploadSettings, Visit, check_bucket,
+    Share, Shares, Site, SlotCheck, UploadPlace, UploadSettings, Visit, check_bucket,
 };
 pub use public::{Files, FilesError, Holding, Ranking, UploadedFile};
 pub use server::HttpServer;

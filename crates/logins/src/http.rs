@@ -54,6 +54,7 @@ struct Verdict {
     name: Option<String>,
     /// A text or a number.
     id: Option<Value>,
+    password_changed: Option<Value>,
 }
 
 /// A status, and the body.
@@ -118,16 +119,21 @@ impl WebService {
             HttpProtocol::Json => self.post(user, domain, password, steps).await?,
             HttpProtocol::MongooseIm => {
                 let allow = self.ask_mongooseim(user, domain, password, steps).await?;
-                Verdict { allow, reason: None, name: None, id: None }
+                Verdict { allow, reason: None, name: None, id: None, password_changed: None }
             }
         };
-        let Verdict { allow, reason, name, id } = verdict;
+        let Verdict { allow, reason, name, id, password_changed } = verdict;
         if !allow {
             let reason = reason.map(|reason| format!(": {}", quoted(&reason))).unwrap_or_default();
             return Ok(Err(format!("the service says no{reason}")));
         }
-        let id = id.map(|id| id.as_str().map_or_else(|| id.to_string(), str::to_owned));
-        Ok(Ok(Person { user: user.to_owned(), name, id }))
+        let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        Ok(Ok(Person {
+            user: user.to_owned(),
+            name,
+            id: id.map(text),
+            password_changed: password_changed.map(text),
+        }))
     }
 
     async fn post(

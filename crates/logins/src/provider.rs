@@ -22,6 +22,9 @@ pub struct Person {
     pub name: Option<String>,
     /// An id that the provider never gives to anybody else. With it, a name that is used again opens no old account.
     pub id: Option<String>,
+    /// When the password last changed, in any form in which a later time is a longer or a greater text. It is empty if
+    /// the provider would tell, but knows of no change.
+    pub password_changed: Option<String>,
 }
 
 /// The provider gave no answer that can be trusted. This says nothing about the person.

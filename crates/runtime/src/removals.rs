@@ -4,6 +4,7 @@ use crate::start::{Administration, Shared};
 use std::sync::OnceLock;
 use stentor_engine::{Epoch, Key, WriteSet};
 use stentor_entities::Uploads;
+use stentor_entities::standing::Permits;
 use stentor_store::Committed;
 use stentor_xmpp::BareJid;
 
@@ -48,6 +49,12 @@ impl Shared {
 }
 
 impl Administration {
+    /// What the store says about an account's standing. It loads no entity. `None` if the store has failed.
+    pub async fn permits(&self, account: &BareJid) -> Option<Permits> {
+        let rows = self.read(Key::User(account.clone()), Permits::queries()).await;
+        Permits::read(&rows, self.hosts().is_closed(account.domain()))
+    }
+
     /// See [`Uploads::removed_until`].
     pub async fn removed_until(&self, account: BareJid) -> Option<u64> {
         let mut answers = Vec::new();

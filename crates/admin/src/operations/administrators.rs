@@ -91,7 +91,7 @@ impl Operation for List {
                 .administrators(caller.domain.as_deref(), after.as_ref(), CONTROL_PAGE_ENTRIES_MAX)
                 .await?;
             for jid in &listed {
-                let Some((grant, _)) = context.grant_of(jid).await? else { continue };
+                let Some(grant) = context.grant_of(jid).await? else { continue };
                 if grant.since < context.start_of(grant.domain.as_deref()).await? {
                     continue;
                 }

@@ -182,6 +182,8 @@ impl Ban {
     /// Disables an account of this server, and removes what it has itself. The account may have been removed before.
     async fn stop_account(&self, context: &Context, caller: &Caller, removal: &mut Removal) -> Answer<()> {
         let (jid, is_dry) = (&self.jid, self.dry_run);
+        // Disabling removes them too, but does not count them.
+        removal.invitations = invitation_list::revoke_all(context, jid, is_dry).await?;
         match context.ask(jid, Command::Describe).await {
             Ok(_) if is_dry => {}
             Ok(_) => drop(
@@ -217,7 +219,9 @@ impl Ban {
             }
             sleep(WALK_RETRY_PAUSE).await;
         }
-        removal.invitations = invitation_list::revoke_all(context, jid, is_dry).await?;
+        if !is_dry {
+            removal.invitations += invitation_list::revoke_all(context, jid, false).await?;
+        }
         // An S3 server that is away must not keep his messages in place.
         match files::delete_since(context, jid, Duration::from_millis(self.since()), is_dry).await {
             Ok(deleted) => (removal.files, removal.file_bytes) = deleted,

@@ -74,6 +74,8 @@ pub struct ReportEntry {
     pub reported: String,
     /// The resource of that address, if the report names one. In a room it is the nickname.
     pub resource: Option<String>,
+    /// The person behind that nickname, if the room belongs to the reporter's domain.
+    pub author: Option<String>,
     /// `spam`, `abuse`, `none`, or another reason that the client has named.
     pub reason: String,
     /// What the user wrote.
@@ -86,7 +88,7 @@ pub struct ReportEntry {
 
 fn entry(host: &Key, report: Report) -> ReportEntry {
     let id = ReportId(report.id(), host.jid().clone()).to_string();
-    let Report { at, reporter, reported, reason, comment, messages, more, .. } = report;
+    let Report { at, reporter, reported, author, reason, comment, messages, more, .. } = report;
     let (reported, resource) = match reported.split_once('/') {
         Some((bare, resource)) => (bare.to_owned(), Some(resource.to_owned())),
         None => (reported, None),
@@ -97,6 +99,7 @@ fn entry(host: &Key, report: Report) -> ReportEntry {
         reporter,
         reported,
         resource,
+        author,
         reason,
         comment,
         messages,
@@ -159,6 +162,7 @@ impl Operation for List {
             let resource: String = report.resource.iter().map(|resource| format!("/{resource}")).collect();
             lines.push(format!("{time}  {reporter} reported {reported}{resource}: {reason}"));
             lines.push(format!("  id:        {id}"));
+            lines.extend(report.author.iter().map(|author| format!("  author:    {author}")));
             lines.extend(report.comment.lines().map(|line| format!("  comment:   {line}")));
             let more = (report.more_messages > 0).then(|| format!("and {} more", report.more_messages));
             let messages: Vec<String> = report.messages.iter().cloned().chain(more).collect();

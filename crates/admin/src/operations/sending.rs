@@ -169,6 +169,8 @@ impl Operation for Publish {
             return Ok(first);
         }
         context.ask(&self.from, Command::Describe).await?;
+        let standing = context.permits(&self.from).await?.standing;
+        standing.may_act().map_err(|stopped| ControlError::refused(stopped.to_string()))?;
         request.submit(context, &publication).await
     }
 

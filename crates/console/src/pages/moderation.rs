@@ -42,11 +42,13 @@ pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
 pub(super) async fn reports(visit: &Visit) -> Answer<Page> {
     let Listing { entries, position: Position { next }, .. } = list(visit, "report.list").await?;
     let mut table = Table::new("", &["Reported", "Reason", "By"], "No report is open.");
-    for ReportEntry { id, time: when, reporter, reported, resource, reason, comment, .. } in entries {
+    for ReportEntry { id, time: when, reporter, reported, resource, author, reason, comment, .. } in entries {
+        let resource =
+            resource.map(|it| author.iter().fold(it, |nickname, author| format!("{nickname} ({author})")));
         let actions = [
             visit.action("Trace", "trace", &[("jid", &reporter), ("other", &reported)]),
             visit.action("Dismiss", "report.dismiss", &[("id", &id)]),
-            visit.action("Ban", "user.ban", &[("jid", &reported)]),
+            visit.action("Ban", "user.ban", &[("jid", author.as_ref().unwrap_or(&reported))]),
         ];
         let reason = Cell::badge(capital(&reason), Tone::Warn).with_note(comment);
         table.add(

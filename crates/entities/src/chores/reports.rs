@@ -1,6 +1,7 @@
 //! The reports of a host's users (XEP-0377), as the host's own entity stores them.
 //!
-//! A report is in two lists: that of all reports, and that of the reported address. Its id comes from its content and
+//! A report is in two lists: that of all reports, and that of the reported address, or of both its
+//! room and its author. Its id comes from its content and
 //! its time, so a report that arrives twice is stored once. Ids sort the newest first.
 
 use crate::mail::Mark;
@@ -27,6 +28,9 @@ pub struct Report {
     pub reporter: String,
     /// The address that the user has blocked. It may have a resource.
     pub reported: String,
+    /// The person behind it, if it is a nickname in a room of the same host. Format level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
     /// `spam`, `abuse`, `none`, or another reason that the client has named.
     pub reason: String,
     /// What the user wrote.
@@ -54,9 +58,9 @@ impl Report {
         format!("{:012x}{mark:.8}", TIME_MAX.saturating_sub(self.at))
     }
 
-    fn keys(&self) -> [String; 2] {
-        let bare = self.reported.split('/').next();
-        [None, bare].map(|about| prefix(about) + &self.id())
+    fn keys(&self) -> Vec<String> {
+        let abouts = self.reported.split('/').next().into_iter().chain(self.author.as_deref());
+        [None].into_iter().chain(abouts.map(Some)).map(|about| prefix(about) + &self.id()).collect()
     }
 
     /// Its records, one in each list.

@@ -5,7 +5,7 @@ use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Flaw, Record};
-use stentor_xmpp::{IqType, Kind, PresenceType, Stanza};
+use stentor_xmpp::{IqType, Kind, PresenceType, Stanza, ns};
 
 /// The rules of one host, or of all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +49,21 @@ impl Hosts {
     pub fn is_banned(&self, sender: &str, domain: &str) -> bool {
         let bans = |host: &str| self.domains.rules(host).is_some_and(|rules| rules.banned.contains(sender));
         bans(Rules::ALL) || self.domains.find(domain).is_some_and(|served| bans(&served.host.domain))
+    }
+
+    /// True if a stanza would show a banned address of another server what somebody here does: presence, or a
+    /// notification. Farewells pass, so that it does not see him online for ever.
+    pub(crate) fn informs_banned(&self, stanza: &Stanza) -> bool {
+        let is_news = match stanza.kind() {
+            Kind::Message => stanza.has_child("event", ns::PUBSUB_EVENT),
+            Kind::Presence => stanza.presence_type() == PresenceType::Available,
+            Kind::Iq => false,
+        };
+        is_news
+            && stanza
+                .from()
+                .zip(stanza.to())
+                .is_some_and(|(from, to)| self.is_banned(to.bare(), from.domain()))
     }
 
     /// True if a stanza from another server is refused because of a ban. Answers and farewells pass, so that nothing

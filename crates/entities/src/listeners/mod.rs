@@ -42,6 +42,7 @@ macro_rules! each_of_room {
         $crate::listeners::each!($listener => $body;
             directory::Listed,
             groups::Claimed,
+            reports::Nicknames,
             webhooks::OfRoom,
             xep_0452_mentions::Mentions,
             xep_0486_avatar::Avatar,

@@ -82,12 +82,15 @@ elements! { "urn:stentor:logins:1";
         /// True if the person has just shown a signed token.
         is_confirmed: bool = Flag("confirm", "true"),
         is_by_operator: bool = Flag("operator", "true"),
+        /// When the person's password last changed. Format level 3.
+        password_changed: Option<String> = "changed",
     }
     /// The provider knows the person. With `relinks`, the account takes this id in place of its own.
     Admit = "admit" -> Admission {
         id: Option<String>,
         is_confirmed: bool = Flag("confirm", "true"),
         relinks: bool = Flag("relink", "true"),
+        password_changed: Option<String> = "changed",
     }
     /// The account can be used.
     Admitted = "admitted" {}

@@ -23,6 +23,8 @@ elements! { "urn:stentor:invitations:1";
     Shown = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
     /// From an account to its host: it was removed.
     Removed = "removed" {}
+    /// The same: its generation has ended. Format level 3.
+    Ended = "ended" {}
 }
 
 one_of! {

@@ -249,6 +249,9 @@ impl RemoteDomain {
 
     /// Handles a stanza that its sender does not keep.
     fn relayed(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+        if self.hosts.informs_banned(&stanza) {
+            return;
+        }
         let Some(from) = self.served(&stanza) else {
             // The sender's domain is not served any more. A component gets an error, another server does not.
             let is_component = |from: &Jid| self.hosts.components.contains_key(from.domain());

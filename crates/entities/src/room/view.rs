@@ -51,6 +51,11 @@ impl<'a, L: Listener> InRoom<'a, L> {
         &self.room.hosts
     }
 
+    /// The names that clients use for log entries.
+    pub(crate) fn ids(&self) -> &crate::archive::Ids {
+        &self.room.ids
+    }
+
     pub(crate) fn stage(&self) -> &Stage {
         &self.room.stage
     }

@@ -11,6 +11,7 @@ use super::{Due, User};
 use crate::Hosts;
 use crate::archive::Ids;
 use crate::mail::Mail;
+use crate::standing::Standing;
 use crate::state::{Out, READS_MAX};
 use crate::transfer::Imported;
 use crate::webhooks::Change;
@@ -25,15 +26,6 @@ pub(crate) struct Account<'a, L> {
     pub out: Out<'a>,
     user: &'a mut User,
     unchanged: OnceCell<L>,
-}
-
-/// Whether an account can be used.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Standing {
-    pub exists: bool,
-    pub is_disabled: bool,
-    /// True if it exists, and its host stores what it sends.
-    pub keeps: bool,
 }
 
 impl<L: Listener> Deref for Account<'_, L> {
@@ -64,12 +56,7 @@ impl<'a, L: Listener> Account<'a, L> {
     }
 
     pub(crate) fn standing(&self) -> Standing {
-        let user = &self.user;
-        Standing {
-            exists: user.account.is_some(),
-            is_disabled: user.disabled.is_some(),
-            keeps: user.keeps_sent(),
-        }
+        self.user.standing()
     }
 
     pub(crate) fn clients(&self) -> &[Resource] {

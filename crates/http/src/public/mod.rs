@@ -22,8 +22,8 @@ pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
 pub use reset::{ResetLink, Resets};
 pub use site::{Domain, Domains, Site};
 pub use uploads::{
-    AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, Shares, UploadPlace, UploadSettings,
-    check_bucket,
+    AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, Shares, SlotCheck, UploadPlace,
+    UploadSettings, check_bucket,
 };
 pub use uploads::{File as UploadedFile, Files, FilesError, Holding, Ranking};
 

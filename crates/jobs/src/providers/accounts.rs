@@ -4,7 +4,7 @@ use stentor_engine::{Command, FormatLevel, Key, Query, Reply, Rows};
 use stentor_entities::protocol::accounts::{Admission as Outcome, Admit, Create, Lapse, Suspend};
 use stentor_entities::protocol::{Internal, Payload};
 use stentor_entities::user::{
-    CREDENTIALS, DISABLED, EXTERNAL, External, collection, is_suspension, removed_name,
+    CREDENTIALS, DISABLED, EXTERNAL, External, collection, is_later, is_suspension, removed_name,
 };
 use stentor_logins::Person;
 use stentor_xmpp::{BareJid, IqType, Stanza};
@@ -41,6 +41,10 @@ pub struct ExternalState {
     pub is_suspended: bool,
     /// When it last showed a signed token, in milliseconds since 1970 UTC.
     pub confirmed: u64,
+    /// The latest change of its password that is known. Below format level 3, none is stored.
+    pub password_changed: Option<String>,
+    /// False below that level.
+    pub follows_passwords: bool,
 }
 
 impl ExternalState {
@@ -49,8 +53,17 @@ impl ExternalState {
         self.id.as_ref().zip(person.id.as_ref()).is_some_and(|(stored, given)| stored != given)
     }
 
+    /// True if the account has yet to learn of the last change of the person's password.
+    pub(super) fn lags_behind(&self, person: &Person) -> bool {
+        self.follows_passwords
+            && is_later(person.password_changed.as_deref(), self.password_changed.as_deref())
+    }
+
     fn is_up_to_date(&self, person: &Person) -> bool {
-        self.is_external && !self.is_disabled && (person.id.is_none() || person.id == self.id)
+        !self.lags_behind(person)
+            && self.is_external
+            && !self.is_disabled
+            && (person.id.is_none() || person.id == self.id)
     }
 }
 
@@ -71,10 +84,16 @@ impl Providers {
         Ok(account.as_ref().map(|_| ExternalState {
             is_external: external.is_some(),
             confirmed: external.as_ref().map_or(0, |external| external.confirmed),
+            password_changed: external.as_ref().and_then(|external| external.password_changed.clone()),
+            follows_passwords: self.follows_passwords(),
             id: external.and_then(|external| external.id),
             is_disabled: disabled.is_some(),
             is_suspended: disabled.as_ref().is_some_and(|record| is_suspension(&record.value)),
         }))
+    }
+
+    fn follows_passwords(&self) -> bool {
+        self.administration.level() >= FormatLevel::V3
     }
 
     /// True if only an operator may give this name out, or nobody.
@@ -116,13 +135,15 @@ impl Providers {
         is_confirmed: bool,
         relinks: bool,
     ) -> Answer<Admission> {
-        if person
-            .id
-            .as_ref()
-            .is_some_and(|id| id.len() > crate::limits::PERSON_ID_BYTES_MAX || id.contains(char::is_control))
-        {
-            return Err(ControlError::refused("the provider's id for the person is too long, or is no text"));
+        let is_bad = |text: &String| {
+            text.len() > crate::limits::PERSON_ID_BYTES_MAX || text.contains(char::is_control)
+        };
+        if person.id.iter().chain(&person.password_changed).any(is_bad) {
+            return Err(ControlError::refused(
+                "the provider's id or time for the person is too long, or is no text",
+            ));
         }
+        let password_changed = person.password_changed.clone().filter(|_| self.follows_passwords());
         match self.external_state(jid).await? {
             Some(state) if !is_confirmed && !relinks && state.is_up_to_date(person) => {
                 return Ok(Admission::Admitted);
@@ -130,7 +151,15 @@ impl Providers {
             Some(_) => {}
             None if self.is_reserved(jid).await? => return Ok(Admission::Reserved),
             None => match self
-                .tell(jid, Create { id: person.id.clone(), is_confirmed, is_by_operator: false })
+                .tell(
+                    jid,
+                    Create {
+                        id: person.id.clone(),
+                        is_confirmed,
+                        is_by_operator: false,
+                        password_changed: password_changed.clone(),
+                    },
+                )
                 .await?
             {
                 Some(Reply::Done) => {
@@ -147,7 +176,7 @@ impl Providers {
             },
         }
         let Some(Reply::Answer(answer)) =
-            self.tell(jid, Admit { id: person.id.clone(), is_confirmed, relinks }).await?
+            self.tell(jid, Admit { id: person.id.clone(), is_confirmed, relinks, password_changed }).await?
         else {
             return Err(no_answer());
         };
@@ -161,7 +190,9 @@ impl Providers {
 
     /// Creates an account for an operator, who may also give out the name of a removed one.
     pub async fn create(&self, jid: &BareJid) -> Answer<()> {
-        let reply = self.tell(jid, Create { id: None, is_confirmed: false, is_by_operator: true }).await?;
+        let reply = self
+            .tell(jid, Create { id: None, is_confirmed: false, is_by_operator: true, password_changed: None })
+            .await?;
         understood(&Key::User(jid.clone()), reply).map(drop)
     }
 

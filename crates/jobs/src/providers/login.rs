@@ -118,7 +118,13 @@ impl Providers {
             .standing(account.local().unwrap_or_default(), account.domain(), &mut Steps::default())
             .await
         {
-            Ok(Standing::Enabled(person)) => Ok(self.admit(account, &person).await?.obstacle().is_none()),
+            Ok(Standing::Enabled(person)) => {
+                // The permit was checked before the account learns of the new password, which ends it.
+                let known = self.external_state(account).await?;
+                let has_ended =
+                    known.is_some_and(|it| it.password_changed.is_some() && it.lags_behind(&person));
+                Ok(self.admit(account, &person).await?.obstacle().is_none() && !has_ended)
+            }
             Ok(Standing::Disabled(reason)) => self.suspend(account, &reason).await.map(|()| false),
             Ok(Standing::Unknown) => Ok(true),
             Err(Unavailable(reason)) => {

@@ -238,6 +238,7 @@ impl Jwt {
             ));
         }
         Ok(Person {
+            password_changed: None,
             user: user.to_owned(),
             name: text("name").ok(),
             id: id_claim.as_deref().map(text).transpose()?,

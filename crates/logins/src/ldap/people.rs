@@ -10,6 +10,9 @@ use super::entry::Entry;
 use super::schema::Schema;
 use crate::Person;
 
+/// The time of the last change of a password, by OpenLDAP's password policy and by Active Directory.
+const PASSWORD_CHANGED: [&str; 2] = ["pwdChangedTime", "pwdLastSet"];
+
 /// What a directory has under one localpart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Listed {
@@ -57,6 +60,8 @@ impl People {
             &schema.display_name_attribute,
             "cn",
             primary_group,
+            PASSWORD_CHANGED[0],
+            PASSWORD_CHANGED[1],
         ];
         let (search, mut people) =
             (Search { base, filter: &schema.people(localpart), attributes }, Self::default());
@@ -119,7 +124,13 @@ fn enabled(schema: &Schema, entry: &Entry, user: &str) -> Listed {
     }
     let name = entry.texts(&schema.display_name_attribute).chain(entry.texts("cn")).next().map(str::to_owned);
     let primary_group = entry.texts(schema.primary_group().0).find_map(|number| number.parse().ok());
-    Listed::Enabled { person: Person { user: user.to_owned(), name, id }, dn, primary_group }
+    let changed = PASSWORD_CHANGED.iter().find_map(|attribute| entry.texts(attribute).next());
+    let password_changed = Some(changed.unwrap_or_default().to_owned());
+    Listed::Enabled {
+        person: Person { user: user.to_owned(), name, id, password_changed },
+        dn,
+        primary_group,
+    }
 }
 
 /// An id as text. `objectGUID` has the form that the tools of Active Directory show. Other bytes are hexadecimal.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stentor_admin::operations::server::UploadStatus;
 use stentor_config::Config;
-use stentor_http::{Kind, Metric, ReadKey, RemovedAccounts, UploadPlace, UploadSettings};
+use stentor_http::{Kind, Metric, ReadKey, RemovedAccounts, SlotCheck, UploadPlace, UploadSettings};
 use stentor_jobs::domains::last_removal;
 use stentor_runtime::Administration;
 use stentor_upload::SlotKey;
@@ -38,6 +38,7 @@ pub(crate) fn settings(
         reserve_bytes: config.web.disk_reserve_bytes,
         space: Arc::clone(&administration.hosts().upload_space),
         removed: removed_accounts(administration.clone()),
+        slots: slot_check(administration.clone()),
         read_key: config.s3.credentials_file.is_some().then_some(read_key),
     }))
 }
@@ -49,6 +50,17 @@ fn removed_accounts(administration: Administration) -> RemovedAccounts {
             let account = account?;
             let with_domain = last_removal(&administration, account.domain()).await.ok().flatten();
             administration.removed_until(account).await.max(with_domain).map(Duration::from_millis)
+        })
+    }))
+}
+
+/// A slot may also be that of a component, which has no account. While the store is away, slots hold.
+fn slot_check(administration: Administration) -> SlotCheck {
+    SlotCheck(Arc::new(move |account, given| {
+        let (administration, account) = (administration.clone(), BareJid::parse(account));
+        Box::pin(async move {
+            let Ok(account) = account else { return true };
+            administration.permits(&account).await.is_none_or(|it| !it.standing.exists || it.holds(given))
         })
     }))
 }

@@ -12,18 +12,18 @@ use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
 use stentor_testkit::client::{Client, DEADLINE};
 use stentor_testkit::mock_service::MockService;
 
-const JULIET: &str = "juliet@example.org";
+pub(crate) const JULIET: &str = "juliet@example.org";
 const OWN_SITE: &str = "Sec-Fetch-Site: same-origin\r\n";
 
 /// A server with the console, and a public port without TLS.
-struct Console {
-    server: Server,
+pub(crate) struct Console {
+    pub(crate) server: Server,
     address: SocketAddr,
 }
 
 /// The cookie of a login, and the proof in its forms.
 #[derive(Default)]
-struct Login {
+pub(crate) struct Login {
     cookie: String,
     proof: String,
 }
@@ -36,7 +36,7 @@ struct Answer {
 }
 
 impl Console {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let server = Server::start(&[
             ("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__WEB__LISTEN", "['127.0.0.1:0']"),
@@ -54,7 +54,7 @@ impl Console {
     }
 
     /// Runs a command, and returns a text of its answer.
-    fn run(&self, command: &str, key: &str) -> String {
+    pub(crate) fn run(&self, command: &str, key: &str) -> String {
         self.server.told(&command.split(' ').collect::<Vec<_>>())[key].as_str().unwrap_or_default().to_owned()
     }
 
@@ -63,7 +63,7 @@ impl Console {
         format!("/{}", self.run(command, "url").splitn(4, '/').last().unwrap())
     }
 
-    fn log_in(&self, path: &str, form: &str) -> Option<Login> {
+    pub(crate) fn log_in(&self, path: &str, form: &str) -> Option<Login> {
         let answer = exchange(self.address, &format!("POST {path}"), OWN_SITE, form);
         let cookie = between(&answer.head, "set-cookie: ", ";")?.to_owned();
         assert!(answer.head.contains("; HttpOnly; SameSite=Lax"), "{answer:?}");
@@ -99,12 +99,12 @@ impl Console {
         )
     }
 
-    fn is_in(&self, login: &Login) -> bool {
+    pub(crate) fn is_in(&self, login: &Login) -> bool {
         self.get(login, "operations").status == 200
     }
 
     /// The usual check of a server's resources knows nothing of the port's thread.
-    fn stop(mut self, secrets: &[&str]) {
+    pub(crate) fn stop(mut self, secrets: &[&str]) {
         self.server.signal(Signal::TERM);
         assert_eq!(self.server.ended(), Some(0));
         let log = self.server.log().concat();
@@ -136,7 +136,7 @@ fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     text.split_once(before)?.1.split(after).next()
 }
 
-fn encoded(text: &str) -> String {
+pub(crate) fn encoded(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02x}")).collect()
 }
 

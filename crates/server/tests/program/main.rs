@@ -23,6 +23,7 @@ mod keystore;
 mod listeners;
 mod metrics;
 mod names;
+mod permits;
 mod postgres;
 mod providers;
 mod released;

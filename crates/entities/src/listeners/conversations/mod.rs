@@ -99,7 +99,7 @@ impl Chats<'_> {
         let hosts = self.hosts();
         let has_archive = hosts.get(self.jid().domain()).is_some_and(|host| host.has_archive());
         let refused = |text: String| StanzaError::new(Condition::ServiceUnavailable).with_text(text);
-        if !has_archive || !self.standing().keeps {
+        if !has_archive || !self.standing().exists {
             return Err(refused("The list of chats needs an archive, and this account has none.".to_owned()));
         }
         hosts.level.require(FormatLevel::V3, "The list of chats").map_err(|it| refused(it.to_string()))

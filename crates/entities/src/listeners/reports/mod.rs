@@ -1,6 +1,9 @@
 //! The way of a user's report to the list that operators read: the account mails it to its host, which stores it.
 
+mod nicknames;
 mod xep_0377_reports;
+
+pub(crate) use nicknames::Nicknames;
 
 use crate::chores::reports::{self, Report};
 use crate::chores::{self, Order};
@@ -41,6 +44,10 @@ impl Listener for Reports {
         let report = (gate == Gate::Guarded && host.jid().local().is_none()).then(|| Report::within(stanza));
         let Some(report) = report.flatten() else { return Step::Continue };
         report.records().for_each(|(collection, name, value)| host.out.put(collection, name, value));
+        if let Some(room) = nicknames::room_to_ask(host.hosts(), host.jid(), &report) {
+            let question = report.to_order(&room);
+            host.out.relay(Key::Room(room), question);
+        }
         host.read(vec![reports::expired(EXPIRED_AT_ONCE, host.now.unix)], |host, rows| {
             _ = host.remove(&rows)
         });
@@ -58,6 +65,11 @@ impl Listener for Reports {
 }
 
 impl Reporting<'_> {
+    /// True if the account exists, and its host stores what it sends.
+    fn keeps(&self) -> bool {
+        self.standing().exists && self.hosts().get(self.jid().domain()).is_some_and(|host| host.keep)
+    }
+
     /// Removes the reports that the store has read, and counts them.
     fn remove(&mut self, rows: &[Rows]) -> usize {
         let (found, _) = reports::read(rows);
@@ -81,7 +93,7 @@ impl Reporting<'_> {
         }
         (self.hour, self.filed) = (hour, filed + 1);
         let message = report.to_message(&host, &host);
-        match self.standing().keeps {
+        match self.keeps() {
             true => self.post([(target, message)]),
             false => self.out.relay(target, message),
         }

@@ -86,6 +86,7 @@ impl Reporting<'_> {
             at: self.now.unix,
             reporter: self.jid().to_string(),
             reported: reported.to_string(),
+            author: None,
             reason,
             comment: cut(&comments.join("\n"), COMMENT_BYTES_MAX),
             messages: messages.collect(),
@@ -101,7 +102,7 @@ impl Reporting<'_> {
         message.set_from(Some(self.jid().to_domain().to_jid()));
         message.set_to(Some(to));
         message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
-        if !self.standing().keeps || target == Key::User(self.jid().clone()) {
+        if !self.keeps() || target == Key::User(self.jid().clone()) {
             self.out.relay(target, message);
         } else if !self.mail().is_full(&self.hosts().limits, &target) {
             self.post([(target, message)]);

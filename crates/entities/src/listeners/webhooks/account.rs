@@ -34,6 +34,8 @@ impl Listener for OfAccount {
                     if matches!(entry.way, Way::Own(..)) { Kind::MessageSent } else { Kind::MessageReceived };
                 account.announce_message(kind, &entry.stanza, entry.is_archived.then_some(id));
             }
+            // As there is no push, nobody is told to pass a message on to somebody who is locked out.
+            Fact::Missed(..) | Fact::Undeliverable { .. } if account.standing().may_act().is_err() => {}
             Fact::Missed(message, archived) => {
                 account.announce_message(Kind::MessageOffline, message, archived)
             }

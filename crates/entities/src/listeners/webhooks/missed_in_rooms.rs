@@ -24,8 +24,7 @@ impl Source<'_> {
 
     /// A room's message is for a client that no longer exists, as after a crash. The room has counted it as present.
     pub(crate) fn announce_for_lost_client(&mut self, message: &Stanza, room: &str) {
-        if self.standing().exists
-            && self.clients().iter().all(|resource| resource.address_in(room).is_none())
+        if self.clients().iter().all(|resource| resource.address_in(room).is_none())
             && !self.is_of_blocked(message)
         {
             self.announce_in_room(&crate::protocol::stay::plain(message));

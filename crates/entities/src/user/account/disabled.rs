@@ -3,7 +3,8 @@
 //! part of backups.
 
 use super::external::External;
-use crate::protocol::accounts::State;
+use crate::protocol::{Internal, accounts::State, invitations::Ended};
+use crate::standing::{GENERATION, Generation, Standing};
 use crate::stored;
 use crate::user::Fact;
 use crate::user::User;
@@ -11,8 +12,8 @@ use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply};
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
-use stentor_engine::{Effects, Now, Record};
-use stentor_xmpp::{StreamCondition, StreamError};
+use stentor_engine::{Effects, FormatLevel, Key, Now, Record};
+use stentor_xmpp::{StreamCondition, StreamError, is_guest};
 
 /// The key of the record, in the collection `state`. An account without it is enabled.
 pub const DISABLED: &str = "disabled";
@@ -51,7 +52,50 @@ impl Disabled {
     }
 }
 
-/// Disables the account, for an operator or a provider. The `records` of its installations stay, but their tokens end.
+impl User {
+    pub(crate) fn standing(&self) -> Standing {
+        Standing {
+            exists: self.account.is_some(),
+            is_disabled: self.disabled.is_some(),
+            is_closed: self.is_closed,
+        }
+    }
+
+    /// Ends the account's permits. The host removes its invitations.
+    pub(super) fn end_generation(&mut self, now: Now, effects: &mut Effects) {
+        if self.hosts.level < FormatLevel::V3 || is_guest(&self.jid) {
+            return;
+        }
+        let generation = Generation { v: 1, since: now.unix };
+        effects.put(STATE, GENERATION, serde_json::to_vec(&generation).unwrap_or_default());
+        let ids: Vec<String> = self.expected_contacts(now).entries.into_iter().map(|it| it.id).collect();
+        self.revoke_expected(now, &ids, effects);
+        let host = self.jid.to_domain();
+        let report = Ended {}.to_message(&self.jid, &host);
+        self.mail.post(now, Key::User(host), report, effects);
+    }
+}
+
+/// Ends the generation with its sessions. The `records` of the installations stay, but their tokens end.
+pub(super) fn log_out(
+    user: &mut User,
+    now: Now,
+    error: &StreamError,
+    records: &[Record],
+    effects: &mut Effects,
+) {
+    for record in records {
+        if let Some(mut client) = KnownClient::from_json(&record.value) {
+            client.end_tokens();
+            effects.put(CLIENTS, record.key.clone(), client.to_json());
+        }
+    }
+    user.end_all(now, None, error, effects);
+    user.tell(now, Fact::ClientsRemoved(&|_| true), effects);
+    user.end_generation(now, effects);
+}
+
+/// Disables the account, for an operator or a provider.
 pub(super) fn disable_by(
     user: &mut User,
     now: Now,
@@ -66,17 +110,10 @@ pub(super) fn disable_by(
     if user.disabled.replace(Box::new(disabled)).is_none() {
         user.tell(now, Fact::StandingChanged { is_disabled: true }, effects);
     }
-    for record in records {
-        if let Some(mut client) = KnownClient::from_json(&record.value) {
-            client.end_tokens();
-            effects.put(CLIENTS, record.key.clone(), client.to_json());
-        }
-    }
     let text =
         reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
     let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
-    user.end_all(now, None, &error, effects);
-    user.tell(now, Fact::ClientsRemoved(&|_| true), effects);
+    log_out(user, now, &error, records, effects);
 }
 
 /// An operator enables the account again. If its name has passed to another person, that person gets it.

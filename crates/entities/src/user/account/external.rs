@@ -4,7 +4,7 @@
 //! The keys of an earlier password stay, and nothing uses them while the domain has a provider. A provider never lifts
 //! what an operator has disabled.
 
-use super::disabled::{self, Disabler, disable_by};
+use super::disabled::{self, Disabler, disable_by, log_out};
 use super::xep_0484_clients::with_all;
 use crate::protocol::accounts::{self, Admit, Admitted, Create, Lapse, OfProvider, OtherPerson, Suspend};
 use crate::stored;
@@ -29,6 +29,14 @@ pub struct External {
     /// When the person last showed a signed token, in milliseconds since 1970 UTC. Zero: never.
     #[serde(default)]
     pub confirmed: u64,
+    /// The latest change of the password that the provider has named.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password_changed: Option<String>,
+}
+
+/// True if a provider names a later change of the password than the known one. A replica that lags names an earlier one.
+pub fn is_later(named: Option<&str>, known: Option<&str>) -> bool {
+    named.map(|time| (time.len(), time)) > known.map(|time| (time.len(), time))
 }
 
 impl External {
@@ -39,7 +47,12 @@ impl External {
 
     /// This record, with what a provider has just said.
     fn updated(self, id: Option<String>, is_confirmed: bool, now: Now) -> Self {
-        Self { v: 1, id: id.or(self.id), confirmed: if is_confirmed { now.unix } else { self.confirmed } }
+        Self {
+            v: 1,
+            id: id.or(self.id),
+            confirmed: if is_confirmed { now.unix } else { self.confirmed },
+            ..self
+        }
     }
 
     pub(super) fn put(self, effects: &mut Effects) {
@@ -59,7 +72,8 @@ pub(super) fn create(user: &mut User, now: Now, create: Create, effects: &mut Ef
     }
     let reply = user.create(now, Credential::default().to_json().into(), effects);
     if reply == engine::Reply::Done {
-        External::default().updated(create.id, create.is_confirmed, now).put(effects);
+        let new = External { password_changed: create.password_changed, ..External::default() };
+        new.updated(create.id, create.is_confirmed, now).put(effects);
     }
     reply
 }
@@ -116,10 +130,27 @@ fn admit(user: &mut User, now: Now, said: Admit, known: Option<External>, effect
             with(&OtherPerson {})
         });
     }
-    let updated = known.clone().unwrap_or_default().updated(said.id, said.is_confirmed, now);
+    let mut updated = known.clone().unwrap_or_default().updated(said.id, said.is_confirmed, now);
+    let is_changed = is_later(said.password_changed.as_deref(), updated.password_changed.as_deref());
+    let ends_generation = said.relinks || is_changed && updated.password_changed.is_some();
+    if is_changed || said.relinks {
+        updated.password_changed = said.password_changed;
+    }
+    if ends_generation && user.hosts.level >= FormatLevel::V3 {
+        return with_all(|user, request, records, effects| {
+            let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
+            log_out(user, request.now, &error, &records, effects);
+            updated.put(effects);
+            admitted(user, request.now, effects)
+        });
+    }
     if known.as_ref() != Some(&updated) {
         updated.put(effects);
     }
+    admitted(user, now, effects)
+}
+
+fn admitted(user: &mut User, now: Now, effects: &mut Effects) -> Answer {
     if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_none()) {
         return with(&accounts::Disabled {});
     }

@@ -99,6 +99,7 @@ impl User {
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
         self.end_all(now, but, &error, effects);
+        self.end_generation(now, effects);
         Reply::Done
     }
 

@@ -19,7 +19,7 @@ mod xep_0484_clients;
 pub(crate) use devices::{LIST, REMOVE};
 pub(crate) use disabled::Disabled;
 pub use disabled::{DISABLED, is_suspension};
-pub use external::{EXTERNAL, External};
+pub use external::{EXTERNAL, External, is_later};
 pub(crate) use invitation_list::{list_invitations, revoke_invitations};
 pub use invitation_records::{invitation_id, invitation_probe};
 pub use lifecycle::CREDENTIALS;

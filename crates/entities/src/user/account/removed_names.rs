@@ -4,7 +4,7 @@
 
 use crate::protocol::{
     Internal,
-    invitations::{Removed, Revoke},
+    invitations::{Ended, Removed, Revoke},
 };
 use crate::user::User;
 use crate::user::feature::Asked;
@@ -32,15 +32,18 @@ impl User {
         self.mail.post(now, Key::User(host), report, effects);
     }
 
-    /// Takes such a report at the host. It reserves the name, and revokes the invitations in the account's name.
+    /// Takes such a report at the host. It reserves the name, and revokes the invitations in the account's name. The
+    /// end of a generation does only the latter.
     pub(crate) fn take_removed_account(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { now, stanza, .. } = received;
-        let is_report = self.jid.local().is_none() && Removed::is_in(stanza);
+        let is_report = self.jid.local().is_none() && (Removed::is_in(stanza) || Ended::is_in(stanza));
         let account = stanza.from().filter(|from| is_report && from.domain() == self.jid.domain());
         let Some((name, account)) = account.and_then(|account| Some((account.local()?, account))) else {
             return Step::Continue;
         };
-        effects.put(REMOVED, name, serde_json::json!({ "v": 1, "at": now.unix }).to_string());
+        if Removed::is_in(stanza) {
+            effects.put(REMOVED, name, serde_json::json!({ "v": 1, "at": now.unix }).to_string());
+        }
         let request = Revoke { contact: account.to_string() }.to_order(&self.jid);
         self.ask(now, Origin::Server, Asked::Operator, &request, effects);
         Step::TAKEN

@@ -3,6 +3,7 @@
 use super::strip_forged;
 use crate::Responsible;
 use crate::mail::{Letter, Mark};
+use crate::standing::Stopped;
 use crate::stanza::xep_0334_hints;
 use crate::submission::Submission;
 use crate::user::Fact;
@@ -25,10 +26,10 @@ impl User {
         let client = origin.client();
         if client.is_none() {
             stanza.set_from(Some(self.jid.to_jid()));
-            if let Some(error) = self.guarded(Passing::Sent, &stanza).filter(|_| origin != Origin::Component)
-            {
-                return Err(error);
-            }
+            // A ban stops a component that sends in the account's name too.
+            let stopped = self.standing().may_act().err().filter(|it| *it == Stopped::Disabled);
+            let stopped = stopped.map(|it| StanzaError::new(Condition::NotAllowed).with_text(it.to_string()));
+            stopped.or_else(|| self.guarded(Passing::Sent, &stanza)).map_or(Ok(()), Err)?;
         }
         strip_forged(&mut stanza, &self.hosts);
         // Only a client can be in a room, and only a client sends a message again.
@@ -121,9 +122,6 @@ impl User {
     ) -> Reply {
         let accept = |user: &mut Self, message: Stanza, effects: &mut Effects| {
             let refused = |text| Err(StanzaError::new(Condition::NotAllowed).with_text(text));
-            if user.disabled.is_some() || user.is_closed {
-                return refused("the sender is disabled, or its domain is closed");
-            }
             if !user.stores(&message) {
                 return refused(
                     "the message would not be stored: its host has keep = false, or a hint forbids it",

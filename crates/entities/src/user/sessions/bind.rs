@@ -1,6 +1,7 @@
 //! Resource binding (RFC 6120 7), also when a resource is in use, or the account has too many.
 
 use super::resource::Resource;
+use crate::standing::Stopped;
 use crate::user::Fact;
 use crate::user::User;
 use core::net::IpAddr;
@@ -25,7 +26,7 @@ impl User {
             return refuse(Condition::NotAllowed, effects);
         }
         // The account was disabled, or its domain closed, after the client had authenticated.
-        if self.disabled.is_some() || self.is_closed {
+        if self.standing().may_act() == Err(Stopped::Disabled) {
             return refuse(Condition::NotAllowed, effects);
         }
         let Ok(jid) = self.jid.with_resource(name) else {

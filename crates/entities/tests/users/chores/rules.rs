@@ -52,6 +52,21 @@ fn defaults_are_checked() {
 }
 
 #[test]
+fn banned_contact_sees_only_the_farewell() {
+    let mut scene = Scene::federated(&[ALICE]);
+    scene.arrives("<presence from='x@spam.example' to='alice@a.example' type='subscribe'/>");
+    scene.sends(ALICE, "<presence to='x@spam.example' type='subscribed'/>");
+    scene.reaches("spam.example");
+    scene.sends(ALICE, "<presence><status>At work</status></presence>");
+    assert!(scene.sent_away().concat().contains("At work"));
+    sets(&mut scene, "a.example", |rules| rules.banned = ["x@spam.example".to_owned()].into());
+    scene.sends(ALICE, "<presence><status>Home alone</status></presence>");
+    scene.closes(ALICE);
+    let sent = scene.sent_away().concat();
+    assert!(sent.contains("type='unavailable'") && !sent.contains("Home alone"), "{sent}");
+}
+
+#[test]
 fn banned_address_gets_errors() {
     let mut scene = Scene::federated(&[ALICE, BOB]);
     let reaches = |scene: &mut Scene, from: &str, to: &str| {

@@ -74,6 +74,32 @@ fn privileged_component_sends_messages_for_users() {
     }
 }
 
+#[test]
+fn component_is_stopped_like_the_account() {
+    let block =
+        "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block></iq>";
+    let disable = stentor_entities::protocol::accounts::Disable { reason: None };
+    for is_disabled in [false, true] {
+        let mut scene = scene(Rights::BRIDGE);
+        scene.component_comes();
+        match is_disabled {
+            true => drop(scene.command(
+                ALICE,
+                stentor_engine::Command::Request(stentor_entities::protocol::Internal::to_iq(&disable)),
+            )),
+            false => scene.sends(A, block),
+        }
+        scene.sent_to_components();
+        scene.arrives(&format!(
+            "<message from='irc.a.example' to='a.example' id='1'><privilege xmlns='urn:xmpp:privilege:2'>\
+             <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' from='{ALICE}' \
+             to='bob@b.example' type='chat'><body>Hi</body></message></forwarded></privilege></message>"
+        ));
+        assert!(!scene.take(B).concat().contains("<body>Hi"), "{is_disabled}");
+        assert!(scene.sent_to_components().concat().contains("type='error'"), "{is_disabled}");
+    }
+}
+
 /// 4.1: a component may speak for the server and for its accounts, and for nobody else.
 #[test]
 fn component_speaks_for_server_and_accounts_only() {

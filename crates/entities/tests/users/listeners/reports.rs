@@ -3,6 +3,7 @@
 
 use crate::Scene;
 use stentor_engine::AbuseReason;
+use stentor_entities::chores::reports;
 
 const JULIET: &str = "juliet@b.example/chamber";
 const ABUSE: &str = "abuse@b.example/desk";
@@ -111,4 +112,25 @@ fn report_shows_where_a_text_is_cut() {
         &block(&format!("<report xmlns='urn:xmpp:reporting:1' reason='{long}'>{id}</report>")),
     );
     assert_eq!(scene.take(ABUSE).concat().matches("x [cut after 128 bytes]").count(), 2);
+}
+
+#[test]
+fn report_about_a_nickname_names_its_author_to_the_own_host() {
+    const ROOM: &str = "ball@rooms.a.example";
+    const SPAMMER: &str = "mallory@a.example/bot";
+    for (reporter, host, is_named) in [("ann@a.example/x", "a.example", true), (JULIET, "b.example", false)] {
+        let mut scene = Scene::archiving();
+        scene.come_online(&[reporter, SPAMMER]);
+        scene.sends(reporter, &format!("<presence to='{ROOM}/Ann'/>"));
+        scene.sends(SPAMMER, &format!("<presence to='{ROOM}/Pills'/>"));
+        scene.sends(SPAMMER, &format!("<message to='{ROOM}' type='groupchat'><body>buy</body></message>"));
+        let got = scene.take(reporter).concat();
+        let id = got.rsplit_once("<stanza-id ").unwrap().1.split_once("/>").unwrap().0;
+        scene.closes(SPAMMER);
+        let report = format!("<report xmlns='urn:xmpp:reporting:1'><stanza-id {id}/></report>");
+        scene.sends(reporter, &block(&report).replace("romeo@example.net", &format!("{ROOM}/Pills")));
+        let about = |about| reports::read(&scene.read(host, &[reports::page(about, None, 9, 0)])).0;
+        assert_eq!(about(None).len(), 1);
+        assert_eq!(about(Some("mallory@a.example")).len(), usize::from(is_named), "{host}");
+    }
 }

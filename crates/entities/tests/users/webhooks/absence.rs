@@ -2,6 +2,7 @@
 
 use super::*;
 use serde_json::json;
+use stentor_entities::protocol::{Internal, accounts::Disable};
 
 fn scene() -> Scene {
     verona(&[Kind::MessageOffline])
@@ -56,6 +57,15 @@ fn only_what_a_person_would_read_has_an_event() {
         scene.sends(JULIET, &format!("<message to='{ROMEOS}' type='chat'>{payload}</message>"));
     }
     scene.sends(JULIET, &chat("nobody@b.example", 1));
+    has_events(&mut scene, &[]);
+}
+
+#[test]
+fn disabled_account_has_no_event() {
+    let mut scene = scene();
+    scene.command(ROMEOS, stentor_engine::Command::Request(Disable { reason: None }.to_iq()));
+    scene.sends(JULIET, &chat(ROMEOS, 1));
+    scene.passes(60);
     has_events(&mut scene, &[]);
 }
 

@@ -26,7 +26,9 @@ use tokio::sync::{Mutex, Notify, mpsc};
 
 pub use files::{Files, FilesError, Holding, Ranking};
 pub use s3::BucketError;
-pub use settings::{ReadKey, RemovedAccounts, Share, Shares, UploadPlace, UploadSettings, check_bucket};
+pub use settings::{
+    ReadKey, RemovedAccounts, Share, Shares, SlotCheck, UploadPlace, UploadSettings, check_bucket,
+};
 pub use signing::{AccessKey, Bucket};
 pub use storage::File;
 pub(super) use storage::Refusal;
@@ -47,6 +49,7 @@ pub(super) struct Uploads {
     storage: Box<dyn Storage>,
     shares: Arc<dyn Shares>,
     removed: RemovedAccounts,
+    slots: SlotCheck,
     space: Arc<Space>,
     usage: Usage,
     /// The bytes that were stored since the last count of all files began.
@@ -77,6 +80,7 @@ impl Uploads {
             storage,
             shares: settings.domains,
             removed: settings.removed,
+            slots: settings.slots,
             space,
             usage: Usage::new(),
             added: Cell::default(),
@@ -103,6 +107,10 @@ impl Uploads {
         if (self.removed.0)(&file.account).await >= Some(Duration::from_millis(slot.given)) {
             self.remove(&file, cleaning::ACCOUNT_IS_REMOVED).await;
             return Err(Refusal::Removed);
+        }
+        if !(self.slots.0)(&file.account, slot.given).await {
+            self.remove(&file, "its slot has ended").await;
+            return Err(Refusal::Ended);
         }
         // The storage may have given the file a later time than that of its beginning.
         if let Err(error) = self.storage.note(hours::path(&file.account, hours::hour(now()))).await {

@@ -29,6 +29,8 @@ pub struct UploadSettings {
     pub space: Arc<Space>,
     /// Finds out which files belong to removed accounts.
     pub removed: RemovedAccounts,
+    /// Finds out whether a slot still holds.
+    pub slots: SlotCheck,
     /// Reads the access key of a bucket again. A temporary key is replaced while the server runs.
     pub read_key: Option<ReadKey>,
 }
@@ -43,6 +45,18 @@ type LookUp = dyn Fn(&str) -> Told<'static, Option<Duration>> + Send + Sync;
 impl fmt::Debug for RemovedAccounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("RemovedAccounts")
+    }
+}
+
+/// Says whether the slot holds that an address was given at a time, in milliseconds since 1970 UTC.
+#[derive(Clone)]
+pub struct SlotCheck(pub Arc<Holds>);
+
+type Holds = dyn Fn(&str, u64) -> Told<'static, bool> + Send + Sync;
+
+impl fmt::Debug for SlotCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SlotCheck")
     }
 }
 

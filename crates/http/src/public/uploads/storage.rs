@@ -91,6 +91,9 @@ pub(in crate::public) enum Refusal {
     /// The limit for all files is reached, or the disk has only its reserve left. Nothing was stored.
     #[error("there is no room for the file")]
     Full,
+    /// The account was disabled, or got another password, since it was given the slot. The file was deleted again.
+    #[error("the slot has ended")]
+    Ended,
     /// The slot is that of a removed account. The file was deleted again.
     #[error("the account was removed")]
     Removed,
@@ -112,6 +115,7 @@ impl Refusal {
             Self::Missing => (StatusCode::NOT_FOUND, "This file is not here, or not any more."),
             Self::Exists => (StatusCode::CONFLICT, "This file was uploaded already."),
             Self::Full => (StatusCode::INSUFFICIENT_STORAGE, "The server has no room for this file."),
+            Self::Ended => (StatusCode::FORBIDDEN, "This slot is no longer valid."),
             Self::Removed => (StatusCode::FORBIDDEN, "The account of this slot was removed."),
             Self::BrokenOff => (StatusCode::BAD_REQUEST, "The upload broke off."),
             Self::Disk(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The server cannot use its files."),

@@ -39,6 +39,7 @@ fn settings(place: UploadPlace, keep: Duration) -> UploadSettings {
         bytes_max: None,
         reserve_bytes: Some(0),
         space: Arc::default(),
+        slots: stentor_http::SlotCheck(Arc::new(|_, _| Box::pin(async { true }))),
         removed: RemovedAccounts(Arc::new(|_| Box::pin(async { None }))),
         read_key: None,
     }

@@ -10,7 +10,7 @@ use crate::providers::ExternalState;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Create,
-    /// It exists, but is not yet known as this person's.
+    /// It exists, but is not yet known as this person's, or does not know of a new password.
     Link,
     /// It has another id, and an operator says that the person is the same.
     Relink,
@@ -45,9 +45,10 @@ pub(super) fn decide(listed: Option<&Listed>, account: Option<&ExternalState>) -
     match listed {
         Some(Listed::Enabled { person, .. }) if account.is_of_another(person) => disable(Cause::OtherPerson),
         Some(Listed::Enabled { .. }) if account.is_suspended => Some(Change::Enable),
-        Some(Listed::Enabled { person, .. }) => {
-            (!account.is_external || account.id.is_none() && person.id.is_some()).then_some(Change::Link)
-        }
+        Some(Listed::Enabled { person, .. }) => (!account.is_external
+            || account.id.is_none() && person.id.is_some()
+            || account.lags_behind(person))
+        .then_some(Change::Link),
         Some(Listed::Disabled) => disable(Cause::Disabled),
         None if account.is_external => disable(Cause::Missing),
         None | Some(Listed::Unclear(_)) => None,
@@ -98,6 +99,8 @@ mod tests {
         let account = |words: &str| ExternalState {
             is_external: !words.contains("local"),
             id: words.contains('1').then(|| "1".to_owned()),
+            password_changed: None,
+            follows_passwords: true,
             is_disabled: words.contains("banned") || words.contains("suspended"),
             is_suspended: words.contains("suspended"),
             confirmed: 0,

@@ -54,6 +54,27 @@ fn disabled_person_loses_sessions_and_tokens() {
 }
 
 #[test]
+fn new_password_at_the_provider_ends_sessions_and_tokens() {
+    let (server, service) = start("timeout_seconds = 120", "");
+    let changed =
+        |time: u64| service.always(200, &json!({ "allow": true, "password_changed": time }).to_string());
+    changed(99);
+    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    let mut juliet = online(&server, JULIET, PASSWORD);
+    // A replica that lags changes nothing.
+    changed(98);
+    has(&by_device_token(&server, &device), "<success");
+    changed(100);
+    has(&by_device_token(&server, &device), "credentials-expired");
+    has(&juliet.until("</stream:error>"), "the password was changed");
+    has(&by_device_token(&server, &device), "credentials-expired");
+    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    has(&by_device_token(&server, &device), "<success");
+    drop(juliet);
+    stop(server);
+}
+
+#[test]
 fn service_without_data_disables_nobody() {
     let (server, service) = start("timeout_seconds = 120", "");
     let mut clients: Vec<_> =

@@ -1,0 +1,69 @@
+//! Every entrance to an account, against every way of stopping it.
+
+use crate::console::{Console, JULIET, encoded};
+use stentor_testkit::checked::{PASSWORD, address, wait_for, web};
+use stentor_testkit::client::{Client, ask};
+
+const ITEM: &str = "<entry xmlns='urn:example'/>";
+
+#[test]
+fn no_entrance_outlasts_the_end_of_its_account() {
+    // The commands, and whether the account may act afterwards.
+    let ways: [(&[&str], bool); 5] = [
+        (&["user disable"], false),
+        (&["user ban"], false),
+        (&["user remove"], false),
+        (&["user disable", "user enable"], true),
+        (&["user passwd --password-stdin"], true),
+    ];
+    for (commands, may_act) in ways {
+        let console = Console::start();
+        let server = &console.server;
+        let succeeds = |command: &str, input: &str| {
+            let words: Vec<_> = command.split('|').collect();
+            server.command_with(&words, input.as_bytes()).status.success()
+        };
+        console.run(&format!("admin grant {JULIET} --role read"), "");
+        console.run(&format!("invite --contact {JULIET}"), "");
+        let form = format!("address={JULIET}&password={}", encoded(PASSWORD));
+        let login = console.log_in("/console/login", &form).expect("a login");
+        let mut juliet = Client::online(server, address("permits"), &format!("{JULIET}/a"));
+        let create = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><create node='news'/></pubsub>";
+        ask(&mut juliet, "pubsub.example.org", "set", create);
+        let slots = ["a", "b"].map(|name| web::slot(&mut juliet, name, 5).0);
+        let uploads = |slot: &str| web::status(&web::exchange(server, &web::put(slot, "hello"))) == "201";
+        let invitations = || server.told(&["invitation", "list"]).as_array().unwrap().len();
+        let send = format!("message|send|{JULIET}|nurse@example.org|hello");
+        let publish = format!("node|publish|{JULIET}|news|{ITEM}");
+        let acts = || [succeeds(&send, ""), succeeds(&publish, "")];
+        assert_eq!(
+            (console.is_in(&login), uploads(&slots[0]), invitations(), acts()),
+            (true, true, 1, [true; 2])
+        );
+
+        for command in commands {
+            // The same password again, with a new salt.
+            assert!(succeeds(&format!("{}|{JULIET}", command.replace(' ', "|")), PASSWORD), "{command}");
+        }
+        juliet.until("</stream:error>");
+        assert_eq!((console.is_in(&login), uploads(&slots[1])), (false, false), "{commands:?}");
+        wait_for("the end of the invitation", || invitations() == 0);
+        assert_eq!(acts(), [may_act; 2], "{commands:?}");
+        assert_eq!(console.log_in("/console/login", &form).is_some(), may_act, "{commands:?}");
+        drop(juliet);
+        console.stop(&[PASSWORD]);
+    }
+}
+
+#[test]
+fn login_does_not_return_with_its_role() {
+    let console = Console::start();
+    let grant = format!("admin grant {JULIET} --role read");
+    console.run(&grant, "");
+    let form = format!("address={JULIET}&password={}", encoded(PASSWORD));
+    let login = console.log_in("/console/login", &form).expect("a login");
+    console.run(&format!("admin revoke {JULIET}"), "");
+    console.run(&grant, "");
+    assert!(!console.is_in(&login));
+    console.stop(&[PASSWORD]);
+}
