@@ -22,9 +22,9 @@ const SECRET_TYPES: &[&str] =
 
 /// Names on the list that are no secrets: the file, a part of the line, and the reason.
 const NO_SECRETS: &[(&str, &str, &str)] = &[(
-    "crates/entities/src/user/",
-    ".token == token",
-    "tokens of queries are numbers, seen by the user's entity alone",
+    "crates/entities/src/room/timer.rs",
+    "as u64 == token",
+    "the token of a timer is a number, seen by the room alone",
 )];
 
 fn shipped() -> impl Iterator<Item = &'static Text> {
