@@ -3,6 +3,7 @@
 mod attacks;
 mod directions;
 mod links;
+mod listeners;
 mod manifests;
 mod packaging;
 mod policy;
