@@ -21,13 +21,15 @@ pub enum Retirement {
 }
 
 /// Something with state. It handles one event at a time, returns effects, and never waits.
-pub trait Entity: Sized {
+pub trait Entity {
     /// The data that all entities of this kind share, such as settings and hosts.
     type Context;
 
     /// Creates an entity that is not loaded yet. `epoch` is that of its slot. Also returns questions to the store,
     /// whose answers [`Entity::loaded`] needs in this order.
-    fn new(key: Key, epoch: Epoch, context: &Self::Context) -> (Self, Vec<Query>);
+    fn new(key: Key, epoch: Epoch, context: &Self::Context) -> (Self, Vec<Query>)
+    where
+        Self: Sized;
 
     /// Restores the state from the store's answers. Called once, before any event.
     fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects);
@@ -36,20 +38,30 @@ pub trait Entity: Sized {
     fn handle(&mut self, now: Now, event: Event, effects: &mut Effects);
 
     /// Replaces the context. Everything that is under way continues.
-    fn reconfigure(&mut self, context: &Self::Context);
+    fn reconfigure(&mut self, _context: &Self::Context) {}
 
     /// The entity ends, and no other replaces it at once. By `effects`, it notifies everybody who depends on it. Only
     /// messages are sent, no writes are made.
-    fn abandon(self, effects: &mut Effects);
+    fn abandon(self, _effects: &mut Effects)
+    where
+        Self: Sized,
+    {
+    }
 
     /// The entity ends, because the store refused a commit, or a bug stopped it. It will be loaded again. By
     /// `effects`, it asks sessions to attach again. Only messages are sent, no writes are made. Returns the first
     /// events for the next entity.
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event>;
+    fn hand_over(self, effects: &mut Effects) -> Vec<Event>
+    where
+        Self: Sized,
+    {
+        self.abandon(effects);
+        Vec::new()
+    }
 
     /// The slot is about to move to another member, or the process stops. The entity writes everything that its
     /// successor needs and that is not stored yet.
-    fn retire(&mut self, now: Now, why: Retirement, effects: &mut Effects);
+    fn retire(&mut self, _now: Now, _why: Retirement, _effects: &mut Effects) {}
 
     /// True if the entity can be dropped, and loaded again at its next event, without any loss.
     fn is_idle(&self) -> bool;

@@ -34,10 +34,7 @@ fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
     }
 }
 
-fn of<E>(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>)
-where
-    E: Entity<Context = Arc<Hosts>> + Send + fmt::Debug + 'static,
-{
+fn of<E: Kind + 'static>(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
     let (entity, queries) = E::new(key, epoch, hosts);
     (Resident(Box::new(entity)), queries)
 }
@@ -66,11 +63,11 @@ impl Entity for Resident {
     }
 
     fn abandon(self, effects: &mut Effects) {
-        self.0.abandon(effects);
+        self.0.abandon_boxed(effects);
     }
 
     fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
-        self.0.hand_over(effects)
+        self.0.hand_over_boxed(effects)
     }
 
     fn retire(&mut self, now: Now, why: Retirement, effects: &mut Effects) {
@@ -100,58 +97,18 @@ impl fmt::Debug for Resident {
     }
 }
 
-/// The part of [`Entity`] that works without knowing the type.
-trait Kind: Send + fmt::Debug {
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects);
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects);
-    fn reconfigure(&mut self, hosts: &Arc<Hosts>);
-    fn abandon(self: Box<Self>, effects: &mut Effects);
-    fn hand_over(self: Box<Self>, effects: &mut Effects) -> Vec<Event>;
-    fn retire(&mut self, now: Now, why: Retirement, effects: &mut Effects);
-    fn is_idle(&self) -> bool;
-    fn is_vacant(&self) -> bool;
-    fn streams(&self) -> Vec<(Option<SessionKey>, Attach)>;
-    fn planted(&self) -> Planted;
+/// An [`Entity`] whose type is not known. It ends in its box.
+trait Kind: Entity<Context = Arc<Hosts>> + Send + fmt::Debug {
+    fn abandon_boxed(self: Box<Self>, effects: &mut Effects);
+    fn hand_over_boxed(self: Box<Self>, effects: &mut Effects) -> Vec<Event>;
 }
 
 impl<E: Entity<Context = Arc<Hosts>> + Send + fmt::Debug> Kind for E {
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        Entity::loaded(self, now, rows, effects);
+    fn abandon_boxed(self: Box<Self>, effects: &mut Effects) {
+        self.abandon(effects);
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
-        Entity::handle(self, now, event, effects);
-    }
-
-    fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
-        Entity::reconfigure(self, hosts);
-    }
-
-    fn abandon(self: Box<Self>, effects: &mut Effects) {
-        Entity::abandon(*self, effects);
-    }
-
-    fn hand_over(self: Box<Self>, effects: &mut Effects) -> Vec<Event> {
-        Entity::hand_over(*self, effects)
-    }
-
-    fn retire(&mut self, now: Now, why: Retirement, effects: &mut Effects) {
-        Entity::retire(self, now, why, effects);
-    }
-
-    fn is_idle(&self) -> bool {
-        Entity::is_idle(self)
-    }
-
-    fn is_vacant(&self) -> bool {
-        Entity::is_vacant(self)
-    }
-
-    fn streams(&self) -> Vec<(Option<SessionKey>, Attach)> {
-        Entity::streams(self)
-    }
-
-    fn planted(&self) -> Planted {
-        Entity::planted(self)
+    fn hand_over_boxed(self: Box<Self>, effects: &mut Effects) -> Vec<Event> {
+        self.hand_over(effects)
     }
 }

@@ -281,6 +281,12 @@ impl From<BareJid> for Jid {
     }
 }
 
+impl<T: Clone + Into<Self>> From<&T> for Jid {
+    fn from(jid: &T) -> Self {
+        jid.clone().into()
+    }
+}
+
 impl From<FullJid> for Jid {
     fn from(jid: FullJid) -> Self {
         Self(jid.0)

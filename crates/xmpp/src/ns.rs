@@ -26,8 +26,6 @@ pub const SASL2: &str = "urn:xmpp:sasl:2";
 pub const BIND2: &str = "urn:xmpp:bind:0";
 /// Tokens for logging in (XEP-0484).
 pub const FAST: &str = "urn:xmpp:fast:0";
-/// Requests of sessions and administrators to an account, about its clients.
-pub const STENTOR_CLIENTS: &str = "urn:stentor:clients:1";
 /// Tokens of invitations (XEP-0379).
 pub const PARS: &str = "urn:xmpp:pars:0";
 /// The stream feature of registration with such a token (XEP-0445).
@@ -36,14 +34,6 @@ pub const INVITED_REGISTRATION: &str = "urn:xmpp:ibr-token:0";
 pub const INVITED_REGISTRATION_BEFORE: &str = "urn:xmpp:invite";
 /// XEP-0050: ad-hoc commands.
 pub const COMMANDS: &str = "http://jabber.org/protocol/commands";
-/// Requests of sessions and administrators to a host, about its invitations.
-pub const STENTOR_INVITATIONS: &str = "urn:stentor:invitations:1";
-/// Messages between the groups of a host, its accounts and its rooms, and requests that change groups.
-pub const STENTOR_GROUPS: &str = "urn:stentor:groups:1";
-/// Requests of administrators and web pages to an account, about the link to reset its password.
-pub const STENTOR_RESET: &str = "urn:stentor:reset:1";
-/// Requests about accounts whose logins a provider checks.
-pub const STENTOR_LOGINS: &str = "urn:stentor:logins:1";
 /// Session establishment (RFC 3921). It is offered as optional, for clients that still request it.
 pub const SESSION: &str = "urn:ietf:params:xml:ns:xmpp-session";
 /// Rosters (RFC 6121 2).
@@ -85,16 +75,8 @@ pub const BOOKMARKS: &str = "urn:xmpp:bookmarks:1";
 pub const OLD_BOOKMARKS: &str = "storage:bookmarks";
 /// Rooms: the service, and the request to enter (XEP-0045).
 pub const MUC: &str = "http://jabber.org/protocol/muc";
-/// Messages between rooms and their services, and requests of administrators to rooms.
-pub const STENTOR_ROOMS: &str = "urn:stentor:rooms:1";
-/// Messages from publish-subscribe nodes to their service.
-pub const STENTOR_NODES: &str = "urn:stentor:nodes:1";
-/// A question of a publish-subscribe node to its owner's account: how somebody is listed in the owner's roster.
-pub const RELATION: &str = "urn:stentor:relation:1";
 /// Search for rooms (XEP-0433).
 pub const CHANNEL_SEARCH: &str = "urn:xmpp:channel-search:0:search";
-/// Messages from the entity of a remote domain to users of this server.
-pub const STENTOR_REMOTE: &str = "urn:stentor:remote:1";
 /// A room's information about occupants, and invitations (XEP-0045).
 pub const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
 /// Lists of a room by affiliation and role (XEP-0045).
@@ -119,8 +101,6 @@ pub const REGISTER: &str = "jabber:iq:register";
 pub const REGISTER_FEATURE: &str = "http://jabber.org/features/iq-register";
 /// Result set management: long results in pages (XEP-0059).
 pub const RESULT_SETS: &str = "http://jabber.org/protocol/rsm";
-/// Out-of-band data (XEP-0066).
-pub const OUT_OF_BAND: &str = "jabber:x:oob";
 /// Chat state notifications (XEP-0085).
 pub const CHAT_STATES: &str = "http://jabber.org/protocol/chatstates";
 /// Software version (XEP-0092).
@@ -179,8 +159,6 @@ pub const BIDI_FEATURE: &str = "urn:xmpp:features:bidi";
 pub const BIDI: &str = "urn:xmpp:bidi";
 /// The last read message of each chat (XEP-0490).
 pub const DISPLAYED: &str = "urn:xmpp:mds:displayed:0";
-/// An event inside this server: a client that has come online gets the last items of nodes.
-pub const LAST_ITEMS: &str = "urn:stentor:last-items:0";
 /// Application-specific conditions of general use (XEP-0182).
 pub const ERRORS: &str = "urn:xmpp:errors";
 /// The feature of a server that copies messages by the rules of XEP-0280 6.1.
@@ -215,7 +193,3 @@ pub const COMPONENT: &str = "jabber:component:accept";
 pub const DELEGATION: &str = "urn:xmpp:delegation:2";
 /// The permissions of privileged components (XEP-0356).
 pub const PRIVILEGE: &str = "urn:xmpp:privilege:2";
-/// Requests of administrators to the entity of a remote domain.
-pub const STENTOR_DOMAINS: &str = "urn:stentor:domains:1";
-/// Requests about tokens, roles and the audit log, and stanzas that a backend submits.
-pub const STENTOR_ADMIN: &str = "urn:stentor:admin:1";

@@ -213,6 +213,25 @@ impl Stanza {
         self.from = from;
     }
 
+    /// The stanza with this `to`.
+    #[must_use]
+    pub fn with_to(self, to: impl Into<Jid>) -> Self {
+        Self { to: Some(to.into()), ..self }
+    }
+
+    /// The stanza with this `from`.
+    #[must_use]
+    pub fn with_from(self, from: impl Into<Jid>) -> Self {
+        Self { from: Some(from.into()), ..self }
+    }
+
+    /// The stanza with this child appended.
+    #[must_use]
+    pub fn with(mut self, child: &Element) -> Self {
+        self.push(child);
+        self
+    }
+
     /// Sets or removes the identifier.
     pub fn set_id(&mut self, id: Option<&str>) {
         if self.id() != id {

@@ -8,8 +8,7 @@ use bytes::Bytes;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use stentor_engine::{
-    Append, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query, Reply, Retirement,
-    Rows,
+    Append, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query, Reply, Rows,
 };
 use stentor_xmpp::Stanza;
 
@@ -100,16 +99,6 @@ impl<C: Content> Entity for Ledger<C> {
         };
         effects.reply(ask, reply);
     }
-
-    fn reconfigure(&mut self, _: &Arc<Hosts>) {}
-
-    fn abandon(self, _: &mut Effects) {}
-
-    fn hand_over(self, _: &mut Effects) -> Vec<Event> {
-        Vec::new()
-    }
-
-    fn retire(&mut self, _: Now, _: Retirement, _: &mut Effects) {}
 
     fn is_idle(&self) -> bool {
         true

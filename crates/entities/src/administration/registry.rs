@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
 use stentor_engine::{
     Append, Ask, Collection, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query,
-    Reply, Retirement, Rows, Write,
+    Reply, Rows, Write,
 };
 use stentor_xmpp::{BareJid, IqType, Stanza};
 
@@ -150,18 +150,9 @@ impl Entity for Registry {
         }
     }
 
-    fn reconfigure(&mut self, _: &Arc<Hosts>) {}
-
     fn abandon(self, effects: &mut Effects) {
         self.taking.into_all().for_each(|(ask, _)| effects.reply(ask, Reply::Failed));
     }
-
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
-        self.abandon(effects);
-        Vec::new()
-    }
-
-    fn retire(&mut self, _: Now, _: Retirement, _: &mut Effects) {}
 
     fn is_idle(&self) -> bool {
         self.taking.is_empty()

@@ -97,14 +97,9 @@ impl Submission {
         expired.into_iter().for_each(|name| effects.delete(RECEIPTS, name));
         if let Some((name, digest)) = receipt {
             latest(entity).get_or_insert_default().add(now, name.clone());
-            let value =
-                serde_json::to_vec(&Receipt { v: 1, at: now.unix, digest, id }).unwrap_or_default().into();
-            effects.write(Write::Put {
-                collection: RECEIPTS,
-                key: name.into(),
-                value,
-                expect: Expect::Absent,
-            });
+            let value = stored::write(&Receipt { v: 1, at: now.unix, digest, id }).into();
+            let key = name.into();
+            effects.write(Write::Put { collection: RECEIPTS, key, value, expect: Expect::Absent });
         }
         Reply::Answer(answer)
     }

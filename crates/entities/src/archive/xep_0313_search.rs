@@ -151,13 +151,8 @@ impl Search {
 
     /// Asks for the next entries.
     fn query(&self) -> Query {
-        Query::LogBetween {
-            contact: self.contact.clone(),
-            after: self.after,
-            before: self.before,
-            is_backward: self.page.is_backward,
-            limit: self.limit,
-        }
+        let (contact, is_backward) = (self.contact.clone(), self.page.is_backward);
+        Query::LogBetween { contact, after: self.after, before: self.before, is_backward, limit: self.limit }
     }
 
     /// Continues with the answer of the store. It begins with the entry of each id in the query.

@@ -113,9 +113,7 @@ pub struct Invited {
 impl Order {
     /// The command that carries it.
     pub fn command(&self) -> Command {
-        let mut request = Stanza::iq(IqType::Set, "chore");
-        request.push(&self.to_element());
-        Command::Request(request)
+        Command::Request(Stanza::iq(IqType::Set, "chore").with(&self.to_element()))
     }
 }
 

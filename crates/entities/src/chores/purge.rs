@@ -90,13 +90,9 @@ pub fn probe(owner: &Key, sender: &BareJid, hosts: &Hosts) -> Vec<Query> {
         // `0` follows `/`, so these are the sender's clients.
         let (after, before) = (Some(format!("{sender}/").into()), Some(format!("{sender}0").into()));
         queries.push(record(AFFILIATIONS, sender.as_str()));
-        queries.push(Query::RecordsBetween {
-            collection: OCCUPANTS,
-            after,
-            before,
-            is_backward: false,
-            limit: 1,
-        });
+        let first =
+            Query::RecordsBetween { collection: OCCUPANTS, after, before, is_backward: false, limit: 1 };
+        queries.push(first);
     } else {
         queries.push(record(ROSTER, sender.as_str()));
     }

@@ -61,7 +61,7 @@ impl Report {
 
     /// Its records, one in each list.
     pub(crate) fn records(&self) -> impl Iterator<Item = (Collection, String, Vec<u8>)> + use<> {
-        let value = serde_json::to_vec(self).unwrap_or_default();
+        let value = stored::write(self);
         self.keys().into_iter().map(move |key| (REPORTS, key, value.clone()))
     }
 }

@@ -8,7 +8,7 @@ use super::cut;
 use crate::mail::entry::contact;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{LogId, Query};
-use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError};
 
 /// The most messages in a view.
 pub const MESSAGES_MAX: u32 = 200;
@@ -112,8 +112,7 @@ pub(crate) fn reason_of(error: &StanzaError, is_of_this_server: bool) -> String 
 
 /// The same for an error stanza.
 pub(crate) fn reason_in(stanza: &Stanza, is_of_this_server: bool) -> String {
-    let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-    reason_of(&error.unwrap_or_else(|| Condition::UndefinedCondition.into()), is_of_this_server)
+    reason_of(&stanza.error().unwrap_or_else(|| Condition::UndefinedCondition.into()), is_of_this_server)
 }
 
 impl View {

@@ -41,7 +41,6 @@ struct State {
     built_to: Option<Box<str>>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     state: State,
@@ -95,7 +94,7 @@ impl Index {
     /// Indexes the answer to [`Index::portion`]. No listing may have changed since that question.
     pub(crate) fn build<L: Listed>(&mut self, portion: &[Record], effects: &mut Effects) {
         for (name, listing) in listings::<L>(portion) {
-            self.replace(&name, None, Some(&listing), effects);
+            self.derive(&name, None, Some(&listing), effects);
         }
         self.state.is_built = portion.len() < PORTION;
         self.state.built_to = portion.last().filter(|_| !self.state.is_built).map(|last| last.key.clone());
@@ -134,22 +133,16 @@ impl Index {
             None => effects.delete(LISTED, name),
         }
         if self.covers(name) {
-            self.replace(name, before, after, effects);
+            self.derive(name, before, after, effects);
         }
     }
 
     /// Writes only the derived records that differ.
-    fn replace<L: Listed>(
-        &mut self,
-        name: &str,
-        before: Option<&L>,
-        after: Option<&L>,
-        effects: &mut Effects,
-    ) {
+    fn derive<L: Listed>(&mut self, key: &str, before: Option<&L>, after: Option<&L>, effects: &mut Effects) {
         let [old, new] = [before, after].map(|listing| {
             let Some(listing) = listing.filter(|listing| listing.is_public()) else { return BTreeMap::new() };
-            let mut derived = listing.indexes(name);
-            derived.insert((PUBLIC, name.to_owned()), serde_json::json!(listing).to_string());
+            let mut derived = listing.indexes(key);
+            derived.insert((PUBLIC, key.to_owned()), serde_json::json!(listing).to_string());
             derived
         });
         let State { all, public, .. } = self.state;

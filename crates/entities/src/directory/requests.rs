@@ -34,9 +34,7 @@ impl<R, S> Default for Requests<R, S> {
 
 impl<R, S> Requests<R, S> {
     fn reading(&self) -> impl Iterator<Item = &R> {
-        self.questions
-            .iter()
-            .filter_map(|read| if let Read::Request(request) = read { Some(request) } else { None })
+        self.questions.iter().filter_map(|read| if let Read::Request(it) = read { Some(it) } else { None })
     }
 
     /// The number of requests, waiting or reading.
@@ -56,10 +54,8 @@ impl<R, S> Requests<R, S> {
 
     /// All requests, when the entity ends.
     pub(crate) fn into_all(self) -> impl Iterator<Item = R> {
-        let reading = self
-            .questions
-            .into_all()
-            .filter_map(|read| if let Read::Request(it) = read { Some(it) } else { None });
+        let all = self.questions.into_all();
+        let reading = all.filter_map(|read| if let Read::Request(it) = read { Some(it) } else { None });
         reading.chain(self.waiting.into_iter().map(|(_, request)| request))
     }
 

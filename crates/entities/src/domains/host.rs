@@ -8,7 +8,7 @@ pub(super) const UPLOADS: &str = "upload.";
 /// The tenant of the hosts in the configuration.
 pub const OPERATOR: &str = "operator";
 
-/// See the module. All domains are prepared (RFC 7622 3.2).
+/// A host. All domains are prepared (RFC 7622 3.2).
 #[derive(Clone, Debug)]
 pub struct Host {
     /// The domain of its accounts.

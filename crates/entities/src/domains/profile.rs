@@ -1,6 +1,6 @@
 //! The settings of a host, without its names.
 
-/// See the module.
+/// The settings that a host can share with others.
 #[derive(Clone, Debug)]
 pub struct Profile {
     /// True if a message is on disk before it is acknowledged. If not, messages are only in memory, as in other

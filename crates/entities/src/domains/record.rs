@@ -47,7 +47,7 @@ pub enum RemovalStep {
     Services,
 }
 
-/// See the module. The record of a removed domain stays.
+/// A stored domain. The record of a removed domain stays.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomainRecord {
     v: u8,

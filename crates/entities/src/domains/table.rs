@@ -38,7 +38,7 @@ pub struct Served<'a> {
 /// The role and the host of a domain.
 type Name = (Role, Arc<Host>);
 
-/// See the module.
+/// All domains that this server serves.
 #[derive(Clone, Debug)]
 pub struct Domains {
     listed: Arc<Listed>,

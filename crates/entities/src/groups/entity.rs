@@ -7,11 +7,9 @@ use super::change::{Change, Verdict};
 use super::delivery::{REPEAT_AFTER, Sender};
 use super::group::Group;
 use super::records::{BUSY, Stored};
+use crate::protocol::Internal;
+use crate::protocol::groups::{Removed, RoomUpdated, Updated};
 use crate::protocol::operators::Erase;
-use crate::protocol::{
-    Internal,
-    groups::{Removed, RoomUpdated, Updated},
-};
 use crate::state::Questions;
 use crate::stored::ROWS_MAX;
 use crate::{Hosts, erasure};
@@ -19,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{
     Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward, ForwardName, Key, LOG, LogId, Now,
-    Outcome, QUIET, Query, Reply, Retirement, Rows, Write,
+    Outcome, QUIET, Query, Reply, Rows, Write,
 };
 use stentor_xmpp::Stanza;
 
@@ -38,7 +36,6 @@ enum Task {
     Resume,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Groups {
     key: Key,
@@ -291,13 +288,6 @@ impl Entity for Groups {
     fn abandon(mut self, effects: &mut Effects) {
         self.give_up_all(effects);
     }
-
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
-        self.abandon(effects);
-        Vec::new()
-    }
-
-    fn retire(&mut self, _: Now, _: Retirement, _: &mut Effects) {}
 
     fn is_idle(&self) -> bool {
         self.busy.is_empty() && self.loading.is_empty()

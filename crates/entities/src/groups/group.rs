@@ -4,10 +4,10 @@ use super::change::{Change, Edit, Person, Verdict};
 use super::delivery::Due;
 use super::records::{HEADS, Head, MEMBERS, Member, Stored};
 use super::{CONTACTS_MAX, MEMBERS_MAX};
+use crate::stored;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Group {
     pub id: String,
@@ -57,16 +57,12 @@ impl Group {
     }
 
     pub(super) fn put_head(&self, effects: &mut Effects) {
-        effects.put(HEADS, &*self.id, serde_json::to_vec(&self.stored.head).unwrap_or_default());
+        effects.put(HEADS, &*self.id, stored::write(&self.stored.head));
     }
 
     pub(super) fn put_member(&self, local: &str, effects: &mut Effects) {
         if let Some(member) = self.stored.members.get(local) {
-            effects.put(
-                MEMBERS,
-                format!("{} {local}", self.id),
-                serde_json::to_vec(member).unwrap_or_default(),
-            );
+            effects.put(MEMBERS, format!("{} {local}", self.id), stored::write(member));
         }
     }
 

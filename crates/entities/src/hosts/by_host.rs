@@ -8,7 +8,7 @@ pub trait OfHost {
     fn host(&self) -> &str;
 }
 
-/// See the module.
+/// Services of one kind, by their domain and by their host.
 #[derive(Clone, Debug)]
 pub struct ByHost<T> {
     services: BTreeMap<Box<str>, T>,

@@ -118,7 +118,7 @@ impl Web {
     }
 }
 
-/// See the module.
+/// The data that all entities of a process share.
 #[derive(Clone, Debug)]
 pub struct Hosts {
     /// The domains that are served.

@@ -22,9 +22,7 @@ pub(crate) fn announced_delegations(hosts: &Hosts, component: &str) -> Option<St
     let all = delegations.fold(ElementBuilder::new("delegation", ns::DELEGATION), |all, it| {
         all.open("delegated", ns::DELEGATION).attr("namespace", &it.namespace).close()
     });
-    let mut message = Stanza::message(MessageType::Normal);
-    message.push(&all.build());
-    Some(message)
+    Some(Stanza::message(MessageType::Normal).with(&all.build()))
 }
 
 /// The address of the account in the id of a delegated request, or of its answer.
@@ -71,9 +69,7 @@ pub(crate) fn announced_privileges(rights: Rights) -> Stanza {
         builder.open("namespace", ns::PRIVILEGE).attr("ns", namespace).attr("type", access).close()
     });
     let builder = permission(builder.close(), "presence").attr("type", rights.presence.name()).close();
-    let mut message = Stanza::message(MessageType::Normal);
-    message.push(&builder.build());
-    message
+    Stanza::message(MessageType::Normal).with(&builder.build())
 }
 
 impl Hosts {

@@ -54,9 +54,8 @@ impl InRoom<'_, Mentions> {
                 left_out += 1;
                 continue;
             }
-            let mut told = Stanza::message(MessageType::Normal);
-            told.set_from(Some(self.jid().to_jid()));
-            told.set_to(Some(person.to_jid()));
+            let mut told =
+                Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(person.to_jid());
             told.push(&mentions);
             if let Some(author) = author {
                 protocol::rooms::name_author(&mut told, author, self.hosts());
@@ -75,8 +74,7 @@ impl InRoom<'_, Mentions> {
             "{count} of the people whom you mentioned were not notified. \
              The limit of notifications that wait in a room is {messages}, or {bytes} bytes."
         );
-        let mut notice = Stanza::message(MessageType::Headline);
-        notice.set_from(Some(self.jid().to_jid()));
+        let mut notice = Stanza::message(MessageType::Headline).with_from(self.jid());
         notice.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());
         self.send_to(&notice, Some(author));
     }

@@ -108,11 +108,7 @@ impl InRoom<'_, Avatar> {
         };
         match self.read(vec![Query::Record { collection: VCARD, key: AVATAR.into() }], answer) {
             true => Ok(Answer::Itself),
-            false => Err(limit::reached(
-                Condition::ResourceConstraint,
-                "requests that wait for a picture",
-                READS_MAX,
-            )),
+            false => Err(limit::full("requests that wait for a picture", READS_MAX)),
         }
     }
 
@@ -121,11 +117,8 @@ impl InRoom<'_, Avatar> {
         let mut xml = String::new();
         card.write_to("", &mut xml);
         if xml.len() > BYTES_MAX {
-            return Err(limit::reached(
-                Condition::NotAcceptable,
-                "bytes of a room's picture with its vCard",
-                BYTES_MAX,
-            ));
+            let what = "bytes of a room's picture with its vCard";
+            return Err(limit::reached(Condition::NotAcceptable, what, BYTES_MAX));
         }
         let photos = card.children().filter(|child| child.is("PHOTO", ns::VCARD));
         let data = photos.filter_map(|photo| {
@@ -156,9 +149,6 @@ impl InRoom<'_, Avatar> {
     fn picture(&self) -> Stanza {
         let hash = self.hashes.first().map_or("", String::as_str);
         let update = ElementBuilder::new("x", ns::VCARD_UPDATE).open("photo", ns::VCARD_UPDATE).text(hash);
-        let mut stanza = Stanza::presence(PresenceType::Available);
-        stanza.set_from(Some(self.jid().to_jid()));
-        stanza.push(&update.build());
-        stanza
+        Stanza::presence(PresenceType::Available).with_from(self.jid()).with(&update.build())
     }
 }

@@ -17,7 +17,6 @@ const DOMAINS_MAX: usize = 2_000;
 /// A component can have as many connections.
 const STREAMS_MAX: usize = 8;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
     domains: BTreeMap<Box<str>, Streams>,
@@ -94,7 +93,7 @@ impl Mail {
         of_domain.streams.push((delivery.stream, delivery.number));
         if is_stored {
             of_domain.is_stored = true;
-            effects.put(SEEN, domain, serde_json::to_vec(of_domain).unwrap_or_default());
+            effects.put(SEEN, domain, stored::write(of_domain));
         }
         Reply::Done
     }

@@ -238,16 +238,9 @@ impl Entry {
         };
         let (answers, is_archived) = (head.answers.and_then(Mark::parse), head.archive == Some("1"));
         let same = head.same.and_then(|id| id.parse().ok()).map(LogId);
-        Ok(Self {
-            at,
-            way,
-            answers,
-            is_archived,
-            same,
-            alias: head.alias.and_then(unescaped),
-            is_watched: head.watch == Some("1"),
-            stanza: Stanza::parse(inner).map_err(|_| Unreadable)?,
-        })
+        let (alias, is_watched) = (head.alias.and_then(unescaped), head.watch == Some("1"));
+        let stanza = Stanza::parse(inner).map_err(|_| Unreadable)?;
+        Ok(Self { at, way, answers, is_archived, same, alias, is_watched, stanza })
     }
 }
 

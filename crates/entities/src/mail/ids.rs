@@ -17,7 +17,6 @@ pub(super) const LEAD: &str = "lead";
 /// A lead in milliseconds that needs no record. The clocks of members differ a little.
 const LEAD_USUAL: u64 = 1_024;
 
-/// See the module.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Ids {
     /// The last id used.
@@ -99,7 +98,7 @@ impl Mail {
     pub(crate) fn record_lead(&mut self, effects: &mut Effects) {
         if std::mem::take(&mut self.ids.is_lead_changed) {
             let lead = Lead { v: 1, milliseconds: self.lead() };
-            effects.put(LOG, LEAD, serde_json::to_vec(&lead).unwrap_or_default());
+            effects.put(LOG, LEAD, stored::write(&lead));
         }
     }
 }

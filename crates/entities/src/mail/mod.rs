@@ -33,7 +33,6 @@ use resent::Accepted;
 use seen::Seen;
 use stentor_engine::{Key, Planted};
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Mail {
     key: Key,

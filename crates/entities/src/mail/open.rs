@@ -13,7 +13,6 @@ use crate::stored;
 use core::ops::RangeInclusive;
 use stentor_engine::{CHECKED, Effects, LOG, LogId, OPEN, OpenRuns, QUIET, Record};
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Open {
     /// The first and the last id of each run, in order.
@@ -124,7 +123,7 @@ impl Mail {
         }
         if std::mem::take(&mut self.open.is_changed) {
             let record = OpenRuns { v: 1, runs: self.open.runs.clone() };
-            effects.put(LOG, OPEN, serde_json::to_vec(&record).unwrap_or_default());
+            effects.put(LOG, OPEN, stored::write(&record));
         }
     }
 

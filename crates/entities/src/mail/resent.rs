@@ -244,9 +244,7 @@ impl Accepted {
     fn put(&self, effects: &mut Effects) {
         let Some((hour, number)) = self.records.back() else { return };
         let marks = self.open.iter().map(|mark| format!("{mark:016x}")).collect();
-        if let Ok(value) = serde_json::to_vec(&Stored { v: 1, marks }) {
-            effects.put(SENT, name(*hour, *number), value);
-        }
+        effects.put(SENT, name(*hour, *number), stored::write(&Stored { v: 1, marks }));
     }
 }
 

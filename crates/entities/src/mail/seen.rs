@@ -2,11 +2,12 @@
 //! answer.
 
 use super::Mail;
-use crate::stored;
+use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
+use stentor_engine::Record;
 use stentor_engine::{Collection, Confirm, Effects, Event, ForwardName, Key, LogId, Outcome, Planted};
-use stentor_xmpp::Condition;
+use stentor_xmpp::{Condition, Jid};
 
 /// One record for each sender, with its last decided forward.
 pub(crate) const SEEN: Collection = Collection("seen");
@@ -116,15 +117,22 @@ impl Mail {
             last.refused.drain(..excess);
             last.refused.push((name.id.0, error.condition.name().to_owned()));
         }
-        if let Ok(value) = serde_json::to_vec(last) {
-            effects.put(SEEN, name.sender.jid().as_str(), value);
-        }
+        effects.put(SEEN, name.sender.jid().as_str(), stored::write(last));
     }
 
     /// Sends the outcome of a forward to its sender.
     pub(crate) fn confirm(&self, name: ForwardName, outcome: Outcome, effects: &mut Effects) {
         let confirm = Confirm { id: name.id, target: self.key.clone(), outcome };
         effects.send(name.sender, Event::Confirm(confirm));
+    }
+
+    /// Restores the records of all senders.
+    pub(crate) fn recover_all_seen(&mut self, records: &[Record], hosts: &Hosts) {
+        for record in records {
+            if let Some(sender) = Jid::parse(&record.key).ok().and_then(|sender| hosts.entity_of(&sender)) {
+                self.recover_seen(sender, &record.value);
+            }
+        }
     }
 }
 

@@ -27,26 +27,18 @@ pub trait Internal: Sized {
 
     /// A request with it.
     fn to_iq(&self) -> Stanza {
-        let mut stanza = Stanza::iq(IqType::Set, Self::NAME);
-        stanza.push(&self.to_element());
-        stanza
+        Stanza::iq(IqType::Set, Self::NAME).with(&self.to_element())
     }
 
     /// A message with it.
     fn to_message(&self, from: &BareJid, to: &BareJid) -> Stanza {
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(from.to_jid()));
-        stanza.set_to(Some(to.to_jid()));
-        stanza.push(&self.to_element());
-        stanza
+        let stanza = Stanza::message(MessageType::Normal).with_from(from.to_jid()).with_to(to.to_jid());
+        stanza.with(&self.to_element())
     }
 
     /// A request with it to an entity, in the name of that entity's domain.
     fn to_order(&self, to: &BareJid) -> Stanza {
-        let mut stanza = self.to_iq();
-        stanza.set_from(Some(to.to_domain().to_jid()));
-        stanza.set_to(Some(to.to_jid()));
-        stanza
+        self.to_iq().with_from(to.to_domain()).with_to(to.to_jid())
     }
 
     /// Sends such a request. It may be lost.
@@ -213,6 +205,12 @@ places! {
     [T: Value] Texts => Vec<T> {
         |Texts(name, ns), all, to| all.iter().fold(to, |to, one| to.open(name, ns).text(&one.text()).close());
         |_, from| Some(from.children().filter_map(|child| T::of(&child.text())).collect());
+    }
+    /// A child with this name and namespace for each address, which is its attribute `jid`.
+    struct Addresses(&'static str, &'static str);
+    [] Addresses => Vec<FullJid> {
+        |Addresses(name, ns), all, to| all.iter().fold(to, |to, it| to.open(name, ns).attr("jid", it.as_str()).close());
+        |_, from| Some(from.children().filter_map(|child| FullJid::of(child.attribute("jid")?)).collect());
     }
 }
 

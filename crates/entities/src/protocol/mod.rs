@@ -15,7 +15,7 @@ pub mod nodes;
 pub mod operators;
 pub mod remote;
 pub mod rooms;
-pub(crate) mod stay;
+pub mod stay;
 
 pub(crate) use element::json;
 use element::{Children, Flag, Json, Place, SortedJson, Text, Texts};

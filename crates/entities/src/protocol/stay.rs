@@ -5,6 +5,7 @@
 //! An account names a position by the id that clients see, because a session learns it from the stanzas that it
 //! writes. The entity of another server uses the numbers of the log.
 
+use super::element::{Addresses, Flag};
 use super::rooms::NS;
 use stentor_engine::LogId;
 use stentor_xml::{ElementBuilder, written_attribute};
@@ -45,22 +46,19 @@ impl<'a> Signal<'a> {
         }
         let text = |name| written_attribute(element.bytes.as_bytes(), name);
         let number = |name| text(name)?.parse().ok();
-        let has = |name| text(name).is_some();
+        let (stay, has) = (|| number("stay"), |name| text(name).is_some());
         Some(match element.name {
-            "stay" => Self::Stay(number("stay")?),
-            "welcome" => Self::Welcome { stay: number("stay")?, position: text("id")? },
-            "refusal" => Self::Refusal { stay: number("stay")?, kept: number("kept") },
+            "stay" => Self::Stay(stay()?),
+            "welcome" => Self::Welcome { stay: stay()?, position: text("id")? },
+            "refusal" => Self::Refusal { stay: stay()?, kept: number("kept") },
             "said" => Self::Said { after: text("after")?, id: text("id") },
             "last" => Self::Last(text("id")),
-            "ask" => Self::Ask { stay: number("stay")?, after: text("after"), wants_changes: has("changes") },
-            "page" => Self::Page {
-                stay: number("stay")?,
-                after: text("after")?,
-                id: text("id")?,
-                has_more: has("more"),
-            },
-            "entering" => Self::Entering(number("stay")?),
-            "out" => Self::Out(number("stay")?),
+            "ask" => Self::Ask { stay: stay()?, after: text("after"), wants_changes: has("changes") },
+            "page" => {
+                Self::Page { stay: stay()?, after: text("after")?, id: text("id")?, has_more: has("more") }
+            }
+            "entering" => Self::Entering(stay()?),
+            "out" => Self::Out(stay()?),
             _ => return None,
         })
     }
@@ -101,78 +99,27 @@ impl<'a> Signal<'a> {
     }
 }
 
-/// From a room to the entity of another server: a step in the room's log. The stanza that has it is the message of
-/// that step, if there are `clients`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Advance {
-    /// When the room was created. A room that is created again has another log.
-    pub founded: u64,
-    /// The other server has acknowledged all messages up to here.
-    pub settled: LogId,
-    /// The step counts only for a reader that has got this far.
-    pub after: LogId,
-    pub id: LogId,
-    /// True if the reader has to ask for further messages.
-    pub has_more: bool,
-    pub clients: Vec<FullJid>,
-}
-
-impl Advance {
-    /// The step of a stanza.
-    pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
-        let element = stanza.child("advance", NS)?;
-        let number = |name| element.attribute(name)?.parse().ok();
-        let clients = element.root().children().filter_map(|to| FullJid::parse(to.attribute("jid")?).ok());
-        Some(Self {
-            founded: number("founded")?,
-            settled: LogId(number("settled")?),
-            after: LogId(number("after")?),
-            id: LogId(number("id")?),
-            has_more: element.attribute("more").is_some(),
-            clients: clients.collect(),
-        })
+elements! { NS;
+    /// From a room to the entity of another server: a step in the room's log. The stanza that has it is the message of
+    /// that step, if there are `clients`.
+    Advance = "advance" {
+        /// When the room was created. A room that is created again has another log.
+        founded: u64,
+        /// The other server has acknowledged all messages up to here.
+        settled: LogId,
+        /// The step counts only for a reader that has got this far.
+        after: LogId,
+        id: LogId,
+        /// True if the reader has to ask for further messages.
+        has_more: bool = Flag("more", "1"),
+        clients: Vec<FullJid> = Addresses("to", NS),
     }
-
-    /// Adds it to a stanza.
-    pub(crate) fn add_to(self, stanza: &mut Stanza) {
-        let Self { founded, settled, after, id, has_more, clients } = self;
-        let number = |number: u64| Some(number.to_string());
-        let (founded, settled, after, id) =
-            (number(founded), number(settled.0), number(after.0), number(id.0));
-        let attributes = [
-            ("founded", founded),
-            ("settled", settled),
-            ("after", after),
-            ("id", id),
-            ("more", flag(has_more)),
-        ];
-        let to =
-            |advance: ElementBuilder, to: &FullJid| advance.open("to", NS).attr("jid", to.as_str()).close();
-        stanza.push(&clients.iter().fold(element("advance", attributes), to).build());
-    }
-}
-
-/// From the entity of another server to a room.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Progress {
-    /// The other server has acknowledged all messages up to here.
-    pub handled: LogId,
-    /// True if the room is to send the messages behind that position.
-    pub is_behind: bool,
-}
-
-impl Progress {
-    /// The report in a stanza.
-    pub(crate) fn of(stanza: &Stanza) -> Option<Self> {
-        let element = stanza.child("progress", NS)?;
-        let handled = LogId(element.attribute("id")?.parse().ok()?);
-        Some(Self { handled, is_behind: element.attribute("behind").is_some() })
-    }
-
-    /// Adds it to a stanza.
-    pub(crate) fn add_to(self, stanza: &mut Stanza) {
-        let attributes = [("id", Some(self.handled.0.to_string())), ("behind", flag(self.is_behind))];
-        stanza.push(&element("progress", attributes).build());
+    /// From the entity of another server to a room.
+    Progress = "progress" {
+        /// The other server has acknowledged all messages up to here.
+        handled: LogId = "id",
+        /// True if the room is to send the messages behind that position.
+        is_behind: bool = Flag("behind", "1"),
     }
 }
 
@@ -218,11 +165,8 @@ impl Receipt {
             ("round", Some(round.to_string())),
             ("change", change.map(|change| change.to_string())),
         ];
-        let mut stanza = Stanza::message(MessageType::Error);
-        stanza.set_from(Some(from.to_jid()));
-        stanza.set_to(Some(to.to_jid()));
-        stanza.push(&element("receipt", attributes).build());
-        stanza
+        let stanza = Stanza::message(MessageType::Error).with_from(from.to_jid()).with_to(to.to_jid());
+        stanza.with(&element("receipt", attributes).build())
     }
 }
 

@@ -5,10 +5,8 @@
 //! Users also report which of their messages the rooms have sent back to them.
 
 use super::RemoteDomain;
-use crate::protocol::{
-    Internal,
-    remote::{Arrived, Broken},
-};
+use crate::protocol::Internal;
+use crate::protocol::remote::{Arrived, Broken};
 use stentor_engine::{Effects, Event, ForwardName, Key, Outcome};
 use stentor_xmpp::{Kind, Stanza, ns};
 

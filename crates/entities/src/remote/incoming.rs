@@ -25,7 +25,7 @@ const DOUBLINGS_MAX: u32 = 5;
 /// gets an error if that fails too. So a recipient that is overloaded does not stop the stream for long.
 const FAILURES_MAX: u32 = 4;
 
-/// See the module.
+/// The stanzas of one incoming stream, on their way to their recipients.
 #[derive(Debug)]
 pub struct Incoming {
     stream: u64,

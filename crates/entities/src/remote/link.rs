@@ -62,7 +62,6 @@ impl Item {
 /// The sender and the recipient of presence, and whether it is a probe.
 type Way = (Box<str>, Box<str>, bool);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Link {
     pub(super) state: State,

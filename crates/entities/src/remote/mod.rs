@@ -59,7 +59,7 @@ use stentor_xmpp::{BareJid, Jid, Stanza};
 /// The only timer. It checks what is due.
 const LOOK: u64 = 0;
 
-/// See the module.
+/// The entity that sends to another server.
 #[derive(Debug)]
 pub struct RemoteDomain {
     key: Key,

@@ -8,6 +8,7 @@
 use super::RemoteDomain;
 use super::link::{Item, Link, State};
 use super::outage::Outage;
+use crate::protocol::Internal;
 use crate::protocol::stay::{Advance, Progress, plain};
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Event, Key, LogId, Now};
@@ -32,7 +33,7 @@ struct Reader {
 impl RemoteDomain {
     /// Handles a step in the log of a room. Returns false for other stanzas.
     pub(super) fn advances(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some((advance, room)) = Advance::of(stanza).zip(stanza.from().map(Jid::to_bare)) else {
+        let Some((advance, room)) = Advance::within(stanza).zip(stanza.from().map(Jid::to_bare)) else {
             return false;
         };
         if self.readers.0.len() >= ROOMS_MAX && !self.readers.0.contains_key(&room) {
@@ -71,7 +72,7 @@ impl RemoteDomain {
             }
             // The peer handles stanzas in order, so the last copy stands for all. The mark is not sent.
             copy.set_to(Some(last.to_jid()));
-            Progress { handled: advance.id, is_behind: false }.add_to(&mut copy);
+            copy.push(&Progress { handled: advance.id, is_behind: false }.to_element());
             self.queue_copy(now, from.as_deref(), copy, effects);
         } else if is_first_gap {
             self.report_if_handled(&room, effects);
@@ -94,7 +95,7 @@ impl RemoteDomain {
 
     /// The peer has handled these stanzas. Reports that to the rooms whose messages are among them.
     pub(super) fn report_handled(&self, stanzas: &[Stanza], effects: &mut Effects) {
-        let mark = |stanza: &Stanza| Some((Progress::of(stanza)?.handled, stanza.from()?.to_bare()));
+        let mark = |stanza: &Stanza| Some((Progress::within(stanza)?.handled, stanza.from()?.to_bare()));
         let last: BTreeMap<BareJid, LogId> =
             stanzas.iter().filter_map(mark).map(|(id, room)| (room, id)).collect();
         for (room, handled) in last {
@@ -115,21 +116,15 @@ impl RemoteDomain {
                 || matches!(&link.state, State::Open(open) if open.under_way.iter().any(|(_, it)| is_of_room(it)))
         };
         if let Some(reader) = self.readers.0.get(room).filter(|_| !self.links.values().any(has_some)) {
-            self.report(
-                room.clone(),
-                Progress { handled: reader.position, is_behind: reader.is_behind },
-                effects,
-            );
+            let progress = Progress { handled: reader.position, is_behind: reader.is_behind };
+            self.report(room.clone(), progress, effects);
         }
     }
 
     fn report(&self, room: BareJid, progress: Progress, effects: &mut Effects) {
         // Nobody answers an error. If the report is lost, the room asks again.
-        let mut report = Stanza::message(MessageType::Error);
-        report.set_from(Some(self.domain.to_jid()));
-        report.set_to(Some(room.to_jid()));
-        progress.add_to(&mut report);
-        effects.send(Key::Room(room), Event::Relay(report));
+        let report = Stanza::message(MessageType::Error).with_from(&self.domain).with_to(&room);
+        effects.send(Key::Room(room), Event::Relay(report.with(&progress.to_element())));
     }
 }
 

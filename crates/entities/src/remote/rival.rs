@@ -9,7 +9,6 @@ use std::collections::VecDeque;
 use stentor_engine::{Effects, Now, PeerLink, SessionKey, ToSession};
 use stentor_xmpp::{StreamCondition, StreamError};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Rivals {
     /// The sessions of the newer connections, with their names. There are no more than the component may have.

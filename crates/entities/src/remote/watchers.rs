@@ -3,10 +3,8 @@
 //! contacts (RFC 6121 4.3).
 
 use super::{RemoteDomain, State};
-use crate::protocol::{
-    Internal,
-    remote::{Returned, Watches},
-};
+use crate::protocol::Internal;
+use crate::protocol::remote::{Returned, Watches};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Event, Key, Now};
 use stentor_xmpp::{BareJid, Jid, Kind, MessageType, PresenceType, Stanza};
@@ -17,7 +15,6 @@ const CLIENTS_MAX: usize = 10_000;
 /// just started, gets the presence of all within a minute.
 const NOTIFIED_AT_ONCE: usize = 20;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Watchers {
     clients: BTreeSet<Jid>,
@@ -115,10 +112,7 @@ impl Watchers {
         let lost = lost.or((!returned.is_empty()).then_some(0));
         clients.into_iter().chain(returned).map(move |client| {
             // Nobody answers an error. So the client does not get one if this is not delivered.
-            let mut told = Stanza::message(MessageType::Error);
-            told.set_from(Some(client));
-            told.push(&Watches { lost }.to_element());
-            told
+            Stanza::message(MessageType::Error).with_from(client).with(&Watches { lost }.to_element())
         })
     }
 }

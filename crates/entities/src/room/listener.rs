@@ -1,8 +1,9 @@
 //! What a listener of rooms is, the facts that a room tells, and how it calls all listeners.
 
-use super::requests::Answer;
+use super::requests::Request;
 use super::{InRoom, Room};
 use crate::listeners::each_of_room as each;
+use crate::stanza::answer::{Answer, Answered};
 use crate::state::timer_of;
 use crate::transfer::{Stage, Taken};
 use crate::user::Recover;
@@ -91,6 +92,9 @@ pub(super) fn place_of<Meant: Listener>() -> u64 {
     place
 }
 
+/// The name and the values of a field in the room's information.
+type InfoField = (&'static str, Vec<String>);
+
 impl Room {
     /// Tells all listeners a fact.
     pub(super) fn tell(&mut self, now: Now, fact: Fact<'_>, effects: &mut Effects) {
@@ -103,23 +107,14 @@ impl Room {
         is_taken
     }
 
-    pub(super) fn ask_listeners(
-        &mut self,
-        now: Now,
-        (stanza, from, payload): (&Stanza, &Jid, &Element),
-        effects: &mut Effects,
-    ) -> Option<Result<Answer, StanzaError>> {
+    pub(super) fn ask_listeners(&mut self, request: Request<'_>, effects: &mut Effects) -> Option<Answered> {
+        let Request { now, stanza, from, payload } = request;
         let mut answer = None;
         each!(L => answer = answer.or_else(|| L::answer(&mut InRoom::new(self, now, effects), stanza, from, payload)));
         answer
     }
 
-    pub(super) fn described(
-        &mut self,
-        now: Now,
-        viewer: &Jid,
-        effects: &mut Effects,
-    ) -> Vec<(&'static str, Vec<String>)> {
+    pub(super) fn described(&mut self, now: Now, viewer: &Jid, effects: &mut Effects) -> Vec<InfoField> {
         let mut fields = Vec::new();
         each!(L => fields.extend(L::describe(&InRoom::new(self, now, effects), viewer)));
         fields

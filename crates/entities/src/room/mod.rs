@@ -22,9 +22,9 @@ mod rights;
 mod timer;
 mod view;
 
+pub(crate) use crate::stanza::answer::Answer;
 pub(crate) use lifecycle::Stage;
 pub(crate) use listener::{Fact, Listener};
-pub(crate) use requests::Answer;
 pub(crate) use rights::Affiliation;
 pub(crate) use view::InRoom;
 
@@ -216,9 +216,7 @@ impl Entity for Room {
                 Some(Due::Page(position)) => self.read_goes_on(now, position, &rows, effects),
                 Some(Due::Older) => self.load_older(now, &rows, effects),
                 Some(Due::Order(order)) => self.order_goes_on(now, *order, &rows, effects),
-                Some(Due::Retraction(retraction)) => {
-                    self.retraction_goes_on(now, *retraction, &rows, effects)
-                }
+                Some(Due::Retraction(due)) => self.retraction_goes_on(now, *due, &rows, effects),
                 Some(Due::Listener(_, then)) => then(self, now, rows, effects),
                 None => {}
             },
@@ -246,8 +244,6 @@ impl Entity for Room {
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
         self.hosts = Arc::clone(hosts);
     }
-
-    fn abandon(self, _effects: &mut Effects) {}
 
     fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
         let deferred = self.asked.take_deferred().into_iter().map(Event::Relay);
@@ -315,10 +311,8 @@ impl Room {
             Kind::Presence => self.presence(now, &stanza, effects),
             Kind::Iq => self.request(now, &stanza, effects),
             Kind::Message => {
-                if let Outcome::Refused(error) = self.message(now, stanza.clone(), effects)
-                    && let Some(reply) = stanza.error_reply(error)
-                {
-                    self.hosts.send(reply, effects);
+                if let Outcome::Refused(error) = self.message(now, stanza.clone(), effects) {
+                    self.hosts.refuse(&stanza, error, effects);
                 }
             }
         }

@@ -5,12 +5,13 @@ use super::messages::{FASTEN, MODERATE_BEFORE};
 use super::occupants::is_answer;
 use super::rights::Role;
 use super::{Room, occupants};
-use crate::Archive;
-use crate::archive;
+use crate::stanza::answer::{self, Answer, Answered};
 use crate::stanza::xep_0004_forms::{self as forms, Field};
+use crate::xep_0115_caps::with_features;
+use crate::{Archive, archive};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, ns};
 
 /// The features of every room, for service discovery.
 const FEATURES: &[&str] = &[
@@ -38,11 +39,13 @@ const FEATURES: &[&str] = &[
 /// The service discovery node that lists what may be sent through the room.
 const TRAFFIC: &str = "http://jabber.org/protocol/muc#traffic";
 
-/// The answer to a request: an empty result, a result with this payload, or an answer that is sent elsewhere.
-pub(crate) enum Answer {
-    Done,
-    With(Element),
-    Itself,
+/// An IQ request to the room, or to one of its occupants.
+#[derive(Clone, Copy)]
+pub(crate) struct Request<'a> {
+    pub now: Now,
+    pub stanza: &'a Stanza,
+    pub from: &'a Jid,
+    pub payload: &'a Element,
 }
 
 impl Room {
@@ -51,40 +54,25 @@ impl Room {
         if self.offer_to_listeners(now, stanza, effects) {
             return;
         }
-        if is_answer(stanza) {
-            if self.list_goes_on(now, stanza, effects) {
-                return;
-            }
-            return self.pass_answer(stanza, effects);
-        }
-        if let Some(reply) = self.reply_to(now, stanza, effects) {
-            self.hosts.send(reply, effects);
+        if !is_answer(stanza) {
+            self.reply_to(now, stanza, effects).into_iter().for_each(|reply| self.hosts.send(reply, effects));
+        } else if !self.list_goes_on(now, stanza, effects) {
+            self.pass_answer(stanza, effects);
         }
     }
 
     /// Handles a request, and returns the answer. `None` if the answer was sent already, or comes later.
     pub(super) fn reply_to(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Option<Stanza> {
-        let (payload, from) = (stanza.payload()?, stanza.from()?.clone());
+        let request = Request { now, stanza, payload: &stanza.payload()?, from: stanza.from()? };
         let answer = match stanza.to().and_then(Jid::to_full) {
-            Some(address) => self.ask_occupant(stanza, &from, &address, &payload, effects),
-            None => self.ask_room(now, stanza, &from, &payload, effects),
+            Some(address) => self.ask_occupant(request, &address, effects),
+            None => self.ask_room(request, effects),
         };
-        match answer {
-            Ok(Answer::Done) => Some(stanza.result_reply(None)),
-            Ok(Answer::With(payload)) => Some(stanza.result_reply(Some(&payload))),
-            Ok(Answer::Itself) => None,
-            Err(error) => stanza.error_reply(error),
-        }
+        answer::reply_to(stanza, answer)
     }
 
-    fn ask_room(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        from: &Jid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    fn ask_room(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
+        let Request { now, stanza, from, payload } = request;
         if !self.stage.exists() {
             return Err(Condition::ItemNotFound.into());
         }
@@ -97,36 +85,26 @@ impl Room {
             ("query", ns::DISCO_ITEMS) if is_get && payload.attribute("node") == Some(ns::COMMANDS) => {
                 Ok(Answer::With(self.commands(from)))
             }
-            ("command", ns::COMMANDS) if !is_get => self.execute(now, from, payload, effects),
+            ("command", ns::COMMANDS) if !is_get => self.execute(request, effects),
             ("query", ns::DISCO_ITEMS) if is_get => {
                 // 6.5: people outside the room do not see who is in it.
                 Ok(Answer::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))
             }
             ("ping", ns::PING) if is_get => Ok(Answer::Done),
             ("query", ns::MUC_ADMIN) if is_get => self.lists(from, payload),
-            ("query", ns::MUC_ADMIN) => self.administer(now, stanza, from, payload, effects),
-            ("moderate", ns::MODERATE) | ("apply-to", FASTEN) if !is_get => {
-                self.moderate(stanza, from, payload, effects)
-            }
-            ("query", ns::REGISTER) => self.register(now, stanza.iq_type(), from, payload, effects),
+            ("query", ns::MUC_ADMIN) => self.administer(request, effects),
+            ("moderate", ns::MODERATE) | ("apply-to", FASTEN) if !is_get => self.moderate(request, effects),
+            ("query", ns::REGISTER) => self.register(request, effects),
             (_, ns::ARCHIVE) => self.ask_archive(stanza, effects),
             ("query", ns::MUC_OWNER) if is_get => self.configuration(from),
-            ("query", ns::MUC_OWNER) => self.configure(now, from, payload, effects),
-            _ => self
-                .ask_listeners(now, (stanza, from, payload), effects)
-                .ok_or(Condition::ServiceUnavailable)?,
+            ("query", ns::MUC_OWNER) => self.configure(request, effects),
+            _ => self.ask_listeners(request, effects).ok_or(Condition::ServiceUnavailable)?,
         }
     }
 
     /// Handles a request to an address in the room.
-    fn ask_occupant(
-        &mut self,
-        stanza: &Stanza,
-        from: &Jid,
-        address: &FullJid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    fn ask_occupant(&mut self, request: Request<'_>, address: &FullJid, effects: &mut Effects) -> Answered {
+        let Request { from, payload, .. } = request;
         let own = from.to_full().and_then(|from| self.occupants.of(&from));
         let Some(own) = own else {
             if payload.is("ping", ns::PING) && from.to_full().is_some_and(|from| self.is_entering(&from)) {
@@ -142,17 +120,13 @@ impl Room {
         if payload.is("ping", ns::PING) && own.address == *address {
             return Ok(Answer::Done);
         }
-        let asker = own.address.clone();
-        self.pass_request(stanza, &asker, address, payload, effects)
+        let target = self.target_of(address, payload)?;
+        self.pass_request(request.stanza, own.address.to_jid(), target, effects);
+        Ok(Answer::Itself)
     }
 
     /// The identity and features of the room (6.4), or the nickname that is reserved for the sender (7.12).
-    fn info(
-        &self,
-        from: &Jid,
-        payload: &Element,
-        more: &[(&str, Vec<String>)],
-    ) -> Result<Answer, StanzaError> {
+    fn info(&self, from: &Jid, payload: &Element, more: &[(&str, Vec<String>)]) -> Answered {
         let query = ElementBuilder::new("query", ns::DISCO_INFO);
         let identity = |query: ElementBuilder, name: &str| {
             let identity = query.open("identity", ns::DISCO_INFO).attr("category", "conference");
@@ -173,16 +147,11 @@ impl Room {
         let name = if self.config.name.is_empty() { self.jid.local() } else { Some(&*self.config.name) };
         let archive = if self.archive() == Archive::Off { &[] } else { archive::FEATURES };
         let features = FEATURES.iter().chain(archive).copied().chain(self.config.features());
-        let query = features.fold(identity(query, name.unwrap_or_default()), |query, feature| {
-            query.open("feature", ns::DISCO_INFO).attr("var", feature).close()
-        });
+        let query = with_features(identity(query, name.unwrap_or_default()), features);
         let info = self.room_info(from);
         let fields = info.iter().map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
-        let fields = fields.chain(more.iter().map(|(name, values)| Field {
-            name,
-            values: values.iter().map(String::as_str).collect(),
-            ..Field::default()
-        }));
+        let more = more.iter().map(|(name, values)| (name, values.iter().map(String::as_str).collect()));
+        let fields = fields.chain(more.map(|(name, values)| Field { name, values, ..Field::default() }));
         let form = forms::write("result", ns::MUC_ROOMINFO, fields);
         Ok(Answer::With(query.child(form.root()).build()))
     }

@@ -214,11 +214,8 @@ impl Portion {
             let Some(listing) = listings.get(room).filter(|listing| search.fits(room, listing)) else {
                 continue;
             };
-            if words::of(room, listing)
-                .iter()
-                .find(|own| own.starts_with(&self.term))
-                .is_some_and(|own| own == word)
-            {
+            let first = words::of(room, listing).into_iter().find(|own| own.starts_with(&self.term));
+            if first.is_some_and(|own| own == word) {
                 self.found.push((format!("{POSITION} {} {key}", self.term), listing.clone()));
             }
         }

@@ -11,8 +11,7 @@ pub(crate) use listing::Listing;
 
 use crate::directory::{self, BUILD_TIMER, Index, LISTED, Read, Reports, Requests};
 use crate::mail::Mail;
-use crate::protocol::rooms;
-use crate::protocol::{Internal, operators::Erase};
+use crate::protocol::{Internal, operators::Erase, rooms};
 use crate::{Hosts, erasure};
 use requests::Request;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, Condition, Stanza};
 
-/// See the module.
+/// The entity of a host's room service.
 #[derive(Debug)]
 pub struct RoomService {
     service: BareJid,
@@ -128,14 +127,10 @@ impl Entity for RoomService {
 impl RoomService {
     /// Handles mail. Rooms report how they are listed. Messages from people are refused.
     fn forwarded(&mut self, forward: Forward, effects: &mut Effects) {
-        match forward.name.sender {
-            Key::Room(_) => self.reports.push(forward),
-            _ => self.mail.confirm(
-                forward.name,
-                Outcome::Refused(Condition::ServiceUnavailable.into()),
-                effects,
-            ),
+        if matches!(forward.name.sender, Key::Room(_)) {
+            return self.reports.push(forward);
         }
+        self.mail.confirm(forward.name, Outcome::Refused(Condition::ServiceUnavailable.into()), effects);
     }
 
     /// Handles a request of [`erasure`].

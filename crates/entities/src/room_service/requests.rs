@@ -6,6 +6,7 @@ use super::{Listing, RoomService};
 use crate::directory::{self, PUBLIC, Pager, Source, WAITING_MAX};
 use crate::limit;
 use crate::stanza::xep_0059_paging::Page;
+use crate::xep_0115_caps::with_features;
 use stentor_engine::{Ask, Effects, Event, Reply, Rows};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, ErrorType, IqType, Jid, Kind, Stanza, StanzaError, ns};
@@ -132,7 +133,7 @@ impl RoomService {
         } else {
             return self.requests.push(request, &self.reports);
         };
-        let mut error = limit::reached(Condition::ResourceConstraint, what, most);
+        let mut error = limit::full(what, most);
         if searcher.is_some() {
             error = error.with_application(search::RATE_LIMIT);
         }
@@ -178,11 +179,8 @@ impl RoomService {
         let (rooms, set) = pager.finish(&self.index);
         let mut query = ElementBuilder::new("query", ns::DISCO_ITEMS);
         for (room, listing) in &rooms {
-            query = query
-                .open("item", ns::DISCO_ITEMS)
-                .attr("jid", room)
-                .attr("name", listing.name_or(room))
-                .close();
+            let item = query.open("item", ns::DISCO_ITEMS).attr("jid", room);
+            query = item.attr("name", listing.name_or(room)).close();
         }
         if has_set { query.child(set.root()).build() } else { query.build() }
     }
@@ -216,8 +214,5 @@ fn items(payload: &Element, source: Source) -> Result<Job, Condition> {
 fn info() -> Element {
     let identity = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
     let query = identity.attr("category", "conference").attr("type", "text").attr("name", "Rooms").close();
-    let feature = |query: ElementBuilder, feature: &&str| {
-        query.open("feature", ns::DISCO_INFO).attr("var", feature).close()
-    };
-    FEATURES.iter().fold(query, feature).build()
+    with_features(query, FEATURES).build()
 }

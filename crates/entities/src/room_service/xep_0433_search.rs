@@ -134,22 +134,9 @@ pub(super) fn template() -> Element {
         flag("sinname", "Search in names"),
         flag("sindescription", "Search in descriptions"),
         flag("sinaddress", "Search in addresses"),
-        Field {
-            name: "types",
-            kind: "list-multi",
-            label: "Kinds of rooms",
-            options: &[MUC],
-            values: vec![MUC],
-            is_required: false,
-        },
-        Field {
-            name: "key",
-            kind: "list-single",
-            label: "Sort by",
-            options: &[BY_USERS, BY_ADDRESS],
-            values: vec![BY_USERS],
-            is_required: false,
-        },
+        Field { options: &[MUC], ..Field::new("types", "list-multi", "Kinds of rooms") }.with(MUC),
+        Field { options: &[BY_USERS, BY_ADDRESS], ..Field::new("key", "list-single", "Sort by") }
+            .with(BY_USERS),
     ];
     ElementBuilder::new("search", NS).child(forms::write("form", PARAMETERS, fields).root()).build()
 }

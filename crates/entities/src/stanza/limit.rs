@@ -6,3 +6,8 @@ use stentor_xmpp::{Condition, StanzaError};
 pub(crate) fn reached(condition: Condition, what: &str, most: usize) -> StanzaError {
     StanzaError::new(condition).with_text(format!("The limit of {what} is {most}."))
 }
+
+/// The same, for something that is full now and may have room later.
+pub(crate) fn full(what: &str, most: usize) -> StanzaError {
+    reached(Condition::ResourceConstraint, what, most)
+}

@@ -1,5 +1,6 @@
 //! Parts of stanzas that all kinds of entity read and write.
 
+pub(crate) mod answer;
 pub(crate) mod limit;
 pub(crate) mod notable;
 pub mod xep_0004_forms;

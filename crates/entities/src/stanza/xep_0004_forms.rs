@@ -165,6 +165,18 @@ fn titled(kind: &str, title: &str) -> ElementBuilder {
     form.open("title", ns::DATA_FORMS).text(title).close()
 }
 
+impl<'a> Field<'a> {
+    /// An optional field without values.
+    pub(crate) fn new(name: &'a str, kind: &'a str, label: &'a str) -> Self {
+        Self { name, kind, label, ..Self::default() }
+    }
+
+    /// The field with one value.
+    pub(crate) fn with(self, value: &'a str) -> Self {
+        Self { values: vec![value], ..self }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,5 +1,6 @@
 //! XEP-0045 Multi-User Chat, version 1.35.5: the status codes in a room's presence.
 
+use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Stanza, ns};
 
 /// The presence is about its recipient.
@@ -12,4 +13,15 @@ pub(crate) fn codes(presence: &Stanza) -> Vec<u16> {
     let Some(x) = presence.child("x", ns::MUC_USER) else { return Vec::new() };
     let statuses = x.children().filter(|child| child.is("status", ns::MUC_USER));
     statuses.filter_map(|status| status.attribute("code")?.parse().ok()).collect()
+}
+
+/// The element `x` about somebody who is not in the room. Status codes can follow.
+pub(crate) fn absent() -> ElementBuilder {
+    let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+    item.attr("affiliation", "none").attr("role", "none").close()
+}
+
+/// Adds status codes to the element `x`.
+pub(crate) fn with_codes(x: ElementBuilder, codes: &[u16]) -> ElementBuilder {
+    codes.iter().fold(x, |x, code| x.open("status", ns::MUC_USER).attr("code", code.to_string()).close())
 }

@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::{Digest, Sha1};
 use std::collections::BTreeSet;
+
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns;
 
@@ -73,6 +74,11 @@ pub(crate) fn verification_string(mut info: Info<'_>) -> String {
         }
     }
     STANDARD.encode(hash.finalize())
+}
+
+/// Adds features to an answer of service discovery (XEP-0030 3.1).
+pub(crate) fn with_features(to: ElementBuilder, all: impl IntoIterator<Item: AsRef<str>>) -> ElementBuilder {
+    all.into_iter().fold(to, |to, it| to.open("feature", ns::DISCO_INFO).attr("var", it).close())
 }
 
 #[cfg(test)]

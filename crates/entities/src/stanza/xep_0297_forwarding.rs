@@ -40,10 +40,7 @@ impl Forwarded {
         to: &FullJid,
         (start, end): (&str, &str),
     ) -> Bytes {
-        let mut carrier = Stanza::message(kind);
-        carrier.set_from(Some(from.clone()));
-        carrier.set_to(Some(to.clone().into()));
-        let empty = carrier.to_bytes();
+        let empty = Stanza::message(kind).with_from(from).with_to(to).to_bytes();
         let open = empty.strip_suffix(b"/>").unwrap_or_default();
         [open, b">", start.as_bytes(), &self.0, end.as_bytes(), b"</message>"].concat().into()
     }

@@ -3,7 +3,7 @@
 use crate::limit;
 use std::fmt;
 use stentor_engine::{Effects, Query};
-use stentor_xmpp::{Condition, StanzaError};
+use stentor_xmpp::StanzaError;
 
 /// Open questions, the oldest first, each with what continues when its answer comes. A token only has to differ from
 /// the other open ones: the shell keeps the answers for a lost entity from the one that replaces it.
@@ -59,11 +59,7 @@ impl<T> Questions<T> {
         what: &str,
         most: usize,
     ) -> Result<(), StanzaError> {
-        if self.count(is_meant) < most {
-            Ok(())
-        } else {
-            Err(limit::reached(Condition::ResourceConstraint, what, most))
-        }
+        if self.count(is_meant) < most { Ok(()) } else { Err(limit::full(what, most)) }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -10,8 +10,8 @@
 //! Both are logged and counted.
 
 use crate::mail::entry::Entry;
-use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Effects, Flaw, Record, Rows, Unreadable};
 use stentor_xml::Element;
 
@@ -22,6 +22,16 @@ const VERSION: u64 = 1;
 pub(crate) const ROWS_MAX: u32 = 10_000_000;
 /// Copies of damaged records, each under the record's name and the number of its writes.
 const DAMAGED: Collection = Collection("damaged");
+
+/// Encodes a value as JSON, with its fields in their order.
+pub(crate) fn write(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).unwrap_or_default()
+}
+
+/// Encodes a value as JSON, with sorted keys.
+pub(crate) fn write_sorted(value: &impl Serialize) -> String {
+    serde_json::json!(value).to_string()
+}
 
 /// Decodes a JSON value that has passed [`screen`]. `None` if it is damaged.
 pub(crate) fn read<T: DeserializeOwned>(value: &[u8]) -> Option<T> {

@@ -64,19 +64,13 @@ pub(crate) trait Importer {
     fn discard_import(&mut self, now: Now, effects: &mut Effects);
 
     /// Stores a piece.
-    fn take_piece(
-        &mut self,
-        now: Now,
-        piece: &Piece,
-        notes: &mut Vec<String>,
-        effects: &mut Effects,
-    ) -> Taken;
+    fn take_piece(&mut self, now: Now, piece: &Piece, notes: &mut Notes, effects: &mut Effects) -> Taken;
 
     /// Stores what the pieces of a portion have changed only in memory.
     fn end_portion(&mut self, _: Now, effects: &mut Effects);
 
     /// Makes the entity exist. `last` is the last piece.
-    fn finish(&mut self, now: Now, last: Option<&Piece>, notes: &mut Vec<String>, effects: &mut Effects);
+    fn finish(&mut self, now: Now, last: Option<&Piece>, notes: &mut Notes, effects: &mut Effects);
 }
 
 /// The entity of an owner. `None` if its address is invalid.
@@ -157,3 +151,6 @@ pub(super) fn take<E: Importer>(
     remarks.extend(notes.into_iter().map(|text| Remark { piece: None, text, is_left_out: false }));
     Progress::Finished
 }
+
+/// Remarks about a piece, for the operator.
+pub(crate) type Notes = Vec<String>;

@@ -12,7 +12,7 @@ mod rehearsal;
 pub use crate::user::credentials_in;
 pub(crate) use export::{Stage, stored_text};
 pub use export::{export_page, export_queries};
-pub(crate) use import::{IMPORTED, Imported, Importer, Taken, answer, invalid_address};
+pub(crate) use import::{IMPORTED, Imported, Importer, Notes, Taken, answer, invalid_address};
 pub use import::{Remark, key_of, progress_in, request};
 pub(crate) use messages::{append_entry, read_message};
 pub use rehearsal::Rehearsal;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use stentor_engine::{Effects, Entity, Epoch, Key, Now};
 use stentor_transfer::{Owner, Portion};
 
-/// See the module.
+/// An import into an entity that exists only in memory.
 #[derive(Debug)]
 pub struct Rehearsal(Stand);
 

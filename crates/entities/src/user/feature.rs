@@ -5,7 +5,9 @@ use super::User;
 use super::features::FEATURES;
 use super::iq::Handler;
 use super::timer::Timer;
+use crate::chores::Order;
 use crate::mail::entry::Way;
+use crate::protocol::Internal;
 use crate::{Hosts, Profile};
 use std::sync::LazyLock;
 use stentor_engine::{Effects, Now};
@@ -142,9 +144,7 @@ impl User {
 
     /// The error with which a feature refuses a stanza, if one does.
     pub(crate) fn guarded(&self, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
-        self.features(&SEEING)
-            .filter_map(|feature| feature.guard)
-            .find_map(|guard| guard(self, passing, stanza))
+        self.features(&SEEING).find_map(|feature| feature.guard?(self, passing, stanza))
     }
 
     /// The combined decisions of all features about a message.
@@ -160,9 +160,7 @@ impl User {
 
     /// The handler of a request with this payload.
     pub(super) fn handler(&self, asked: Asked, namespace: &str) -> Option<Handler> {
-        if (asked, namespace)
-            == (Asked::Operator, <crate::chores::Order as crate::protocol::Internal>::NAMESPACE)
-        {
+        if (asked, namespace) == (Asked::Operator, Order::NAMESPACE) {
             return Some(super::chores::answer);
         }
         let requests = self.features(FEATURES).flat_map(|feature| feature.requests);

@@ -5,16 +5,15 @@ use super::contacts::Item;
 use super::received::{Received, Step, refused};
 use crate::mail::entry::Entry;
 use stentor_engine::{Delivery, Effects, Key, Now, Outcome, Reply};
-use stentor_xmpp::{Condition, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, Jid, Kind, MessageType, PresenceType, Stanza};
 
 /// The same error without its text, and without the message that it may quote.
 fn shortened(error: &Stanza) -> Option<Stanza> {
-    let why = error.child("error", ns::CLIENT).and_then(|it| StanzaError::parse(it.root()));
     let mut message = Stanza::message(MessageType::Normal);
     message.set_from(error.to().cloned());
     message.set_to(error.from().cloned());
     message.set_id(error.id());
-    message.error_reply(why.map_or(Condition::UndefinedCondition, |why| why.condition).into())
+    message.error_reply(error.error().map_or(Condition::UndefinedCondition, |why| why.condition).into())
 }
 
 /// True for presence that asks for a subscription, or grants or ends one.

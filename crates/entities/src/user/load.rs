@@ -15,7 +15,7 @@ use serde_json::Value;
 use stentor_engine::{
     Effects, Epoch, Event, FromSession, LOG, LogRow, Now, Query, Record, Reply, Rows, StreamId, ToSession,
 };
-use stentor_xmpp::{Condition, ErrorType, Jid, StanzaError, StreamCondition, StreamError};
+use stentor_xmpp::{Condition, ErrorType, StanzaError, StreamCondition, StreamError};
 
 /// Milliseconds for which the number of handled stanzas is remembered after a stream has ended.
 const STREAMS_KEPT: u64 = 24 * 3_600 * 1_000;
@@ -123,12 +123,7 @@ impl User {
                 self.mail.recover_open(&about_log, !log.is_empty());
                 self.load_roster(&roster);
                 self.load_state(&state);
-                for record in &seen {
-                    let sender = Jid::parse(&record.key).ok();
-                    if let Some(sender) = sender.and_then(|sender| self.hosts.entity_of(&sender)) {
-                        self.mail.recover_seen(sender, &record.value);
-                    }
-                }
+                self.mail.recover_all_seen(&seen, &self.hosts);
                 self.mail.recover_marks(&sent);
                 self.load_streams(now, &streams, effects);
                 let Some(Rows::Records(online)) = next() else { return self.is_unreadable = true };

@@ -266,7 +266,7 @@ impl Entity for User {
             effects.session(session, ToSession::End(StreamCondition::InternalServerError.into()));
         }
         self.waiting.give_up(effects);
-        for event in self.gathering.into_iter().flat_map(|gathering| gathering.deferred()) {
+        for event in self.gathering.into_iter().flat_map(|gathering| gathering.deferred) {
             if let Event::Command(ask, _) = event {
                 effects.reply(ask, engine::Reply::Failed);
             }

@@ -3,7 +3,7 @@
 use super::User;
 use stentor_engine::Effects;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{MessageType, Stanza, StanzaError, ns};
+use stentor_xmpp::{MessageType, Stanza, ns};
 
 impl User {
     /// Tells the account's available clients of a limit that was reached, if there is no request to refuse. Without such
@@ -12,8 +12,7 @@ impl User {
         if self.resources.iter().all(|resource| resource.priority().is_none_or(|priority| priority < 0)) {
             return effects.limit_reached(text);
         }
-        let mut stanza = Stanza::message(MessageType::Headline);
-        stanza.set_from(Some(self.jid.to_domain().to_jid()));
+        let mut stanza = Stanza::message(MessageType::Headline).with_from(self.jid.to_domain());
         stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
         self.send_copy(&stanza, self.jid.to_jid(), effects);
     }
@@ -21,8 +20,7 @@ impl User {
     /// A request that the server made for the account was refused, so no client waits for the error. An error with a
     /// text names a limit.
     pub(super) fn tell_of_refusal(&self, reply: &Stanza, effects: &mut Effects) {
-        let error = reply.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-        if let Some(text) = error.and_then(|error| error.text) {
+        if let Some(text) = reply.error().and_then(|error| error.text) {
             self.tell_of_limit(&format!("The server could not update your account. {text}"), effects);
         }
     }

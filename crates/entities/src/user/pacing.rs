@@ -14,7 +14,6 @@ const PAUSE_MAX: u64 = 3_000;
 /// Requests for an acknowledgement that wait. A session has one, and another when its client closes the stream.
 const REQUESTS_MAX: usize = 256;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Paced {
     is_withholding: bool,

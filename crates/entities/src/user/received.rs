@@ -9,6 +9,7 @@ use super::sessions::Source;
 use super::{Fact, Gate, User};
 use crate::mail::Mark;
 use crate::mail::entry::{Entry, For, Way};
+use crate::stanza::xep_0334_hints;
 use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::{Effects, Now, Outcome};
@@ -108,10 +109,8 @@ impl User {
         let decided =
             Fact::Decided { stanza: received.stanza, outcome: &outcome, is_logged: tail != self.mail.tail() };
         self.tell(received.now, decided, effects);
-        if let (Outcome::Refused(error), false) = (&outcome, received.is_kept)
-            && let Some(reply) = received.stanza.error_reply(error.clone())
-        {
-            self.route(reply, effects);
+        if let (Outcome::Refused(error), false) = (&outcome, received.is_kept) {
+            self.bounce(received.stanza, error.clone(), effects);
         }
         outcome
     }
@@ -122,14 +121,14 @@ impl User {
     }
 
     fn outcome_by(&mut self, class: Classes, received: Received<'_>, effects: &mut Effects) -> Outcome {
-        let Received { now, stanza, is_kept } = received;
+        let Received { now, stanza, .. } = received;
         for (_, take) in STEPS.iter().filter(|(wanted, _)| wanted & class != 0) {
             if let Step::Done(outcome) = take(self, received, effects) {
                 return outcome;
             }
         }
         match stanza.kind() {
-            Kind::Message => self.received_message(now, stanza, is_kept, effects),
+            Kind::Message => self.received_message(received, effects),
             Kind::Presence => self.received_presence(now, stanza, effects),
             Kind::Iq => self.received_iq(now, stanza, effects),
         }
@@ -193,25 +192,19 @@ impl User {
         mark: Option<Mark>,
         effects: &mut Effects,
     ) {
-        let delivery = self.decided(&stanza).0;
+        let (delivery, client) = (self.decided(&stanza).0, origin.client());
         let whom = match delivery {
             Delivery::Named => For::Named,
             Delivery::All | Delivery::Offline => For::Any,
             Delivery::Ignore => return,
             Delivery::Refuse => {
-                return self.refuse_kept(
-                    now,
-                    origin.client(),
-                    &stanza,
-                    Condition::ServiceUnavailable,
-                    effects,
-                );
+                return self.refuse_kept(now, client, &stanza, Condition::ServiceUnavailable, effects);
             }
         };
         if !self.has_room_for(delivery, stanza.size()) {
-            return self.refuse_kept(now, origin.client(), &stanza, self.inbox_full(), effects);
+            return self.refuse_kept(now, client, &stanza, self.inbox_full(), effects);
         }
-        let counted = origin.client().and_then(|index| self.resources.get_mut(index)?.logged());
+        let counted = client.and_then(|index| self.resources.get_mut(index)?.logged());
         if let Some(mark) = mark {
             // The mark is stored at once, because entries of the inbox are settled without one.
             self.mail.accept(now, mark, effects);
@@ -219,19 +212,14 @@ impl User {
         self.take_in(now, Entry::new(now, Way::Own(whom, counted), stanza), effects);
     }
 
-    fn received_message(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        is_kept: bool,
-        effects: &mut Effects,
-    ) -> Outcome {
+    fn received_message(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
+        let Received { now, stanza, is_kept } = received;
         let (delivery, index) = self.decided(stanza);
         match delivery {
             Delivery::Refuse => return refused(Condition::ServiceUnavailable),
             Delivery::Ignore => return Outcome::Accepted,
             // A text must not disappear silently. A typing notice may.
-            Delivery::Offline if !crate::stanza::xep_0334_hints::is_kept(stanza) => {
+            Delivery::Offline if !xep_0334_hints::is_kept(stanza) => {
                 let has_text = stanza.has_child("body", ns::CLIENT);
                 return if has_text { refused(Condition::ServiceUnavailable) } else { Outcome::Accepted };
             }
@@ -250,11 +238,8 @@ impl User {
             return Outcome::Accepted;
         }
         let bytes = stanza.to_bytes();
-        let source = if crate::stanza::xep_0334_hints::is_kept(stanza) {
-            Source::Memory(Arc::default())
-        } else {
-            Source::Passing
-        };
+        let source =
+            if xep_0334_hints::is_kept(stanza) { Source::Memory(Arc::default()) } else { Source::Passing };
         match index {
             Some(named) => self.pass_on(named, bytes, source, effects),
             None => (0..self.resources.len()).for_each(|taker| {

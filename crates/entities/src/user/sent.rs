@@ -32,6 +32,16 @@ enum Destination {
 }
 
 impl User {
+    /// The index of the resource with this attachment.
+    pub(super) fn index_of(&self, attachment: u64) -> Option<usize> {
+        self.resources.iter().position(|resource| resource.attachment == attachment)
+    }
+
+    /// Answers a stanza of somebody else with an error, unless it must not be answered.
+    pub(super) fn bounce(&self, stanza: &Stanza, error: impl Into<StanzaError>, effects: &mut Effects) {
+        stanza.error_reply(error.into()).into_iter().for_each(|reply| self.route(reply, effects));
+    }
+
     /// Handles the stanzas of one read, numbered from `first`. Stanzas that a session repeats are skipped if they
     /// were handled before.
     pub(crate) fn inbound(
@@ -50,7 +60,7 @@ impl User {
         let mut is_told = false;
         for (number, stanza) in (first..).zip(stanzas) {
             // A stanza may end a resource, by a conflict or the removal of the account.
-            let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
+            let Some(index) = self.index_of(attachment) else { return };
             let Some(resource) = self.resources.get_mut(index) else { return };
             if number <= resource.handled {
                 continue;
@@ -64,8 +74,7 @@ impl User {
                 return;
             }
         }
-        let index = self.resources.iter().position(|r| r.attachment == attachment);
-        if let Some(index) = index {
+        if let Some(index) = self.index_of(attachment) {
             self.tell_handled(index, is_told, effects);
         }
     }
@@ -100,13 +109,7 @@ impl User {
     }
 
     /// A stanza that the session handled itself.
-    pub(crate) fn passed(
-        &mut self,
-        index: usize,
-        number: u64,
-        answer: Option<&Stanza>,
-        effects: &mut Effects,
-    ) {
+    pub(crate) fn passed(&mut self, index: usize, number: u64, reply: Option<Stanza>, effects: &mut Effects) {
         if self.has_gap(index, number) {
             return self.end_at_gap(index, effects);
         }
@@ -115,9 +118,7 @@ impl User {
         if number > resource.handled {
             resource.handled = number;
             resource.untold.0 += 1;
-            if let Some(answer) = answer {
-                self.reply(index, answer, effects);
-            }
+            reply.iter().for_each(|reply| self.reply(index, reply, effects));
             self.tell_handled(index, true, effects);
         }
     }
@@ -231,9 +232,7 @@ impl User {
         let kind = stanza.presence_type();
         let subscription = SubscriptionType::from_presence(kind);
         match (kind, stanza.to().is_some(), subscription) {
-            (_, true, Some(subscription)) => {
-                self.sent_subscription(now, index, subscription, stanza, effects)
-            }
+            (_, true, Some(kind)) => self.sent_subscription(now, index, kind, stanza, effects),
             (PresenceType::Available, false, _) => self.becomes_available(now, index, stanza, effects),
             (PresenceType::Unavailable, false, _) => {
                 self.becomes_unavailable(now, index, Some(stanza), effects)

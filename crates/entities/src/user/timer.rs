@@ -118,10 +118,7 @@ impl User {
             Timer::Resumption(attachment) => self.expired(now, attachment, effects),
             Timer::Silence(attachment) => self.only_listens(attachment, effects),
             Timer::Arrival(attachment) => {
-                let index = self.resources.iter().position(|resource| resource.attachment == attachment);
-                if let Some(index) = index {
-                    self.arrived(index, effects);
-                }
+                self.index_of(attachment).into_iter().for_each(|index| self.arrived(index, effects));
             }
             _ => FEATURES.iter().for_each(|feature| (feature.on_timer)(self, now, timer, effects)),
         }

@@ -64,12 +64,8 @@ impl<'a, L: Listener> Account<'a, L> {
     }
 
     pub(crate) fn standing(&self) -> Standing {
-        let user = &self.user;
-        Standing {
-            exists: user.account.is_some(),
-            is_disabled: user.disabled.is_some(),
-            keeps: user.keeps_sent(),
-        }
+        let User { account, disabled, .. } = &self.user;
+        Standing { exists: account.is_some(), is_disabled: disabled.is_some(), keeps: self.user.keeps_sent() }
     }
 
     pub(crate) fn clients(&self) -> &[Resource] {

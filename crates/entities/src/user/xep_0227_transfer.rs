@@ -10,7 +10,7 @@ use super::{Fact, Listener, Roster, User};
 use crate::archive::Ids;
 use crate::listeners::each_of_account as each;
 use crate::stored;
-use crate::transfer::{IMPORTED, Imported, Importer, Stage, Taken, invalid_address};
+use crate::transfer::{IMPORTED, Imported, Importer, Notes, Stage, Taken, invalid_address};
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
 use stentor_auth::{Credential, Hash};
@@ -18,7 +18,6 @@ use stentor_engine::{Collection, Effects, Now, Record, Write};
 use stentor_transfer::{Credentials, Piece};
 use stentor_xmpp::{BareJid, is_guest, prepare_password};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     records: &[(IMPORTED, |user, record| user.imported = Imported::recover(record))],
     on_removed: |user, _, _| user.imported = None,
@@ -66,7 +65,7 @@ fn exported_state(record: &Record) -> Option<Vec<(u64, Piece)>> {
 }
 
 /// The stored form of those keys that can be used here.
-fn usable_keys(credentials: Option<&Credentials>, notes: &mut Vec<String>) -> Credential {
+fn usable_keys(credentials: Option<&Credentials>, notes: &mut Notes) -> Credential {
     let mut usable = Map::from_iter([("v".to_owned(), json!(1))]);
     for (hash, keys) in credentials.into_iter().flat_map(|it| &it.keys) {
         match Credential::from_json(&json!({ "v": 1, hash: keys }).to_string()) {
@@ -111,21 +110,12 @@ impl Importer for User {
         self.reset_listeners();
     }
 
-    fn take_piece(
-        &mut self,
-        now: Now,
-        piece: &Piece,
-        notes: &mut Vec<String>,
-        effects: &mut Effects,
-    ) -> Taken {
+    fn take_piece(&mut self, now: Now, piece: &Piece, notes: &mut Notes, effects: &mut Effects) -> Taken {
         match (piece, self.jid.local()) {
             (Piece::RemovedName(name), None) => {
                 let account = BareJid::new(Some(name), self.jid.domain()).map_err(invalid_address)?;
-                effects.put(
-                    REMOVED,
-                    account.local().unwrap_or(name),
-                    json!({ "v": 1, "at": now.unix }).to_string(),
-                );
+                let record = json!({ "v": 1, "at": now.unix }).to_string();
+                effects.put(REMOVED, account.local().unwrap_or(name), record);
                 Ok(())
             }
             (_, None) => Err("a host has no such data".to_owned()),
@@ -158,7 +148,7 @@ impl Importer for User {
         }
     }
 
-    fn finish(&mut self, now: Now, last: Option<&Piece>, notes: &mut Vec<String>, effects: &mut Effects) {
+    fn finish(&mut self, now: Now, last: Option<&Piece>, notes: &mut Notes, effects: &mut Effects) {
         if self.jid.local().is_none() {
             return;
         }
@@ -166,11 +156,8 @@ impl Importer for User {
             if let Some(Piece::Credentials(credentials)) = last { Some(credentials) } else { None };
         // With a provider, a missing password is no news.
         let has_provider = self.host.as_ref().is_some_and(|host| host.has_provider);
-        let keys = if has_provider {
-            usable_keys(credentials, &mut Vec::new())
-        } else {
-            usable_keys(credentials, notes)
-        };
+        let mut unsaid = Vec::new();
+        let keys = usable_keys(credentials, if has_provider { &mut unsaid } else { notes });
         self.create(now, keys.to_json().into(), effects);
         let limits = &self.hosts.limits;
         if self.roster.visible() > limits.roster_items_max {

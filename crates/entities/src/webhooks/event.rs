@@ -106,10 +106,8 @@ impl Event {
 
     /// The message that carries it to a queue.
     pub(crate) fn into_stanza(self, queue: &Key) -> Stanza {
-        let mut message = Stanza::message(MessageType::Normal);
-        message.set_to(Some(queue.jid().to_jid()));
-        message.push(&Announced { event: Some(self) }.to_element());
-        message
+        let message = Stanza::message(MessageType::Normal).with_to(queue.jid());
+        message.with(&Announced { event: Some(self) }.to_element())
     }
 
     /// The event in such a message.

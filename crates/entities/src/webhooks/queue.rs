@@ -35,7 +35,6 @@ mod timer {
     pub(super) const ORPHAN: u64 = 1;
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Queue {
     key: Key,
@@ -63,7 +62,7 @@ impl Queue {
 
     fn put_state(&mut self, effects: &mut Effects) {
         self.state.v = 1;
-        effects.put(STATE.0, STATE.1, serde_json::to_vec(&self.state).unwrap_or_default());
+        effects.put(STATE.0, STATE.1, stored::write(&self.state));
     }
 
     fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
@@ -86,7 +85,7 @@ impl Queue {
     fn append(&mut self, now: Now, event: Option<WebhookEvent>, effects: &mut Effects) {
         self.state.count += 1;
         let queued = event.map(|event| Queued { v: 1, serial: self.state.count, at: now.unix, event });
-        let (before, value) = (self.state.bytes, serde_json::to_vec(&queued).unwrap_or_default());
+        let (before, value) = (self.state.bytes, stored::write(&queued));
         self.state.bytes += value.len() as u64;
         effects.append(Append { id: LogId(before + 1), contact: None, value: value.into() });
         let bytes_max = self.webhook().map_or(u64::MAX, |it| it.backlog_bytes_max / u64::from(QUEUES));
@@ -225,11 +224,6 @@ impl Entity for Queue {
 
     fn abandon(mut self, effects: &mut Effects) {
         self.answer(Reply::Failed, effects);
-    }
-
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
-        self.abandon(effects);
-        Vec::new()
     }
 
     fn retire(&mut self, _: Now, _: Retirement, effects: &mut Effects) {

@@ -26,6 +26,12 @@ impl Stanza {
         Some(reply)
     }
 
+    /// The error that this stanza carries.
+    #[must_use]
+    pub fn error(&self) -> Option<StanzaError> {
+        StanzaError::parse(self.child("error", ns::CLIENT)?.root())
+    }
+
     /// The result of an iq, with `to` and `from` swapped and the same id.
     #[must_use]
     pub fn result_reply(&self, payload: Option<&Element>) -> Self {

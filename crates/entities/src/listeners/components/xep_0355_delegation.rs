@@ -117,25 +117,17 @@ impl Delegating<'_> {
         let delegation = ElementBuilder::new("delegation", ns::DELEGATION);
         let delegation = delegation.open("forwarded", ns::FORWARD).child(inner.root()).build();
         let why = Why::new(request, ANSWER_WITHIN, None);
-        self.question((IqType::Set, component, &delegation), why)
+        self.question(IqType::Set, component, &delegation, why)
     }
 
     /// Sends a question to a component, from the host that somebody has asked.
-    pub(super) fn question(
-        &mut self,
-        (kind, component, payload): (IqType, Jid, &Element),
-        why: Why,
-    ) -> Answer {
+    pub(super) fn question(&mut self, kind: IqType, component: Jid, payload: &Element, why: Why) -> Answer {
         let is_own = |request: &Stanza| request.from().is_some_and(|from| from.bare() == self.jid().as_str());
         let asks = is_own(&why.request);
         let open = self.open.iter().filter(|open| is_own(&open.why.request) == asks).count();
         let most = if asks { OWN_MAX } else { OTHERS_MAX };
         if open >= most {
-            return Err(limit::reached(
-                Condition::ResourceConstraint,
-                "requests that wait for a component",
-                most,
-            ));
+            return Err(limit::full("requests that wait for a component", most));
         }
         self.last += 1;
         let id = format!("{DELEGATED}{}-{}-{}", self.now.unix, self.last, self.jid());

@@ -2,8 +2,7 @@
 //! delegated namespaces, and not the server's own. The server asks the component each time. So every member of a
 //! cluster gives the same answer, also after the component has changed.
 
-use super::xep_0355_delegation::Delegating;
-use super::xep_0355_delegation::Why;
+use super::xep_0355_delegation::{Delegating, Why};
 use crate::user::{Answer, Asked, Reply, Request};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
@@ -50,7 +49,7 @@ impl Delegating<'_> {
         let Some((component, node)) = next else { return Ok(Reply::With(discovery.info)) };
         let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", node).build();
         why.discovery = Some(discovery);
-        self.question((IqType::Get, component, &query), why)
+        self.question(IqType::Get, component, &query, why)
     }
 
     /// Continues after a component has answered, or has not.

@@ -94,20 +94,15 @@ impl Privileged<'_> {
         let components = &self.hosts().components;
         let is_privileged =
             move |domain: &&str| components.get(domain).is_some_and(|it| has_right(it.rights));
-        components
-            .of_host(self.jid().domain())
-            .filter(is_privileged)
-            .filter_map(|domain| Jid::parse(domain).ok())
-            .collect()
+        let privileged = components.of_host(self.jid().domain()).filter(is_privileged);
+        privileged.filter_map(|domain| Jid::parse(domain).ok()).collect()
     }
 
     /// 4.4: sends a change of the roster to the components that may read it.
     pub(crate) fn push_to_components(&mut self, query: &Element) {
         for to in self.components_with(Rights::gets_pushes) {
-            let mut push = Stanza::iq(IqType::Set, &format!("push-{}", self.roster().version));
-            push.set_from(Some(self.jid().to_jid()));
-            push.push(query);
-            self.send_copy(&push, to);
+            let push = Stanza::iq(IqType::Set, &format!("push-{}", self.roster().version));
+            self.send_copy(&push.with_from(self.jid()).with(query), to);
         }
     }
 
@@ -133,20 +128,14 @@ impl Privileged<'_> {
             && component.is_some()
             && !is_of_user
             && request.has_child("privileged_iq", ns::PRIVILEGE);
-        if is_misdirected {
-            Step::Done(Outcome::Refused(Condition::Forbidden.into()))
-        } else {
-            Step::Continue
-        }
+        let refused = || Outcome::Refused(Condition::Forbidden.into());
+        if is_misdirected { Step::Done(refused()) } else { Step::Continue }
     }
 
     /// 5.3: a component sends a request in the user's name.
     fn ask_on_behalf(&mut self, request: &Request<'_>) -> Answer {
-        let rights = self
-            .standing()
-            .exists
-            .then_some(())
-            .and_then(|()| self.hosts().rights(request.from, self.jid().domain()));
+        let rights =
+            self.hosts().rights(request.from, self.jid().domain()).filter(|_| self.standing().exists);
         let rights = rights.ok_or(Condition::ServiceUnavailable)?;
         let inner =
             request.payload.child("iq", ns::CLIENT).ok_or(match request.payload.children().next() {
@@ -157,19 +146,12 @@ impl Privileged<'_> {
         let payload = inner.payload().ok_or(Condition::BadRequest)?;
         let is_same = inner.kind() == Kind::Iq && inner.iq_type() == request.kind;
         let is_own = inner.from().is_none_or(|from| from.as_str() == self.jid().as_str());
-        if !is_same
-            || !is_own
-            || !rights.iq.allows(request.kind)
-            || !REQUESTS_ON_BEHALF.contains(&payload.namespace())
-        {
+        let is_allowed = rights.iq.allows(request.kind) && REQUESTS_ON_BEHALF.contains(&payload.namespace());
+        if !(is_same && is_own && is_allowed) {
             return Err(Condition::Forbidden.into());
         }
         if self.waiting.len() >= WAITING_MAX {
-            return Err(limit::reached(
-                Condition::ResourceConstraint,
-                "open requests in a user's name",
-                WAITING_MAX,
-            ));
+            return Err(limit::full("open requests in a user's name", WAITING_MAX));
         }
         let (number, component) = (self.next_number(), request.from.domain());
         let id = format!("{ON_BEHALF}{}-{number}-{component}", request.now.unix);
@@ -208,8 +190,7 @@ impl Privileged<'_> {
         let Ok(inner) = Element::parse(&text, ns::CLIENT) else { return };
         let forwarded = ElementBuilder::new("privilege", ns::PRIVILEGE).open("forwarded", ns::FORWARD);
         // The outer answer has the type of the inner one.
-        let mut reply = Stanza::iq(answer.iq_type(), outer.id().unwrap_or_default());
-        reply.set_from(Some(self.jid().to_jid()));
+        let mut reply = Stanza::iq(answer.iq_type(), outer.id().unwrap_or_default()).with_from(self.jid());
         reply.push(&forwarded.child(inner.root()).close().build());
         outer.from().into_iter().for_each(|to| self.send_copy(&reply, to.clone()));
     }

@@ -14,10 +14,8 @@
 
 use super::Nodes;
 use crate::mail::Mark;
-use crate::protocol::{
-    Internal,
-    nodes::{Groups, Stamp},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{Groups, Stamp};
 use crate::state::Out;
 use crate::stored;
 use crate::user::Resource;
@@ -91,12 +89,8 @@ impl Answers {
         let read = |(mark, id, since, ticks): (String, String, _, _)| {
             Some(Publication { mark: Mark::parse(&mark)?, id: Mark::parse(&id)?, client: None, since, ticks })
         };
-        Some(Box::new(Self {
-            round,
-            since,
-            open: open.into_iter().filter_map(read).collect(),
-            ..Self::default()
-        }))
+        let open = open.into_iter().filter_map(read).collect();
+        Some(Box::new(Self { round, since, open, ..Self::default() }))
     }
 
     /// True if no answer has to grow old.
@@ -108,7 +102,7 @@ impl Answers {
         self.is_changed = false;
         let open = self.open.iter().map(|it| (it.mark.to_string(), it.id.to_string(), it.since, it.ticks));
         let record = Stored { v: 1, round: self.round, since: self.since, open: open.collect() };
-        out.put(STATE, ROUNDS, serde_json::to_vec(&record).unwrap_or_default());
+        out.put(STATE, ROUNDS, stored::write(&record));
     }
 
     /// Finishes these publications, and all that are not remembered. This is stored at once: otherwise the next user

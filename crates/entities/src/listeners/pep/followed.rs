@@ -73,8 +73,7 @@ impl Nodes<'_> {
     pub(crate) fn show_to_nodes(&mut self, presence: &Stanza) {
         let nodes: Vec<_> = self.followed.nodes.iter().filter_map(|node| BareJid::parse(node).ok()).collect();
         for node in nodes {
-            let mut presence = presence.clone();
-            presence.set_to(Some(node.to_jid()));
+            let presence = presence.clone().with_to(&node);
             self.out.relay(Key::Node(node), presence);
         }
     }

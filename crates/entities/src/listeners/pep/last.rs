@@ -9,8 +9,7 @@ use crate::protocol::{Internal, nodes::LastItems};
 use crate::pubsub::model::item::{self, Item};
 use crate::pubsub::model::{NAME_MAX, Node, event};
 use crate::stanza::xep_0203_delay;
-use crate::user::ask;
-use crate::user::{Answer, Asked, Origin, Reply, Request};
+use crate::user::{Answer, Asked, Origin, Reply, Request, ask};
 use stentor_engine::Rows;
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza};
 
@@ -64,10 +63,8 @@ impl Nodes<'_> {
 
 /// The request of a client for the last items of the nodes in which it is interested.
 fn request_for(client: Jid, nodes: &[&str]) -> Stanza {
-    let mut request = Stanza::iq(IqType::Get, "last-items");
-    request.push(&LastItems { nodes: nodes.iter().map(|&node| node.into()).collect() }.to_element());
-    request.set_from(Some(client));
-    request
+    let wanted = LastItems { nodes: nodes.iter().map(|&node| node.into()).collect() };
+    Stanza::iq(IqType::Get, "last-items").with_from(client).with(&wanted.to_element())
 }
 
 /// Answers with the last items of these nodes, for a client that has come online.
@@ -79,19 +76,15 @@ pub(crate) fn last_items(account: &mut Nodes<'_>, request: &Request<'_>) -> Answ
     let LastItems { nodes: mut wanted } = request.decode()?;
     wanted.retain(|name| name.len() <= NAME_MAX);
     let reads_all = account.usage.nodes <= READ_ALL_MAX;
-    let queries = if reads_all {
-        vec![query_all(account.usage)]
-    } else {
-        wanted.iter().map(|name| query(name)).collect()
-    };
+    let each = wanted.iter().map(|name| query(name));
+    let queries = if reads_all { vec![query_all(account.usage)] } else { each.collect() };
     let next = move |account: &mut Nodes<'_>, request: &Request<'_>, rows: Vec<Rows>| {
         let mut nodes = match reads_all {
             true => read_all(rows.into_iter().next()),
-            false => wanted
-                .iter()
-                .zip(&rows)
-                .filter_map(|(name, rows)| Some((name.clone(), read(Some(rows))?)))
-                .collect(),
+            false => {
+                let answers = wanted.iter().zip(&rows);
+                answers.filter_map(|(name, rows)| Some((name.clone(), read(Some(rows))?))).collect()
+            }
         };
         nodes.retain(|(name, node)| {
             wanted.contains(name)
@@ -128,16 +121,14 @@ impl Nodes<'_> {
     /// Sends the last items to a client of a contact on another server. That server cannot ask for them.
     pub(crate) fn offer_last_items(&mut self, client: &Jid, nodes: &[&str]) {
         if !nodes.is_empty() {
-            let mut request = request_for(client.clone(), nodes);
-            request.set_to(Some(self.jid().to_jid()));
+            let request = request_for(client.clone(), nodes).with_to(self.jid());
             self.serve(Origin::Server, Asked::Account, &request);
         }
     }
 
     /// The notification with the last item of a node, without `to`.
     pub(super) fn of_last(&self, name: &str, node: &Node, id: &str, item: &Item) -> Stanza {
-        let mut stanza = Stanza::message(MessageType::Headline);
-        stanza.set_from(Some(self.jid().to_jid()));
+        let mut stanza = Stanza::message(MessageType::Headline).with_from(self.jid());
         stanza.set_id(Some(&format!("{:x}-{:x}", item.at, item.position)));
         stanza.push(&event::published(name, id, item, &node.config, self.jid().as_str()));
         xep_0203_delay::stamp(&mut stanza, self.jid().as_str(), item.at);

@@ -41,10 +41,7 @@ impl Listener for Pep {
         match fact {
             Fact::Leaving { knows_services } => account.leave_nodes(knows_services),
             Fact::ClientDetached { client, is_closed } => account.with_answers(|answers, clients, out| {
-                clients
-                    .get(client)
-                    .into_iter()
-                    .for_each(|client| answers.stops_asking(client, is_closed, out));
+                clients.get(client).into_iter().for_each(|it| answers.stops_asking(it, is_closed, out));
             }),
             Fact::Shown(presence) if presence.presence_type() == PresenceType::Available => {
                 account.show_to_nodes(presence)

@@ -99,8 +99,7 @@ impl Nodes<'_> {
     }
 
     fn notification(&mut self, event: &Element) -> Stanza {
-        let mut stanza = Stanza::message(MessageType::Headline);
-        stanza.set_from(Some(self.jid().to_jid()));
+        let mut stanza = Stanza::message(MessageType::Headline).with_from(self.jid());
         self.events += 1;
         stanza.set_id(Some(&format!("{:x}-{:x}", self.now.unix, self.events)));
         stanza.push(event);

@@ -4,8 +4,7 @@ use super::{Nodes, Usage, defaults, name_of, query, read, with_node, xep_0402_bo
 use crate::pubsub::model::item::{self, ITEMS, NODES};
 use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
 use crate::stanza::xep_0004_forms::Submitted;
-use crate::user::ask;
-use crate::user::{Answer, Reply, Request};
+use crate::user::{Answer, Reply, Request, ask};
 use std::collections::BTreeSet;
 use stentor_engine::Rows;
 use stentor_xml::{ElementBuilder, Node as Xml};
@@ -95,11 +94,8 @@ pub(crate) fn empty(verb: Xml<'_>) -> Answer {
             if is_deleted {
                 account.out.delete(NODES, name.clone());
                 let Usage { nodes, bytes, .. } = account.usage;
-                let usage = Usage {
-                    nodes: nodes.saturating_sub(1),
-                    bytes: bytes.saturating_sub(before),
-                    ..account.usage
-                };
+                let (nodes, bytes) = (nodes.saturating_sub(1), bytes.saturating_sub(before));
+                let usage = Usage { nodes, bytes, ..account.usage };
                 account.use_nodes(usage);
             } else {
                 account.put_node(&name, Some(before), &node);

@@ -4,8 +4,7 @@ use super::{Nodes, defaults, name_of, query, read, with_node, xep_0402_bookmarks
 use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
 use crate::pubsub::model::{Home, Node, Refusal, event, page};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
-use crate::user::ask;
-use crate::user::{Answer, Fact, Reply, Request};
+use crate::user::{Answer, Fact, Reply, Request, ask};
 use stentor_engine::{Query, Rows};
 use stentor_xml::{ElementBuilder, Node as Xml};
 use stentor_xmpp::ns::PUBSUB;

@@ -81,10 +81,8 @@ impl Nodes<'_> {
                     let (items, set) = select(request, &node, all, None, |id, _| id.len())?;
                     let list = ElementBuilder::new("query", DISCO_ITEMS).attr("node", &*name);
                     let list = items.iter().fold(list, |list, (id, _)| {
-                        list.open("item", DISCO_ITEMS)
-                            .attr("jid", account.jid().as_str())
-                            .attr("name", &**id)
-                            .close()
+                        let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
+                        item.attr("name", &**id).close()
                     });
                     Ok(Reply::With(set.iter().map(Element::root).fold(list, ElementBuilder::child).build()))
                 };
@@ -98,10 +96,8 @@ impl Nodes<'_> {
             let nodes = read_all(rows.into_iter().next());
             let readable = nodes.iter().filter(|(_, node)| account.admits(node, request.from).is_ok());
             let list = readable.fold(ElementBuilder::new("query", DISCO_ITEMS), |list, (name, _)| {
-                list.open("item", DISCO_ITEMS)
-                    .attr("jid", account.jid().as_str())
-                    .attr("node", &**name)
-                    .close()
+                let item = list.open("item", DISCO_ITEMS).attr("jid", account.jid().as_str());
+                item.attr("node", &**name).close()
             });
             Ok(Reply::With(list.build()))
         };
@@ -118,9 +114,8 @@ impl Nodes<'_> {
             let info =
                 info.open("identity", DISCO_INFO).attr("category", "pubsub").attr("type", "leaf").close();
             let info = info.open("feature", DISCO_INFO).attr("var", PUBSUB).close();
-            let form = node
-                .config
-                .to_meta_data(Home::Account, &[("owner", "jid-multi", vec![account.jid().as_str()])]);
+            let owner = ("owner", "jid-multi", vec![account.jid().as_str()]);
+            let form = node.config.to_meta_data(Home::Account, &[owner]);
             Ok(Reply::With(info.child(form.root()).build()))
         })
     }

@@ -3,10 +3,8 @@
 //! contact no longer sees the account's presence, or is in other groups, it tells them.
 
 use super::Nodes;
-use crate::protocol::{
-    Internal,
-    nodes::{AskRelation, AskRelations, Relation, Relations},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{AskRelation, AskRelations, Relation, Relations};
 use crate::user::{Answer, Request, only_get, with};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -8,10 +8,8 @@
 //! the account also stores this mail.
 
 use super::Nodes;
-use crate::protocol::{
-    Internal,
-    nodes::{Granted, Removed},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{Granted, Removed};
 use crate::pubsub::model::{Node, Refusal};
 use crate::stored;
 use crate::user::Step;
@@ -68,7 +66,7 @@ impl Nodes<'_> {
         let rights = pep.rights.get_or_insert_default();
         if change(rights) {
             rights.v = 1;
-            out.put(STATE, RIGHTS, serde_json::to_vec(rights).unwrap_or_default());
+            out.put(STATE, RIGHTS, stored::write(rights));
         }
     }
 
@@ -84,21 +82,16 @@ impl Nodes<'_> {
 
     /// The message that tells another account of this server that it has a right here. `None` for anybody else.
     fn grant_to(&self, who: &BareJid) -> Option<(Key, Stanza)> {
-        let account = self
-            .hosts()
-            .entity_of(&who.to_jid())
-            .filter(|key| matches!(key, Key::User(_)) && key.jid() != self.jid())?;
+        let is_other_account = |key: &Key| matches!(key, Key::User(_)) && key.jid() != self.jid();
+        let account = self.hosts().entity_of(&who.to_jid()).filter(is_other_account)?;
         Some((account, Granted {}.to_message(self.jid(), who)))
     }
 
     /// Checks that there is room to tell people of new rights.
     pub(super) fn check_outbox(&self) -> Result<(), Refusal> {
         let limits = &self.hosts().limits;
-        if self.mail().is_full(limits, &Key::User(self.jid().clone())) {
-            Err(Refusal::Behind(limits.outbox_max, limits.outbox_bytes_max))
-        } else {
-            Ok(())
-        }
+        let is_behind = self.mail().is_full(limits, &Key::User(self.jid().clone()));
+        if is_behind { Err(Refusal::Behind(limits.outbox_max, limits.outbox_bytes_max)) } else { Ok(()) }
     }
 
     /// Tells these people's accounts that they have a right here.
@@ -150,10 +143,8 @@ impl Nodes<'_> {
         let mut rights = self.rights.take().unwrap_or_default();
         // The nodes of stored hosts have always told the account.
         let assumed = self.hosts().domains.listed().filter(|_| !knows_services);
-        rights
-            .services
-            .extend(assumed.filter_map(|it| self.hosts().nodes_of(&it.host.domain)).map(Into::into));
-        rights.services.extend(self.hosts().nodes_of(self.jid().domain()).map(Into::into));
+        let hosts = assumed.map(|it| &*it.host.domain).chain([self.jid().domain()]);
+        rights.services.extend(hosts.filter_map(|host| self.hosts().nodes_of(host)).map(Into::into));
         // Guests have no relations with the nodes of services. A domain that is not served any more gets no mail.
         let services =
             rights.services.iter().filter(|it| !is_guest(self.jid()) && self.hosts().has_nodes(it));

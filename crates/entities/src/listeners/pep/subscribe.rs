@@ -3,8 +3,7 @@
 
 use super::{Nodes, name_of, with_node};
 use crate::pubsub::model::{Refusal, event, item};
-use crate::user::ask;
-use crate::user::{Answer, Reply, Request};
+use crate::user::{Answer, Reply, Request, ask};
 use std::collections::BTreeSet;
 use stentor_engine::Rows;
 use stentor_xml::{ElementBuilder, Node as Xml};

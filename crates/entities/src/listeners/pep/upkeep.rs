@@ -9,8 +9,7 @@ use super::{Nodes, Usage, query_all, read_all};
 use crate::protocol::{Internal, nodes::Upkeep};
 use crate::pubsub::model::Node;
 use crate::pubsub::model::item::{self, ITEMS};
-use crate::user::ask;
-use crate::user::{Answer, Asked, Origin, Reply, Request};
+use crate::user::{Answer, Asked, Origin, Reply, Request, ask};
 use std::collections::BTreeSet;
 use stentor_engine::{Now, Rows};
 

@@ -1,15 +1,13 @@
 //! XEP-0049 Private XML Storage, version 1.2: elements that an account's clients store on the server, one for each
 //! name and namespace. Others get the same answer as for an account that does not exist.
 
-use super::Nodes;
-use super::xep_0402_bookmarks;
+use super::{Nodes, xep_0402_bookmarks};
 use crate::pubsub::model::Refusal;
 use crate::pubsub::model::item::text_of;
 use crate::state::Out;
 use crate::stored;
 use crate::transfer::{Stage, Taken};
-use crate::user::ask;
-use crate::user::{Answer, Feature, Reply, Request, in_turn};
+use crate::user::{Answer, Feature, Reply, Request, ask, in_turn};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, Query, Rows};
 use stentor_transfer::Piece;
@@ -164,5 +162,5 @@ fn key(element: Node<'_>) -> Box<str> {
 fn json(element: Node<'_>) -> Vec<u8> {
     let mut xml = String::new();
     element.write_to(ns::PRIVATE, &mut xml);
-    serde_json::to_vec(&Stored { v: 1, xml }).unwrap_or_default()
+    stored::write(&Stored { v: 1, xml })
 }

@@ -1,17 +1,15 @@
 //! XEP-0054 vcard-temp, version 1.3.0: an account's vCard, which everybody can read. Its picture is the one in the
 //! account's nodes (XEP-0398), and its text is also there as vCard4 (XEP-0292). So old and new clients see the same.
 
-use super::Nodes;
-use super::publish;
 use super::xep_0292_vcard4::{self, NODE};
 use super::xep_0398_avatars::{DATA, METADATA};
+use super::{Nodes, publish};
 use crate::listeners::pep;
 use crate::pubsub::model::item;
 use crate::state::Out;
 use crate::stored;
 use crate::transfer::{Stage, Taken};
-use crate::user::ask;
-use crate::user::{Answer, Feature, Reply, Request};
+use crate::user::{Answer, Feature, Reply, Request, ask};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -85,7 +83,7 @@ pub(super) fn import(xml: &str, out: &mut Out<'_>) -> Taken {
     let card = Element::parse(xml, VCARD).map_err(|_| "its XML is invalid")?;
     let mut xml = String::new();
     card.write_to(VCARD, &mut xml);
-    out.put(CARDS, CARD, serde_json::to_vec(&Stored { v: 1, xml }).unwrap_or_default());
+    out.put(CARDS, CARD, stored::write(&Stored { v: 1, xml }));
     out.delete(CARDS, REPLACED);
     Ok(())
 }
@@ -186,8 +184,7 @@ fn store(account: &mut Nodes<'_>, request: &Request<'_>, before: Option<&Element
     // New clients get the card too. Its publication marks the record as replaced, so this comes first.
     let publication_of_card = xep_0292_vcard4::publication(&others, before);
     let record = move |account: &mut Nodes<'_>, _: &Request<'_>, _: &str| {
-        let stored = serde_json::to_vec(&Stored { v: 1, xml }).unwrap_or_default();
-        account.out.put(CARDS, CARD, stored);
+        account.out.put(CARDS, CARD, stored::write(&Stored { v: 1, xml }));
         account.out.delete(CARDS, REPLACED);
         Ok(Reply::Done)
     };

@@ -5,9 +5,8 @@
 //! An account remembers these clients from the moment at which it asks its contacts for presence, until its own last
 //! client is unavailable. In between it knows all clients of a contact.
 
-use super::Nodes;
-use super::Pep;
 use super::xep_0115_interests::{hash_of, interests_of, wants};
+use super::{Nodes, Pep};
 use crate::hosts::Interests;
 use crate::user::bare_presence;
 use std::collections::{BTreeMap, VecDeque};
@@ -107,12 +106,8 @@ impl ContactClients {
     /// The clients of a contact that `is_meant` selects.
     fn of(&self, contact: &BareJid, is_meant: impl Fn(&Client) -> bool) -> Vec<Jid> {
         let clients = self.contacts.as_ref().and_then(|contacts| contacts.get(contact));
-        clients
-            .into_iter()
-            .flatten()
-            .filter(|client| is_meant(client))
-            .map(|client| client.jid.clone())
-            .collect()
+        let meant = clients.into_iter().flatten().filter(|client| is_meant(client));
+        meant.map(|client| client.jid.clone()).collect()
     }
 
     /// Remembers the hash in a client's presence. Returns false if there is nothing to find out.
@@ -222,9 +217,7 @@ impl Nodes<'_> {
     /// Notifies the account's clients, as the contact's server would have done.
     fn contact_client_is_gone(&mut self, client: Jid) {
         self.contact_clients.forget(&client);
-        let mut gone = bare_presence(PresenceType::Unavailable, client);
-        gone.set_to(Some(self.jid().to_jid()));
-        self.receive_presence(&gone);
+        self.receive_presence(&bare_presence(PresenceType::Unavailable, client).with_to(self.jid()));
     }
 
     /// Finds out what a contact's client wants: from other clients with the same hash, or by a question.
@@ -253,9 +246,7 @@ impl Nodes<'_> {
             let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", &client.name).build();
             self.contact_clients.last += 1;
             let id = format!("capabilities-{}", self.contact_clients.last);
-            let mut question = Stanza::iq(IqType::Get, &id);
-            question.push(&query);
-            question.set_from(Some(self.jid().to_jid()));
+            let question = Stanza::iq(IqType::Get, &id).with(&query).with_from(self.jid());
             let (id, client) = (id.into(), jid.clone());
             self.contact_clients.questions.push(Question { id, client, at: now.monotonic });
             self.send_copy(&question, jid.clone());

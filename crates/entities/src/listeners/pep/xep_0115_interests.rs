@@ -105,10 +105,7 @@ impl Nodes<'_> {
         let id = self.next_iq_id(index)?;
         // 6.2, example 5.
         let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", format!("{node}#{hash}"));
-        let mut request = Stanza::iq(IqType::Get, &id);
-        request.push(&query.build());
-        request.set_from(Some(self.jid().to_jid()));
-        request.set_to(Some(client));
+        let request = Stanza::iq(IqType::Get, &id).with(&query.build()).with_from(self.jid()).with_to(client);
         self.deliver(index, &request);
         self.capabilities(index)?.question.get_or_insert_default().id = id.into();
         Some(())
@@ -127,9 +124,8 @@ impl Nodes<'_> {
             self.deliver(index, &stanza);
             let has_item =
                 stanza.child("event", ns::PUBSUB_EVENT).is_some_and(|event| event::has_item(&event));
-            had.extend(
-                stanza.from().map(Jid::to_bare).filter(|_| has_item && !has_overflowed).zip(Some(node)),
-            );
+            let sender = stanza.from().map(Jid::to_bare).filter(|_| has_item && !has_overflowed);
+            had.extend(sender.zip(Some(node)));
         }
         // Without earlier interests, the client has got its last items from the previous user.
         let is_new = |node: &&str| needs_all || before.as_ref().is_some_and(|before| !wants(before, node));
@@ -230,10 +226,8 @@ fn form_texts(form: Node<'_>) -> Option<Texts> {
         fields().find(|field| is_form_type(field) && field.attribute("type") == Some("hidden"))?;
     let form_type = Vec::into_iter(values(form_type)).next()?;
     let others = fields().filter(|field| !is_form_type(field));
-    Some((
-        form_type,
-        others.map(|field| (field.attribute("var").unwrap_or_default().to_owned(), values(field))).collect(),
-    ))
+    let others = others.map(|field| (field.attribute("var").unwrap_or_default().to_owned(), values(field)));
+    Some((form_type, others.collect()))
 }
 
 #[cfg(test)]

@@ -8,8 +8,7 @@ use super::publish::Publication;
 use super::{Nodes, xep_0054_vcard as old};
 use crate::listeners::pep;
 use crate::pubsub::model::item;
-use crate::user::ask;
-use crate::user::{Answer, Feature, Reply, Request};
+use crate::user::{Answer, Feature, Reply, Request, ask};
 use stentor_engine::{Query, Rows};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::ns::{PUBSUB, VCARD};
@@ -23,22 +22,20 @@ pub(super) const NODE: &str = "urn:xmpp:vcard4";
 const ID: &str = "current";
 const VCARD4: &str = "urn:ietf:params:xml:ns:vcard-4.0";
 
+type Values = &'static [(&'static str, &'static str, &'static str)];
+
 /// An element of both forms.
 struct Row {
     /// Its name in vcard-temp, and in vCard4.
     names: (&'static str, &'static str),
     /// Its values: their names in both forms, and the beginning of a URI in vCard4. In vcard-temp, a value without a
     /// name is the text of the element itself.
-    values: &'static [(&'static str, &'static str, &'static str)],
+    values: Values,
     /// True if it can have a kind, such as `home`.
     has_types: bool,
 }
 
-const fn row(
-    old: &'static str,
-    new: &'static str,
-    values: &'static [(&'static str, &'static str, &'static str)],
-) -> Row {
+const fn row(old: &'static str, new: &'static str, values: Values) -> Row {
     Row { names: (old, new), values, has_types: false }
 }
 
@@ -114,9 +111,8 @@ pub(crate) fn items(verb: Node<'_>) -> Answer {
         match card {
             Some(card) if ids.peek().is_none() || ids.any(|id| id == ID) => {
                 let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", NODE);
-                Ok(Reply::With(
-                    list.open("item", PUBSUB).attr("id", ID).child(to_new(&card, None).root()).build(),
-                ))
+                let item = list.open("item", PUBSUB).attr("id", ID).child(to_new(&card, None).root());
+                Ok(Reply::With(item.build()))
             }
             _ => pep::read::items(verb.root()),
         }

@@ -3,13 +3,11 @@
 //!
 //! Other content of such a list stays in private storage.
 
-use super::Nodes;
-use super::xep_0049_private_storage as private;
+use super::{Nodes, xep_0049_private_storage as private};
 use crate::listeners::pep;
 use crate::protocol::nodes::Bookmark;
 use crate::pubsub::model::{Config, event, item};
-use crate::user::after;
-use crate::user::{Answer, Feature, Reply, Request, ask};
+use crate::user::{Answer, Feature, Reply, Request, after, ask};
 use std::collections::BTreeSet;
 use stentor_engine::Rows;
 use stentor_xml::{Element, ElementBuilder, Node};

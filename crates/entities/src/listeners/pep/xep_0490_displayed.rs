@@ -3,8 +3,7 @@
 //! publish one, together with a message (3.5).
 
 use super::Nodes;
-use crate::user::Origin;
-use crate::user::{Asked, Feature};
+use crate::user::{Asked, Feature, Origin};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns::{DISPLAYED, PUBSUB};
 use stentor_xmpp::{IqType, Stanza};
@@ -25,11 +24,9 @@ impl Nodes<'_> {
         let Some(chat) = message.to() else { return };
         let publish = ElementBuilder::new("pubsub", PUBSUB).open("publish", PUBSUB).attr("node", DISPLAYED);
         let item = publish.open("item", PUBSUB).attr("id", chat.as_str()).child(displayed.root());
-        let mut request = Stanza::iq(IqType::Set, "displayed");
-        request.push(&item.build());
+        let request = Stanza::iq(IqType::Set, "displayed").with(&item.build());
         // The account sends the request to itself, so no client gets the answer.
-        request.set_from(Some(self.jid().to_jid()));
-        request.set_to(Some(self.jid().to_jid()));
+        let request = request.with_from(self.jid()).with_to(self.jid());
         self.serve(Origin::Server, Asked::OwnAccount, &request);
     }
 }

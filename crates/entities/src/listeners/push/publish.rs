@@ -114,8 +114,7 @@ impl Waking<'_> {
         if stanza.iq_type() == IqType::Result {
             client.accepted(at);
         } else {
-            let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-            client.refused(at, &error.unwrap_or_else(|| Condition::UndefinedCondition.into()));
+            client.refused(at, &stanza.error().unwrap_or_else(|| Condition::UndefinedCondition.into()));
         }
         if let (number, Some(owed)) = (client.number, client.owed) {
             self.push_later(number, owed.pause());

@@ -5,16 +5,14 @@
 //!
 //! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
 
-use super::Push;
-use super::Waking;
 use super::publish::Owed;
 use super::schedule::Awaited;
+use super::{Push, Waking};
 use crate::pubsub::model::item::text_of;
 use crate::stored;
 use crate::transfer::{Taken, invalid_address};
-use crate::user::Resource;
 use crate::user::collection::STATE;
-use crate::user::{Answer, Feature, Reply, Request};
+use crate::user::{Answer, Feature, Reply, Request, Resource};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Now, Record};
 use stentor_transfer::Piece;
@@ -38,7 +36,7 @@ const OPTIONS_BYTES_MAX: usize = 4 * 1024;
 const NODE_BYTES_MAX: usize = 1_024;
 
 /// A client that can be woken.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Registration {
     /// Distinguishes it from the account's other registrations.
     pub number: u8,
@@ -83,23 +81,7 @@ impl Registration {
         resource: Box<str>,
         options: Option<Box<str>>,
     ) -> Self {
-        Self {
-            number: 0,
-            service,
-            node,
-            resource,
-            options,
-            since: now.unix,
-            woken: None,
-            refusals: 0,
-            is_off: false,
-            answer: None,
-            refused_since: None,
-            owed: None,
-            is_in_rooms: false,
-            reminded: None,
-            awaited: None,
-        }
+        Self { service, node, resource, options, since: now.unix, ..Self::default() }
     }
 }
 
@@ -129,13 +111,8 @@ pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer 
     let node = payload.attribute("node");
     match (payload.name(), request.kind) {
         ("enable", IqType::Set) => {
-            let resource = request
-                .origin
-                .client()
-                .and_then(|it| account.clients().get(it))
-                .ok_or(Condition::NotAllowed)?
-                .name()
-                .into();
+            let client = request.origin.client().and_then(|it| account.clients().get(it));
+            let resource = client.ok_or(Condition::NotAllowed)?.name().into();
             let options = payload.child("x", ns::DATA_FORMS).map(text_of);
             let node = node.unwrap_or_default();
             let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
@@ -231,11 +208,8 @@ impl Waking<'_> {
     pub(crate) fn import_push(&mut self, piece: &Piece) -> Taken {
         let Piece::Push { service, node, resource, options } = piece else { return Ok(()) };
         let service = Jid::parse(service).map_err(invalid_address)?;
-        let options = options
-            .as_deref()
-            .map(|xml| Element::parse(xml, ""))
-            .transpose()
-            .map_err(|_| "its XML is invalid")?;
+        let options = options.as_deref().map(|xml| Element::parse(xml, "")).transpose();
+        let options = options.map_err(|_| "its XML is invalid")?;
         let options = options.map(|options| text_of(options.root()));
         if self.clients.len() >= CLIENTS_MAX {
             return Err(format!("an account can have {CLIENTS_MAX} push registrations"));
@@ -266,6 +240,6 @@ impl Waking<'_> {
             return self.out.delete(STATE, PUSHES);
         }
         let stored = Stored { v: 1, clients: self.clients.clone() };
-        self.out.put(STATE, PUSHES, serde_json::to_vec(&stored).unwrap_or_default());
+        self.out.put(STATE, PUSHES, stored::write(&stored));
     }
 }

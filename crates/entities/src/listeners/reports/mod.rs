@@ -8,8 +8,7 @@ use crate::protocol::Internal;
 use crate::user::Step;
 use crate::user::{Account, Asked, Fact, Feature, Gate, Listener, Request, ask, in_turn};
 use crate::user::{Answer, Reply};
-use stentor_engine::Rows;
-use stentor_engine::{FormatLevel, Key};
+use stentor_engine::{FormatLevel, Key, Rows};
 use stentor_xmpp::Stanza;
 
 /// Reports of one account in an hour that reach the list. Further ones are only in the server's log.

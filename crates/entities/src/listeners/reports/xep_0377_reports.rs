@@ -10,10 +10,8 @@ use crate::chores::cut;
 use crate::chores::reports::Report;
 use crate::mail::time_of;
 use crate::stanza::xep_0203_delay::timestamp;
-use crate::user::Feature;
-use crate::user::{Fact, Request};
-use stentor_engine::Key;
-use stentor_engine::{AbuseReason, AbuseReport};
+use crate::user::{Fact, Feature, Request};
+use stentor_engine::{AbuseReason, AbuseReport, Key};
 use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
 
@@ -97,9 +95,7 @@ impl Reporting<'_> {
     /// is only in the log.
     fn write_to_operator(&mut self, to: Jid, text: &str) {
         let Some(target) = self.hosts().entity_of(&to) else { return };
-        let mut message = Stanza::message(MessageType::Chat);
-        message.set_from(Some(self.jid().to_domain().to_jid()));
-        message.set_to(Some(to));
+        let mut message = Stanza::message(MessageType::Chat).with_from(self.jid().to_domain()).with_to(to);
         message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
         if !self.standing().keeps || target == Key::User(self.jid().clone()) {
             self.out.relay(target, message);

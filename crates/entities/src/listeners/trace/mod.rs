@@ -8,8 +8,7 @@ use crate::mail::entry::{Entry, Way};
 use crate::stored::ROWS_MAX;
 use crate::user::{Account, Answer, Asked, Fact, Listener, Reply, Request, ask, in_turn};
 use stentor_engine::{Key, LogId, Query, Rows};
-use stentor_xmpp::Stanza;
-use stentor_xmpp::{BareJid, Condition, Kind};
+use stentor_xmpp::{BareJid, Condition, Kind, Stanza};
 use watch::Watch;
 
 /// The watches of an account, the oldest first.
@@ -90,15 +89,13 @@ impl Traced<'_> {
     pub(super) fn fate_of(&self, side: Side, id: LogId) -> Fate {
         if side != Side::Sent {
             return self.inbox().is_held(id).map_or(Fate::Done(None), |is_held| {
-                Fate::Waiting(
-                    match is_held {
-                        _ if self.standing().is_disabled => "the account is disabled",
-                        _ if self.clients().iter().all(|it| it.session.is_none()) => "no client is connected",
-                        true => "a client was sent it, and has not acknowledged it",
-                        false => "no connected client takes it yet",
-                    }
-                    .to_owned(),
-                )
+                let why = match is_held {
+                    _ if self.standing().is_disabled => "the account is disabled",
+                    _ if self.clients().iter().all(|it| it.session.is_none()) => "no client is connected",
+                    true => "a client was sent it, and has not acknowledged it",
+                    false => "no connected client takes it yet",
+                };
+                Fate::Waiting(why.to_owned())
             });
         }
         let Some(sending) = self.mail().sending_of(id) else { return Fate::Done(None) };

@@ -82,13 +82,8 @@ impl Traced<'_> {
                 Fact::Decided { stanza, outcome, is_logged: false }
                     if watch.is_peer(stanza.from()) && is_watched(stanza) =>
                 {
-                    Some(Sighting::of(
-                        Side::Received,
-                        stanza,
-                        at,
-                        None,
-                        self.fate_of_unstored(stanza, outcome),
-                    ))
+                    let fate = self.fate_of_unstored(stanza, outcome);
+                    Some(Sighting::of(Side::Received, stanza, at, None, fate))
                 }
                 Fact::EventEnds { .. } => {
                     watch.sightings.iter_mut().for_each(|sighting| self.update(sighting));

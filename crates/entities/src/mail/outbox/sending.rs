@@ -28,11 +28,8 @@ impl Unsettled {
 impl Mail {
     /// All stanzas of the outbox but events for webhooks, the oldest first.
     pub(crate) fn sending(&self) -> impl Iterator<Item = Sending<'_>> {
-        self.outbox
-            .unsettled
-            .iter()
-            .filter(|(_, entry)| !entry.is_event())
-            .map(|(id, entry)| entry.shown(*id))
+        let stanzas = self.outbox.unsettled.iter().filter(|(_, entry)| !entry.is_event());
+        stanzas.map(|(id, entry)| entry.shown(*id))
     }
 
     /// The stanza of this log entry, if it is in the outbox.

@@ -202,11 +202,8 @@ impl Config {
 
     /// Milliseconds after which an item is removed. `None` if it stays.
     pub(crate) fn expiry(&self) -> Option<u64> {
-        self.value("item_expire")
-            .parse::<u64>()
-            .ok()
-            .filter(|seconds| *seconds > 0)
-            .map(|seconds| seconds * 1_000)
+        let seconds = self.value("item_expire").parse::<u64>().ok();
+        seconds.filter(|seconds| *seconds > 0).map(|seconds| seconds * 1_000)
     }
 
     /// True if notifications wait for subscribers who are offline.

@@ -58,12 +58,9 @@ impl Config {
             OPTIONS.iter().map(|row| (row, format!("pubsub#{}", row.0), choices(row.0, row.kind(home))));
         let rows: Vec<_> = rows.collect();
         let fields = rows.iter().map(|(row, name, options)| Field {
-            name,
-            kind: row.kind(home).field_type(),
-            label: row.4,
             options,
-            is_required: false,
             values: self.shown(row.0),
+            ..Field::new(name, row.kind(home).field_type(), row.4)
         });
         forms::write(kind, NODE_CONFIG, fields)
     }
@@ -78,12 +75,8 @@ impl Config {
         let size = ("max_payload_size", "text-single", payload_max.as_deref().into_iter().collect());
         let all = own.chain([size]).chain(more.iter().cloned()).filter(|(.., values)| !values.is_empty());
         let all: Vec<_> = all.map(|(name, kind, values)| (format!("pubsub#{name}"), kind, values)).collect();
-        let fields = all.iter().map(|(name, kind, values)| Field {
-            name,
-            kind,
-            values: values.clone(),
-            ..Field::default()
-        });
+        let fields =
+            all.iter().map(|(name, kind, it)| Field { values: it.clone(), ..Field::new(name, kind, "") });
         forms::write("result", META_DATA, fields)
     }
 }

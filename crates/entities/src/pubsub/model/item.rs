@@ -50,7 +50,7 @@ impl Item {
 
     /// As stored.
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).unwrap_or_default()
+        stored::write(self)
     }
 
     /// Its payload; `None` if it has none.
@@ -75,13 +75,8 @@ impl Item {
 }
 
 /// Opens an `<item/>` in a list of items.
-pub(super) fn open(
-    id: &str,
-    publisher: Option<&str>,
-    namespace: &str,
-    list: ElementBuilder,
-) -> ElementBuilder {
-    let item = list.open("item", namespace).attr("id", id);
+pub(super) fn open(id: &str, publisher: Option<&str>, ns: &str, list: ElementBuilder) -> ElementBuilder {
+    let item = list.open("item", ns).attr("id", id);
     publisher.into_iter().fold(item, |item, publisher| item.attr("publisher", publisher))
 }
 

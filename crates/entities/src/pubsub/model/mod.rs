@@ -44,7 +44,7 @@ pub(crate) fn verb_of(payload: &Element) -> Option<Xml<'_>> {
 }
 
 /// A node as it is stored. The record has the node's name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Node {
     v: u8,
     #[serde(default)]
@@ -109,16 +109,7 @@ pub(crate) struct Place {
 impl Node {
     /// An empty node.
     pub(crate) fn new(config: Config) -> Self {
-        Self {
-            v: 1,
-            config,
-            count: 0,
-            bytes: 0,
-            published: 0,
-            last: None,
-            affiliations: BTreeMap::new(),
-            subscribers: Vec::new(),
-        }
+        Self { v: 1, config, ..Self::default() }
     }
 
     /// Reads what [`Node::to_json`] wrote; `None` if it cannot be read.
@@ -128,7 +119,7 @@ impl Node {
 
     /// As stored.
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).unwrap_or_default()
+        stored::write(self)
     }
 
     /// Checks that `who`, a bare JID, may read the node and get its notifications (4.5).

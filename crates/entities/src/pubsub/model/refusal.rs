@@ -98,46 +98,41 @@ impl Refusal {
 
 impl From<Refusal> for StanzaError {
     fn from(refusal: Refusal) -> Self {
+        use Condition::{
+            BadRequest, Conflict, FeatureNotImplemented, Forbidden, ItemNotFound, NotAcceptable,
+        };
+        use Condition::{NotAllowed, NotAuthorized, PolicyViolation, ResourceConstraint, UnexpectedRequest};
+        use ErrorType::{Auth, Cancel, Modify, Wait};
         use Refusal as R;
         let (condition, kind, name) = match refusal {
-            R::NoNode => (Condition::ItemNotFound, ErrorType::Cancel, ""),
-            R::NodeRequired => (Condition::BadRequest, ErrorType::Modify, "nodeid-required"),
-            R::ItemRequired => (Condition::BadRequest, ErrorType::Modify, "item-required"),
-            R::PayloadRequired => (Condition::BadRequest, ErrorType::Modify, "payload-required"),
-            R::InvalidPayload => (Condition::BadRequest, ErrorType::Modify, "invalid-payload"),
-            R::TooBig(..) => (Condition::NotAcceptable, ErrorType::Modify, "payload-too-big"),
-            R::Exists => (Condition::Conflict, ErrorType::Cancel, ""),
-            R::Full(..) => (Condition::Conflict, ErrorType::Cancel, "node-full"),
-            R::NoRoom(..) | R::Busy(_) | R::Behind(..) => {
-                (Condition::ResourceConstraint, ErrorType::Wait, "")
-            }
-            R::PreconditionNotMet => (Condition::Conflict, ErrorType::Cancel, "precondition-not-met"),
-            R::UnsupportedAccessModel => {
-                (Condition::NotAcceptable, ErrorType::Modify, "unsupported-access-model")
-            }
-            R::BadForm | R::BadOption(..) | R::TooManyNamed(_) => {
-                (Condition::NotAcceptable, ErrorType::Modify, "")
-            }
-            R::PresenceRequired => {
-                (Condition::NotAuthorized, ErrorType::Auth, "presence-subscription-required")
-            }
-            R::NotInGroup => (Condition::NotAuthorized, ErrorType::Auth, "not-in-roster-group"),
-            R::Closed => (Condition::NotAllowed, ErrorType::Cancel, "closed-node"),
-            R::Forbidden => (Condition::Forbidden, ErrorType::Auth, ""),
-            R::InvalidJid => (Condition::BadRequest, ErrorType::Modify, "invalid-jid"),
-            R::NotSubscribed => (Condition::UnexpectedRequest, ErrorType::Cancel, "not-subscribed"),
-            R::SubscriptionRequired => (Condition::NotAuthorized, ErrorType::Auth, "not-subscribed"),
-            R::PendingSubscription => (Condition::NotAuthorized, ErrorType::Auth, "pending-subscription"),
-            R::TooManySubscriptions(..) => {
-                (Condition::PolicyViolation, ErrorType::Wait, "too-many-subscriptions")
-            }
-            R::ItemForbidden => (Condition::BadRequest, ErrorType::Modify, "item-forbidden"),
-            R::JidRequired => (Condition::BadRequest, ErrorType::Modify, "jid-required"),
-            R::InvalidOptions => (Condition::BadRequest, ErrorType::Modify, "invalid-options"),
-            R::TooManyNodes(_) | R::TooOften(..) => (Condition::PolicyViolation, ErrorType::Wait, ""),
+            R::NoNode => (ItemNotFound, Cancel, ""),
+            R::NodeRequired => (BadRequest, Modify, "nodeid-required"),
+            R::ItemRequired => (BadRequest, Modify, "item-required"),
+            R::PayloadRequired => (BadRequest, Modify, "payload-required"),
+            R::InvalidPayload => (BadRequest, Modify, "invalid-payload"),
+            R::TooBig(..) => (NotAcceptable, Modify, "payload-too-big"),
+            R::Exists => (Conflict, Cancel, ""),
+            R::Full(..) => (Conflict, Cancel, "node-full"),
+            R::NoRoom(..) | R::Busy(_) | R::Behind(..) => (ResourceConstraint, Wait, ""),
+            R::PreconditionNotMet => (Conflict, Cancel, "precondition-not-met"),
+            R::UnsupportedAccessModel => (NotAcceptable, Modify, "unsupported-access-model"),
+            R::BadForm | R::BadOption(..) | R::TooManyNamed(_) => (NotAcceptable, Modify, ""),
+            R::PresenceRequired => (NotAuthorized, Auth, "presence-subscription-required"),
+            R::NotInGroup => (NotAuthorized, Auth, "not-in-roster-group"),
+            R::Closed => (NotAllowed, Cancel, "closed-node"),
+            R::Forbidden => (Forbidden, Auth, ""),
+            R::InvalidJid => (BadRequest, Modify, "invalid-jid"),
+            R::NotSubscribed => (UnexpectedRequest, Cancel, "not-subscribed"),
+            R::SubscriptionRequired => (NotAuthorized, Auth, "not-subscribed"),
+            R::PendingSubscription => (NotAuthorized, Auth, "pending-subscription"),
+            R::TooManySubscriptions(..) => (PolicyViolation, Wait, "too-many-subscriptions"),
+            R::ItemForbidden => (BadRequest, Modify, "item-forbidden"),
+            R::JidRequired => (BadRequest, Modify, "jid-required"),
+            R::InvalidOptions => (BadRequest, Modify, "invalid-options"),
+            R::TooManyNodes(_) | R::TooOften(..) => (PolicyViolation, Wait, ""),
             R::Unsupported(feature) => {
                 let element = format!("<unsupported xmlns='{ERRORS}' feature='{feature}'/>");
-                return Self::new(Condition::FeatureNotImplemented).with_application(element);
+                return Self::new(FeatureNotImplemented).with_application(element);
             }
         };
         let error = Self { text: refusal.text(), ..Self::new(condition).with_type(kind) };

@@ -56,12 +56,8 @@ impl Node {
 
     /// The configuration, the affiliations, and the subscriptions that are part of the record.
     pub(crate) fn exported(&self, name: &str) -> Vec<(u64, Piece)> {
-        let field = |option: &str| {
-            (
-                format!("pubsub#{option}"),
-                self.config.values(option).into_iter().map(Into::into).collect::<Vec<_>>(),
-            )
-        };
+        let values = |option| self.config.values(option).into_iter().map(Into::into).collect::<Vec<_>>();
+        let field = |option| (format!("pubsub#{option}"), values(option));
         let fields =
             OPTIONS.iter().map(|row| field(row.0)).filter(|(_, values)| !values.is_empty()).collect();
         let affiliations = self.affiliations().map(|(jid, affiliation)| Piece::Affiliation {
@@ -93,12 +89,7 @@ pub(crate) fn exported_item(home: Home, record: &Record) -> Option<Vec<(u64, Pie
     let (node, id) = item::split_key(&record.key)?;
     let Item { position, at, xml, by, .. } = Item::parse(&record.value)?;
     let node = if home == Home::Account { node } else { "" }.to_owned();
-    let item = stentor_transfer::Item {
-        node,
-        id: id.to_owned(),
-        at,
-        publisher: by.map(Into::into),
-        xml: xml.into(),
-    };
+    let (id, publisher, xml) = (id.to_owned(), by.map(Into::into), xml.into());
+    let item = stentor_transfer::Item { node, id, at, publisher, xml };
     Some(vec![(position, Piece::Item(item))])
 }

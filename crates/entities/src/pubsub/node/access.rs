@@ -3,10 +3,8 @@
 //! and reports later changes by itself.
 
 use super::ServiceNode;
-use crate::protocol::{
-    Internal,
-    nodes::{self, AskRelations, Asked, Relations},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{self, AskRelations, Asked, Relations};
 use crate::pubsub::model::{Access, Affiliation, Config, Relation};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key, Now};

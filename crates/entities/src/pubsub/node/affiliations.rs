@@ -2,8 +2,9 @@
 //! possible, the others are still made, and the error lists those that were not.
 
 use super::ServiceNode;
-use super::requests::{Answer, Answered, Request};
+use super::requests::Request;
 use crate::pubsub::model::{Access, Affiliation, Node, Refusal};
+use crate::stanza::answer::{Answer, Answered};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder, Node as Xml};
@@ -13,37 +14,28 @@ impl ServiceNode {
     /// The people with an affiliation (8.9.1).
     pub(super) fn affiliations(&self) -> Answer {
         let named = self.node.affiliations().map(|(who, affiliation)| (who, affiliation.name()));
-        Answer::With(self.list_of(("affiliations", "affiliation"), named))
+        Answer::With(self.list_of("affiliation", named))
     }
 
     /// The subscribers (8.8.1), without pending ones.
     pub(super) fn subscriptions(&self) -> Answer {
         let approved = self.subscribers.iter().filter(|(_, subscription)| subscription.is_approved);
         let approved = approved.map(|(jid, subscription)| (jid.as_str(), subscription.state()));
-        Answer::With(self.list_of(("subscriptions", "subscription"), approved))
+        Answer::With(self.list_of("subscription", approved))
     }
 
-    fn list_of<'a>(
-        &self,
-        (all, one): (&str, &str),
-        people: impl IntoIterator<Item = (&'a str, &'a str)>,
-    ) -> Element {
-        let list = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open(all, ns::PUBSUB_OWNER);
-        let list = people.into_iter().fold(list.attr("node", &*self.name), |list, (jid, state)| {
+    fn list_of<'a>(&self, one: &str, people: impl Iterator<Item = (&'a str, &'a str)>) -> Element {
+        let list = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open(&format!("{one}s"), ns::PUBSUB_OWNER);
+        let list = people.fold(list.attr("node", &*self.name), |list, (jid, state)| {
             list.open(one, ns::PUBSUB_OWNER).attr("jid", jid).attr(one, state).close()
         });
         list.build()
     }
 
     /// Gives people affiliations, or takes them away (8.9.2).
-    pub(super) fn affiliate(
-        &mut self,
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        effects: &mut Effects,
-    ) -> Answered {
+    pub(super) fn affiliate(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
         let mut changes = Vec::new();
-        for entity in verb.children() {
+        for entity in request.verb()?.children() {
             let who = entity.attribute("jid").and_then(|jid| BareJid::parse(jid).ok());
             let who = who.ok_or(Refusal::InvalidJid)?;
             // 8.9.2.1: without the attribute nothing changes.
@@ -60,14 +52,9 @@ impl ServiceNode {
             // 8.9.2.4: a node needs an owner.
             let is_last =
                 before == Some(Affiliation::Owner) && affiliation != before && self.owners().count() == 1;
-            if is_last
-                || !can_become(before, affiliation)
-                || self
-                    .node
-                    .affiliate(who.as_str(), affiliation)
-                    .inspect_err(|full| limit = Some(*full))
-                    .is_err()
-            {
+            let mut change =
+                || self.node.affiliate(who.as_str(), affiliation).map_err(|full| limit = Some(full));
+            if is_last || !can_become(before, affiliation) || change().is_err() {
                 refused.push((who.as_str().to_owned(), before.map_or("none", Affiliation::name)));
             } else if affiliation != before {
                 self.follow(request.now, &who, affiliation, effects);
@@ -75,23 +62,20 @@ impl ServiceNode {
         }
         self.put_node(effects);
         self.check_deciding_owner(request.now, deciding, effects);
-        self.outcome(request, ("affiliations", "affiliation"), &refused, limit, effects)
+        self.outcome(request, "affiliation", &refused, limit, effects)
     }
 
     /// Adapts a person's subscriptions to their affiliation (8.7, note).
     fn follow(&mut self, now: Now, who: &BareJid, affiliation: Option<Affiliation>, effects: &mut Effects) {
         let own = self.subscribers.of(who).map(|(jid, subscription)| (jid.clone(), subscription.is_approved));
         for (jid, is_approved) in own.collect::<Vec<_>>() {
-            match affiliation {
-                Some(Affiliation::Outcast | Affiliation::PublishOnly) => {
-                    self.decide(now, &jid, false, effects)
-                }
-                Some(_) if !is_approved => self.decide(now, &jid, true, effects),
-                None if self.node.config.access() == Access::Whitelist => {
-                    self.decide(now, &jid, false, effects)
-                }
-                _ => {}
-            }
+            let is_allowed = match affiliation {
+                Some(Affiliation::Outcast | Affiliation::PublishOnly) => false,
+                Some(_) if !is_approved => true,
+                None if self.node.config.access() == Access::Whitelist => false,
+                _ => continue,
+            };
+            self.decide(now, &jid, is_allowed, effects);
         }
         if affiliation.is_none() && self.depends_on_roster() && self.is_subscribed(who) {
             self.ask_about(now, &BTreeSet::from([who.clone()]), effects);
@@ -143,7 +127,7 @@ impl ServiceNode {
                 _ => refused.push((jid.as_str().to_owned(), before.unwrap_or("none"))),
             }
         }
-        self.outcome(request, ("subscriptions", "subscription"), &refused, limit, effects)
+        self.outcome(request, "subscription", &refused, limit, effects)
     }
 
     /// Answers with an empty result, or with an error that lists unchanged entries and their states. `limit` is
@@ -151,7 +135,7 @@ impl ServiceNode {
     fn outcome(
         &self,
         request: &Request<'_>,
-        names: (&str, &str),
+        name: &str,
         refused: &[(String, &str)],
         limit: Option<Refusal>,
         effects: &mut Effects,
@@ -162,10 +146,10 @@ impl ServiceNode {
         let text = limit.and_then(|limit| StanzaError::from(limit).text);
         let error = StanzaError { text, ..Condition::NotAcceptable.into() };
         if let Some(mut reply) = request.stanza.error_reply(error) {
-            reply.push(&self.list_of(names, refused.iter().map(|(jid, state)| (jid.as_str(), *state))));
+            reply.push(&self.list_of(name, refused.iter().map(|(jid, state)| (jid.as_str(), *state))));
             self.hosts.send(reply, effects);
         }
-        Ok(Answer::Later)
+        Ok(Answer::Itself)
     }
 }
 

@@ -19,7 +19,6 @@ const PAUSE: u64 = 1_000;
 /// The milliseconds by which clocks and timers may differ.
 const EARLY: u64 = 100;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Expiry {
     /// When the node's timer runs out, on the monotonic clock.
@@ -85,7 +84,7 @@ impl ServiceNode {
             None => effects.delete(NODE, DUE),
         }
         self.expiry.due = after;
-        self.tell_service(now, None, &Due { before, after }.to_element(), effects);
+        self.tell_service(now, None, Due { before, after }.to_element(), effects);
     }
 
     fn drop_expired(&mut self, now: Now, effects: &mut Effects) {

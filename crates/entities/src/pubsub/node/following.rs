@@ -10,23 +10,14 @@ use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza};
 impl ServiceNode {
     /// Tells the accounts of these people whether the node wants to know when they come online. Skips people of other
     /// servers.
-    pub(super) fn tell_accounts(
-        &mut self,
-        now: Now,
-        people: impl IntoIterator<Item = BareJid>,
-        effects: &mut Effects,
-    ) {
+    pub(super) fn tell_accounts(&mut self, now: Now, people: Vec<BareJid>, effects: &mut Effects) {
         for who in people {
             let Some(account @ Key::User(_)) = self.hosts.entity_of(&who.to_jid()) else { continue };
             let is_followed = self.founded.is_some()
                 && self.node.config.sends_last_on_presence()
                 && self.is_subscribed(&who);
-            self.mail.post(
-                now,
-                account,
-                Follows { is: is_followed }.to_message(self.key.jid(), &who),
-                effects,
-            );
+            let report = Follows { is: is_followed }.to_message(self.key.jid(), &who);
+            self.mail.post(now, account, report, effects);
         }
     }
 
@@ -35,11 +26,7 @@ impl ServiceNode {
         let Some(from) = stanza.from().filter(|_| stanza.presence_type() == PresenceType::Available) else {
             return;
         };
-        let takes = |jid: &Jid| {
-            self.subscribers
-                .get(jid)
-                .is_some_and(|subscription| subscription.is_approved && subscription.delivers)
-        };
+        let takes = |jid: &Jid| self.subscribers.get(jid).is_some_and(|it| it.is_approved && it.delivers);
         if self.node.config.sends_last_on_presence() && (takes(from) || takes(&from.to_bare().to_jid())) {
             self.send_last(from, effects);
         }

@@ -27,7 +27,6 @@ impl Head {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Items {
     /// In boxes, because an empty map keeps room for eleven values.

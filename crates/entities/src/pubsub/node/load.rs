@@ -14,7 +14,7 @@ use crate::stored;
 use crate::transfer::{IMPORTED, Imported, Importer};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, LogId, Now, Query, Record, Rows};
-use stentor_xmpp::{BareJid, Jid};
+use stentor_xmpp::BareJid;
 
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
@@ -72,13 +72,12 @@ fn head_of(node: &str, record: &Record) -> Option<(Head, u64)> {
 impl ServiceNode {
     /// Restores the state from the store's answers, in the order of [`queries`]. `None` if an answer cannot be read.
     pub(super) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) -> Option<()> {
-        let [node, items, subscribers, seen, tail, log] = <[Rows; 6]>::try_from(rows).ok()?;
-        let (Rows::Records(node), Rows::Records(items), Rows::Records(subscribers)) =
-            (node, items, subscribers)
+        use Rows::{Log, Records, Tail};
+        let rows = <[Rows; 6]>::try_from(rows).ok()?;
+        let [Records(node), Records(items), Records(subscribers), Records(seen), Tail(tail), Log(log)] = rows
         else {
             return None;
         };
-        let (Rows::Records(seen), Rows::Tail(tail), Rows::Log(log)) = (seen, tail, log) else { return None };
         self.mail.recover_tail(tail);
         let record = |name| node.iter().find(|record| &*record.key == name);
         self.founded = record("founded").and_then(|record| stored::read(&record.value));
@@ -95,12 +94,7 @@ impl ServiceNode {
         }
         self.node.recount(self.items.len(), self.items.bytes(), self.items.last_place());
         self.subscribers = Subscribers::recover(&subscribers, &self.hosts);
-        for record in &seen {
-            let sender = Jid::parse(&record.key).ok().and_then(|sender| self.hosts.entity_of(&sender));
-            if let Some(sender) = sender {
-                self.mail.recover_seen(sender, &record.value);
-            }
-        }
+        self.mail.recover_all_seen(&seen, &self.hosts);
         for row in log {
             let Ok(Entry { at, way: Way::Out(_), stanza, .. }) = Entry::parse(&row.value) else { continue };
             let letter = Letter { stanza, counted: None, mark: None, is_archived: false };

@@ -35,6 +35,7 @@ use crate::mail::{Mail, REPEAT};
 use crate::protocol::nodes::{self, Removed, Wake};
 use crate::protocol::{Internal, Payload, operators::Special};
 use crate::state::Questions;
+use crate::transfer::answer;
 use crate::{Hosts, erasure};
 use expiry::Expiry;
 use items::Items;
@@ -48,7 +49,7 @@ use stentor_engine::{
     Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply,
     Retirement, Rows, Write,
 };
-use stentor_xmpp::{BareJid, Condition, Jid, Kind, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, Jid, Kind, Stanza};
 use subscribers::Subscribers;
 
 pub(crate) use load::defaults;
@@ -69,7 +70,7 @@ mod timer {
     pub(super) const EXPIRE: u64 = 2;
 }
 
-/// See the module.
+/// The entity of one PubSub node.
 #[derive(Debug)]
 pub struct ServiceNode {
     key: Key,
@@ -161,9 +162,7 @@ impl Entity for ServiceNode {
                 let reply = match Special::decode(it.payload().as_ref()) {
                     Some(Special::Erase(_)) => self.erase(now, &it, effects),
                     Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
-                    Some(Special::Portion(portion)) => {
-                        crate::transfer::answer(self, now, &it, &portion, effects)
-                    }
+                    Some(Special::Portion(portion)) => answer(self, now, &it, &portion, effects),
                     _ => Reply::NotFound,
                 };
                 effects.reply(ask, reply);
@@ -178,15 +177,9 @@ impl Entity for ServiceNode {
         self.subscribers.find(hosts);
     }
 
-    fn abandon(self, _effects: &mut Effects) {}
-
     fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
-        self.reads
-            .into_all()
-            .filter_map(Read::into_request)
-            .chain(self.relations.take())
-            .map(Event::Relay)
-            .collect()
+        let reads = self.reads.into_all().filter_map(Read::into_request);
+        reads.chain(self.relations.take()).map(Event::Relay).collect()
     }
 
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
@@ -224,10 +217,8 @@ impl ServiceNode {
                 self.mail.decided(name, previous, Outcome::Accepted, effects);
             }
             None => {
-                let outcome = match self.approve(now, &stanza, effects) {
-                    Ok(()) => Outcome::Accepted,
-                    Err(condition) => Outcome::Refused(condition.into()),
-                };
+                let outcome =
+                    self.approve(now, &stanza, effects).map_or_else(Outcome::Refused, |()| Outcome::Accepted);
                 self.mail.decided(name, previous, outcome, effects);
             }
         }
@@ -243,16 +234,13 @@ impl ServiceNode {
                 self.obey_service(now, stanza, effects);
             }
             Kind::Message if !stanza.is_error() => {
-                let reply = self.approve(now, stanza, effects).err();
-                if let Some(reply) = reply.and_then(|condition| stanza.error_reply(condition.into())) {
-                    self.hosts.send(reply, effects);
+                if let Err(error) = self.approve(now, stanza, effects) {
+                    self.hosts.refuse(stanza, error, effects);
                 }
             }
             Kind::Presence => self.came_online(stanza, effects),
             Kind::Message => {
-                let error =
-                    stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-                if let Some((from, error)) = stanza.from().zip(error) {
+                if let Some((from, error)) = stanza.from().zip(stanza.error()) {
                     self.bounced(now, from, &error, effects);
                 }
             }
@@ -269,12 +257,8 @@ impl ServiceNode {
         // An earlier node of this name may have reported elsewhere.
         let asker = parts::named_in(stanza);
         if asker != self.part_of(&who) {
-            self.tell_service(
-                now,
-                asker,
-                &nodes::People { all: vec![self.person(who)] }.to_element(),
-                effects,
-            );
+            let people = nodes::People { all: vec![self.person(who)] };
+            self.tell_service(now, asker, people.to_element(), effects);
         }
     }
 

@@ -5,10 +5,8 @@ use super::load::OUTBOX_MAX;
 use super::subscribers::Subscription;
 use super::{ServiceNode, timer};
 use crate::UserLimits;
-use crate::protocol::{
-    Internal,
-    nodes::{self, Listed, Part, People, Person},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{self, Listed, Part, People, Person};
 use crate::pubsub::model::{Access, Refusal, event};
 use crate::pubsub::service::parts;
 use std::collections::BTreeMap;
@@ -44,8 +42,7 @@ impl ServiceNode {
         if !self.node.config.notifies_owners() {
             return;
         }
-        let mut stanza = Stanza::message(MessageType::Headline);
-        stanza.set_from(Some(self.address()));
+        let mut stanza = Stanza::message(MessageType::Headline).with_from(self.address());
         stanza.set_id(Some(&self.next_id(now)));
         stanza.push(&event::subscription(&self.name, subscriber.as_str(), state));
         for owner in self.owners().filter(|owner| *owner != subscriber.bare()) {
@@ -69,10 +66,8 @@ impl ServiceNode {
         let is_durable = self.node.config.is_durable();
         // 12.7: a headline is not stored for people who are offline.
         let kind = if is_durable { MessageType::Normal } else { MessageType::Headline };
-        let mut stanza = Stanza::message(kind);
-        stanza.set_from(Some(self.address()));
+        let mut stanza = Stanza::message(kind).with_from(self.address()).with(event);
         stanza.set_id(Some(&self.next_id(now)));
-        stanza.push(event);
         if is_durable {
             // The node keeps the items, so archives need not.
             stanza.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
@@ -85,13 +80,7 @@ impl ServiceNode {
         format!("{}{:x}-{:x}", event::id_start(&self.name), now.unix, self.events)
     }
 
-    fn tell(
-        &mut self,
-        now: Now,
-        event: &Element,
-        is_meant: fn(&Subscription) -> bool,
-        effects: &mut Effects,
-    ) {
+    fn tell(&mut self, now: Now, event: &Element, is_for: fn(&Subscription) -> bool, effects: &mut Effects) {
         if self.subscribers.len() == 0 {
             return;
         }
@@ -100,11 +89,9 @@ impl ServiceNode {
         // The publisher also gets an answer.
         effects.make_room(self.subscribers.len() + 1);
         let (mut kept, mut gaps) = (Vec::new(), Vec::new());
-        for (jid, subscription) in self.subscribers.iter().filter(|(_, subscription)| is_meant(subscription))
-        {
+        for (jid, subscription) in self.subscribers.iter().filter(|(_, subscription)| is_for(subscription)) {
             let Some(target) = subscription.key.clone() else { continue };
-            let mut stanza = stanza.clone();
-            stanza.set_to(Some(jid.clone()));
+            let mut stanza = stanza.clone().with_to(jid.clone());
             if !is_durable {
                 effects.send(target, Event::Relay(stanza));
                 continue;
@@ -131,12 +118,9 @@ impl ServiceNode {
     /// Sends a person a message that must not be lost, whatever the node's configuration.
     pub(super) fn write_to(&mut self, now: Now, to: &Jid, content: &Element, effects: &mut Effects) {
         let Some(target) = self.hosts.entity_of(to) else { return };
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.address()));
-        stanza.set_to(Some(to.clone()));
+        let mut stanza = Stanza::message(MessageType::Normal).with_from(self.address()).with_to(to.clone());
         stanza.set_id(Some(&self.next_id(now)));
-        stanza.push(content);
-        self.mail.post(now, target, stanza, effects);
+        self.mail.post(now, target, stanza.with(content), effects);
     }
 
     /// Removes refused messages from the log.
@@ -209,17 +193,12 @@ impl ServiceNode {
         let by = self.founded.as_ref().map(|founded| (*founded.by).into());
         let (title, is_public) = by.as_ref().map(|_| (self.node.config.title().into(), is_public)).unzip();
         let listing = Listed { by, title, is_public }.to_element();
-        self.tell_service(now, None, &listing, effects);
+        self.tell_service(now, None, listing, effects);
     }
 
     /// Reports to the service the affiliations and subscriptions of these people.
-    pub(super) fn index(
-        &mut self,
-        now: Now,
-        people: impl IntoIterator<Item = BareJid>,
-        effects: &mut Effects,
-    ) {
-        let people: Vec<BareJid> = people.into_iter().collect();
+    pub(super) fn index(&mut self, now: Now, people: impl Into<Vec<BareJid>>, effects: &mut Effects) {
+        let people = people.into();
         self.tell_other_hosts(now, &people, effects);
         if self.node.config.sends_last_on_presence() {
             self.tell_accounts(now, people.clone(), effects);
@@ -230,7 +209,7 @@ impl ServiceNode {
         }
         for (part, people) in by_part {
             for people in people.chunks(PEOPLE_MAX) {
-                self.tell_service(now, part, &People { all: people.to_vec() }.to_element(), effects);
+                self.tell_service(now, part, People { all: people.to_vec() }.to_element(), effects);
             }
         }
     }
@@ -251,17 +230,9 @@ impl ServiceNode {
     }
 
     /// Sends a report to the service, or to one of its parts.
-    pub(super) fn tell_service(
-        &mut self,
-        now: Now,
-        part: Option<u16>,
-        content: &Element,
-        effects: &mut Effects,
-    ) {
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.key.jid().to_jid()));
-        stanza.set_to(Some(self.address()));
-        stanza.push(content);
+    pub(super) fn tell_service(&mut self, now: Now, part: Option<u16>, what: Element, effects: &mut Effects) {
+        let stanza = Stanza::message(MessageType::Normal).with_from(self.key.jid());
+        let mut stanza = stanza.with_to(self.address()).with(&what);
         if let Some(part) = part {
             stanza.push(&Part { number: part }.to_element());
         }

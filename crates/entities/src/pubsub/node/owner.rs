@@ -1,8 +1,9 @@
 //! Requests of owners (XEP-0060 8.2 to 8.5): to configure, empty and delete a node.
 
 use super::ServiceNode;
-use super::requests::{Answer, Answered, Request};
+use super::requests::Request;
 use crate::pubsub::model::{Config, Home, Refusal, event, named_groups};
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0004_forms::Submitted;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
@@ -37,7 +38,7 @@ impl ServiceNode {
                 Ok(Answer::Done)
             }
             ("affiliations", true) => Ok(self.affiliations()),
-            ("affiliations", false) => self.affiliate(request, verb, effects),
+            ("affiliations", false) => self.affiliate(request, effects),
             ("subscriptions", true) => Ok(self.subscriptions()),
             ("subscriptions", false) => self.manage(request, verb, effects),
             _ => Err(Condition::BadRequest.into()),
@@ -63,7 +64,7 @@ impl ServiceNode {
         }
         if before.sends_last_on_presence() != is_followed {
             let people: BTreeSet<BareJid> = self.subscribers.people().collect();
-            self.tell_accounts(request.now, people, effects);
+            self.tell_accounts(request.now, people.into_iter().collect(), effects);
         }
         self.check_subscribers(request.now, &before, effects);
         self.shrink(request.now, effects);

@@ -9,7 +9,6 @@ use stentor_xmpp::Jid;
 /// Addresses in the table. If there are more, it starts again, and the nodes that have older addresses keep them.
 const ADDRESSES_MAX: usize = 16_384;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct People(Mutex<HashSet<Jid>>);
 

@@ -2,11 +2,12 @@
 
 use super::ServiceNode;
 use super::items::Head;
-use super::requests::{Answer, Answered, Request};
+use super::requests::Request;
 use crate::mail::Mark;
 use crate::protocol::{Internal, nodes::Stamp};
 use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
 use crate::pubsub::model::{Affiliation, BYTES_MAX, Home, Refusal, event};
+use crate::stanza::answer::{Answer, Answered, Decided};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
 use crate::webhooks::{Change, Kind, Text};
 use serde_json::json;
@@ -20,13 +21,8 @@ type Given = (Option<Box<str>>, Box<str>);
 
 impl ServiceNode {
     /// `<publish/>` (7.1).
-    pub(super) fn publish(
-        &mut self,
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        effects: &mut Effects,
-    ) -> Answered {
-        let (now, who) = (request.now, request.who);
+    pub(super) fn publish(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
+        let (now, who, verb) = (request.now, request.who, request.verb()?);
         self.node.takes_from(who.as_str(), || self.is_subscribed(who))?;
         let given = self.read_item(verb)?;
         let mark = mark_of(request, given.as_ref());
@@ -107,13 +103,7 @@ impl ServiceNode {
         Ok(Some((id.map(Into::into), xml)))
     }
 
-    fn take_item(
-        &mut self,
-        now: Now,
-        id: &str,
-        mut item: Item,
-        effects: &mut Effects,
-    ) -> Result<(), Refusal> {
+    fn take_item(&mut self, now: Now, id: &str, mut item: Item, effects: &mut Effects) -> Decided {
         let (size, replaced) = (item.xml.len(), self.items.get(id).map(|head| head.size as u64));
         let mut dropped = Vec::new();
         if !self.node.config.refuses_when_full() {
@@ -171,12 +161,8 @@ impl ServiceNode {
     }
 
     /// `<retract/>` (7.2): an owner may remove any item, a publisher only their own.
-    pub(super) fn retract(
-        &mut self,
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        effects: &mut Effects,
-    ) -> Answered {
+    pub(super) fn retract(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
+        let verb = request.verb()?;
         if !self.node.config.keeps_items() {
             return Err(Refusal::Unsupported("persistent-items").into());
         }

@@ -3,10 +3,11 @@
 
 use super::ServiceNode;
 use super::items::Head;
-use super::requests::{Answer, Answered, Request};
+use super::requests::Request;
 use crate::pubsub::model::item::{self, Item};
 use crate::pubsub::model::page::{self, Wanted};
 use crate::pubsub::model::{Refusal, event};
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0203_delay;
 use std::collections::{BTreeSet, HashMap};
 use stentor_engine::{Effects, Now, Query, Rows};
@@ -36,14 +37,10 @@ impl Read {
 
 impl ServiceNode {
     /// `<items/>` (6.5).
-    pub(super) fn retrieve(
-        &mut self,
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        effects: &mut Effects,
-    ) -> Answered {
+    pub(super) fn retrieve(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
+        let verb = request.verb()?;
         if !self.admit(request, effects)? {
-            return Ok(Answer::Later);
+            return Ok(Answer::Itself);
         }
         let mut named = page::named(verb)?;
         let (ids, set) = if named.is_empty() {
@@ -61,7 +58,7 @@ impl ServiceNode {
         }
         let read = Read::Items { request: request.stanza.clone(), ids: ids.clone(), set };
         self.read(&ids, read, effects);
-        Ok(Answer::Later)
+        Ok(Answer::Itself)
     }
 
     /// Selects the items of an answer. `size` says how many bytes of an item are in it.
@@ -93,9 +90,7 @@ impl ServiceNode {
         let is_failed = rows.iter().any(|rows| matches!(rows, Rows::Failed(_)));
         match read {
             Read::Items { request, .. } if is_failed => {
-                if let Some(reply) = request.error_reply(Condition::InternalServerError.into()) {
-                    self.hosts.send(reply, effects);
-                }
+                self.hosts.refuse(&request, Condition::InternalServerError, effects);
             }
             Read::Items { request, ids, set } => {
                 let items = self.read_rows(&ids, rows);
@@ -140,11 +135,7 @@ impl ServiceNode {
         let list = found.fold(list, |list, (id, item)| {
             item.write(id, config.publisher_of(item, owner), ns::PUBSUB, list)
         });
-        let list = list.close();
-        match set {
-            Some(set) => list.child(set.root()).build(),
-            None => list.build(),
-        }
+        set.into_iter().map(Element::root).fold(list.close(), ElementBuilder::child).build()
     }
 
     /// Sends the last item to a person who has subscribed, if the node is configured to do so.
@@ -166,12 +157,8 @@ impl ServiceNode {
     }
 
     /// The subscriber that an element names. It must be the sender of the request (6.1.3.1, 6.3.4).
-    pub(super) fn subscriber(
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        stranger: Refusal,
-    ) -> Result<Jid, Refusal> {
-        let jid = verb.attribute("jid").ok_or(Refusal::JidRequired)?;
+    pub(super) fn subscriber(request: &Request<'_>, stranger: Refusal) -> Result<Jid, Refusal> {
+        let jid = request.verb().ok().and_then(|verb| verb.attribute("jid")).ok_or(Refusal::JidRequired)?;
         let jid = Jid::parse(jid).map_err(|_| Refusal::InvalidJid)?;
         if jid.bare() == request.who.as_str() { Ok(jid) } else { Err(stranger) }
     }

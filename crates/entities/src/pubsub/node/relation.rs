@@ -3,10 +3,8 @@
 
 use super::ServiceNode;
 use super::requests::Request;
-use crate::protocol::{
-    Internal,
-    nodes::{self, AskRelation},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{self, AskRelation};
 use crate::pubsub::model::{Access, Refusal, Relation};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Now};
@@ -74,19 +72,16 @@ impl ServiceNode {
     }
 
     fn ask_owner(&mut self, request: &Request<'_>, effects: &mut Effects) -> Result<(), StanzaError> {
-        let owner = self.roster_owner().map(|owner| owner.to_jid());
         self.relations.last += 1;
-        let mut question = Stanza::iq(IqType::Get, &format!("{ID}{}", self.relations.last));
-        question.set_from(Some(self.key.jid().to_jid()));
-        question.set_to(Some(owner.ok_or(Condition::InternalServerError)?));
-        question.push(&AskRelation { jid: request.who.clone() }.to_element());
+        let owner = self.roster_owner().ok_or(Condition::InternalServerError)?;
+        let question = Stanza::iq(IqType::Get, &format!("{ID}{}", self.relations.last));
+        let question = question.with_from(self.key.jid()).with_to(owner);
+        let question = question.with(&AskRelation { jid: request.who.clone() }.to_element());
         self.relations.waiting.push_back((self.relations.last, request.stanza.clone()));
-        if self.relations.waiting.len() > WAITING_MAX {
-            let oldest = self.relations.waiting.pop_front();
-            let reply = oldest.and_then(|(_, stanza)| stanza.error_reply(Refusal::Busy(WAITING_MAX).into()));
-            if let Some(reply) = reply {
-                self.hosts.send(reply, effects);
-            }
+        if self.relations.waiting.len() > WAITING_MAX
+            && let Some((_, oldest)) = self.relations.waiting.pop_front()
+        {
+            self.hosts.refuse(&oldest, Refusal::Busy(WAITING_MAX), effects);
         }
         self.hosts.send(question, effects);
         Ok(())

@@ -4,11 +4,12 @@ use super::ServiceNode;
 use super::relation::Known;
 use crate::pubsub::model::{Access, Affiliation, Home, Refusal, verb_of};
 use crate::pubsub::service::names_node;
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0004_forms::Submitted;
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{Effects, Now};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
+use stentor_xml::{Element, ElementBuilder, Node as Xml};
+use stentor_xmpp::{BareJid, Condition, IqType, Stanza, ns};
 
 /// A request to the node.
 #[derive(Clone, Copy, Debug)]
@@ -22,15 +23,12 @@ pub(super) struct Request<'a> {
     pub known: Option<&'a Known>,
 }
 
-/// The answer to a request: an empty result, a result with this payload, or an answer that follows later.
-pub(super) enum Answer {
-    Done,
-    With(Element),
-    Later,
+impl<'a> Request<'a> {
+    /// The child of the payload that says what is asked.
+    pub(super) fn verb(&self) -> Result<Xml<'a>, Condition> {
+        verb_of(self.payload).ok_or(Condition::BadRequest)
+    }
 }
-
-/// The answer, or an error.
-pub(super) type Answered = Result<Answer, StanzaError>;
 
 impl ServiceNode {
     /// Handles an iq stanza. The node itself sends requests only to owners' accounts, so answers come from those.
@@ -50,15 +48,7 @@ impl ServiceNode {
             }
             _ => Err(Condition::BadRequest.into()),
         };
-        let reply = match answer {
-            Ok(Answer::Done) => Some(stanza.result_reply(None)),
-            Ok(Answer::With(payload)) => Some(stanza.result_reply(Some(&payload))),
-            Ok(Answer::Later) => None,
-            Err(error) => stanza.error_reply(error),
-        };
-        if let Some(reply) = reply {
-            self.hosts.send(reply, effects);
-        }
+        self.hosts.answer(stanza, answer, effects);
     }
 
     fn request(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
@@ -91,15 +81,15 @@ impl ServiceNode {
         match (request.payload.namespace(), is_get, name, verb) {
             (ns::DISCO_INFO, true, ..) => self.info(request),
             (ns::DISCO_ITEMS, true, ..) => self.listed_items(request, effects),
-            (ns::PUBSUB, true, "items", Some(verb)) => self.retrieve(request, verb, effects),
+            (ns::PUBSUB, true, "items", _) => self.retrieve(request, effects),
             (ns::PUBSUB, true, "subscriptions", _) => Ok(self.own_subscriptions(request)),
             (ns::PUBSUB, true, "affiliations", _) => Ok(self.own_affiliation(request)),
             (ns::PUBSUB, true, "default", _) => Ok(self.default_subscription()),
-            (ns::PUBSUB, _, "options", Some(verb)) => self.options(request, verb, effects),
-            (ns::PUBSUB, false, "publish", Some(verb)) => self.publish(request, verb, effects),
-            (ns::PUBSUB, false, "retract", Some(verb)) => self.retract(request, verb, effects),
-            (ns::PUBSUB, false, "subscribe", Some(verb)) => self.subscribe(request, verb, effects),
-            (ns::PUBSUB, false, "unsubscribe", Some(verb)) => self.unsubscribe(request, verb, effects),
+            (ns::PUBSUB, _, "options", _) => self.options(request, effects),
+            (ns::PUBSUB, false, "publish", _) => self.publish(request, effects),
+            (ns::PUBSUB, false, "retract", _) => self.retract(request, effects),
+            (ns::PUBSUB, false, "subscribe", _) => self.subscribe(request, effects),
+            (ns::PUBSUB, false, "unsubscribe", _) => self.unsubscribe(request, effects),
             (ns::COMMANDS, false, ..) => {
                 self.check_owner(request)?;
                 self.ask_again(request, effects)
@@ -138,16 +128,14 @@ impl ServiceNode {
         let founded = self.founded.as_ref();
         let (creator, created) = founded.map_or(("", 0), |founded| (&*founded.by, founded.at));
         let (created, subscribers) = (timestamp(created), self.subscribers.len().to_string());
-        let form = self.node.config.to_meta_data(
-            Home::Service,
-            &[
-                ("creator", "jid-single", vec![creator]),
-                ("creation_date", "text-single", vec![&created]),
-                ("owner", "jid-multi", named(Affiliation::Owner)),
-                ("publisher", "jid-multi", named(Affiliation::Publisher)),
-                ("num_subscribers", "text-single", vec![&subscribers]),
-            ],
-        );
+        let more = [
+            ("creator", "jid-single", vec![creator]),
+            ("creation_date", "text-single", vec![&created]),
+            ("owner", "jid-multi", named(Affiliation::Owner)),
+            ("publisher", "jid-multi", named(Affiliation::Publisher)),
+            ("num_subscribers", "text-single", vec![&subscribers]),
+        ];
+        let form = self.node.config.to_meta_data(Home::Service, &more);
         let info = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", &*self.name);
         let identity = info.open("identity", ns::DISCO_INFO).attr("category", "pubsub").attr("type", "leaf");
         let identity = match self.node.config.title() {
@@ -161,7 +149,7 @@ impl ServiceNode {
     /// The ids of its items (5.5), in pages (XEP-0059).
     fn listed_items(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
         if !self.admit(request, effects)? {
-            return Ok(Answer::Later);
+            return Ok(Answer::Itself);
         }
         let (ids, set) =
             self.page(None, request.payload.child("set", ns::RESULT_SETS), |head| head.id.len())?;
@@ -170,9 +158,6 @@ impl ServiceNode {
             let item = list.open("item", ns::DISCO_ITEMS).attr("jid", self.service.as_str());
             item.attr("name", &**id).close()
         });
-        Ok(Answer::With(match set {
-            Some(set) => list.child(set.root()).build(),
-            None => list.build(),
-        }))
+        Ok(Answer::With(set.iter().map(Element::root).fold(list, ElementBuilder::child).build()))
     }
 }

@@ -1,8 +1,9 @@
 //! Items that a backend publishes in an account's name.
 
 use super::ServiceNode;
-use super::requests::{Answer, Request};
-use crate::pubsub::model::{Refusal, verb_of};
+use super::requests::Request;
+use crate::pubsub::model::Refusal;
+use crate::stanza::answer::Answer;
 use crate::submission::Submission;
 use stentor_engine::{Effects, Now, Reply};
 use stentor_xmpp::{Condition, Stanza, ns};
@@ -16,24 +17,17 @@ impl ServiceNode {
         submission: Submission,
         effects: &mut Effects,
     ) -> Reply {
-        submission.decide(
-            self,
-            |it| &mut it.receipts,
-            now,
-            request,
-            effects,
-            |this, stanza, effects| {
-                this.founded.as_ref().ok_or(Refusal::NoNode)?;
-                let (payload, from) = stanza.payload().zip(stanza.from()).ok_or(Condition::BadRequest)?;
-                let verb = verb_of(&payload).ok_or(Condition::BadRequest)?;
-                let request =
-                    Request { now, stanza: &stanza, payload: &payload, who: &from.to_bare(), known: None };
-                let Answer::With(result) = this.publish(&request, verb, effects)? else {
-                    return Err(Condition::InternalServerError.into());
-                };
-                let item = result.child("publish", ns::PUBSUB).and_then(|it| it.child("item", ns::PUBSUB));
-                Ok(item.and_then(|item| item.attribute("id")).unwrap_or_default().to_owned())
-            },
-        )
+        let accept = |this: &mut Self, stanza: Stanza, effects: &mut Effects| {
+            this.founded.as_ref().ok_or(Refusal::NoNode)?;
+            let (payload, from) = stanza.payload().zip(stanza.from()).ok_or(Condition::BadRequest)?;
+            let request =
+                Request { now, stanza: &stanza, payload: &payload, who: &from.to_bare(), known: None };
+            let Answer::With(result) = this.publish(&request, effects)? else {
+                return Err(Condition::InternalServerError.into());
+            };
+            let item = result.child("publish", ns::PUBSUB).and_then(|it| it.child("item", ns::PUBSUB));
+            Ok(item.and_then(|item| item.attribute("id")).unwrap_or_default().to_owned())
+        };
+        submission.decide(self, |it| &mut it.receipts, now, request, effects, accept)
     }
 }

@@ -1,13 +1,14 @@
 //! Subscribing, with options and an owner's approval (XEP-0060 6.1 to 6.4, 8.6).
 
 use super::ServiceNode;
-use super::requests::{Answer, Answered, Request};
+use super::requests::Request;
 use super::subscribers::{Subscription, default_options};
 use crate::pubsub::model::{Access, Affiliation, Refusal, event};
 use crate::pubsub::service::{AUTHORIZATION, stage};
+use crate::stanza::answer::{Answer, Answered, Decided};
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
 use stentor_engine::{Effects, Now};
-use stentor_xml::{Element, ElementBuilder, Node as Xml};
+use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, Stanza, ns};
 
 /// The number of requests that are sent to an owner again at once.
@@ -15,13 +16,8 @@ const PENDING_MAX: usize = 1_000;
 
 impl ServiceNode {
     /// `<subscribe/>` (6.1), which may come with options (6.3.7).
-    pub(super) fn subscribe(
-        &mut self,
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        effects: &mut Effects,
-    ) -> Answered {
-        let jid = Self::subscriber(request, verb, Refusal::InvalidJid)?;
+    pub(super) fn subscribe(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
+        let jid = Self::subscriber(request, Refusal::InvalidJid)?;
         // 6.1.3.6: a guest's account ends soon, and nobody would end its subscription.
         if stentor_xmpp::is_guest(request.who) {
             return Err(Refusal::Forbidden.into());
@@ -31,8 +27,7 @@ impl ServiceNode {
         }
         let options = request.payload.child("options", ns::PUBSUB);
         // 6.3.7: only the element before this one may have the node and the address.
-        if options.is_some_and(|options| ["node", "jid"].iter().any(|name| options.attribute(name).is_some()))
-        {
+        if options.is_some_and(|it| it.attribute("node").or(it.attribute("jid")).is_some()) {
             return Err(Condition::BadRequest.into());
         }
         let options = options.and_then(Submitted::within);
@@ -53,7 +48,7 @@ impl ServiceNode {
         let is_named = self.node.affiliation(request.who.as_str()).is_some();
         let needs_approval = needs_approval && !is_named;
         if !needs_approval && !self.admit(request, effects)? {
-            return Ok(Answer::Later);
+            return Ok(Answer::Itself);
         }
         self.subscribers.check_room(&jid)?;
         let subscription = Subscription::new(!needs_approval, options.as_ref())?;
@@ -79,13 +74,8 @@ impl ServiceNode {
     }
 
     /// `<unsubscribe/>` (6.2).
-    pub(super) fn unsubscribe(
-        &mut self,
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        effects: &mut Effects,
-    ) -> Answered {
-        let jid = Self::subscriber(request, verb, Refusal::Forbidden)?;
+    pub(super) fn unsubscribe(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
+        let jid = Self::subscriber(request, Refusal::Forbidden)?;
         self.subscribers.remove(&jid, effects).ok_or(Refusal::NotSubscribed)?;
         self.notify_owners(request.now, &jid, "none", effects);
         self.index(request.now, [request.who.clone()], effects);
@@ -95,20 +85,15 @@ impl ServiceNode {
     }
 
     /// `<options/>` (6.3): a request for the form, or the submitted form.
-    pub(super) fn options(
-        &mut self,
-        request: &Request<'_>,
-        verb: Xml<'_>,
-        effects: &mut Effects,
-    ) -> Answered {
-        let jid = Self::subscriber(request, verb, Refusal::Forbidden)?;
+    pub(super) fn options(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
+        let jid = Self::subscriber(request, Refusal::Forbidden)?;
         let mut subscription = self.subscribers.get(&jid).cloned().ok_or(Refusal::NotSubscribed)?;
         if request.stanza.iq_type() == IqType::Get {
             let answer = ElementBuilder::new("pubsub", ns::PUBSUB).open("options", ns::PUBSUB);
             let answer = answer.attr("node", &*self.name).attr("jid", jid.as_str());
             return Ok(Answer::With(answer.child(subscription.to_form("form").root()).build()));
         }
-        let form = Submitted::within(verb).ok_or(Refusal::InvalidOptions)?;
+        let form = Submitted::within(request.verb()?).ok_or(Refusal::InvalidOptions)?;
         if !form.is_cancelled() {
             subscription.submit(&form)?;
             self.subscribers.put(&self.hosts, &jid, subscription, effects);
@@ -167,34 +152,25 @@ impl ServiceNode {
 
     /// The form with which an owner approves or denies a request.
     fn approval(&self, jid: &Jid) -> Element {
-        let field =
-            |name, kind, label, value| Field { name, kind, label, values: vec![value], ..Field::default() };
-        forms::write(
-            "form",
-            AUTHORIZATION,
-            [
-                field("pubsub#node", "text-single", "Node", &*self.name),
-                field("pubsub#subscriber_jid", "jid-single", "Subscriber", jid.as_str()),
-                field("pubsub#allow", "boolean", "Let this address subscribe to the node", "0"),
-            ],
-        )
+        let field = |name, kind, label, value| Field::new(name, kind, label).with(value);
+        let fields = [
+            field("pubsub#node", "text-single", "Node", &*self.name),
+            field("pubsub#subscriber_jid", "jid-single", "Subscriber", jid.as_str()),
+            field("pubsub#allow", "boolean", "Let this address subscribe to the node", "0"),
+        ];
+        forms::write("form", AUTHORIZATION, fields)
     }
 
     /// Handles an owner's answer.
     ///
     /// # Errors
     /// The message is no such answer, or its sender is no owner.
-    pub(super) fn approve(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        effects: &mut Effects,
-    ) -> Result<(), Condition> {
+    pub(super) fn approve(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Decided {
         let form = stanza.child("x", ns::DATA_FORMS).and_then(|form| Submitted::read(form.root()));
         let form = form.ok_or(Condition::ServiceUnavailable)?;
         let who = stanza.from().map(Jid::to_bare).ok_or(Condition::Forbidden)?;
         if self.node.affiliation(who.as_str()) != Some(Affiliation::Owner) {
-            return Err(Condition::Forbidden);
+            return Err(Condition::Forbidden.into());
         }
         let jid = form.value("pubsub#subscriber_jid").and_then(|jid| Jid::parse(jid).ok());
         let is_allowed = form.value("pubsub#allow").and_then(forms::boolean);

@@ -1,10 +1,9 @@
 //! The subscriptions of a node, with their options (XEP-0060 6.3). Each is a record.
 
 use super::SUBSCRIBERS;
-use crate::Hosts;
 use crate::pubsub::model::Refusal;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
-use crate::stored;
+use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Key, Record};
@@ -66,13 +65,7 @@ impl Subscription {
     /// The options as a form: to be filled in, or as a result.
     pub(super) fn to_form(&self, kind: &str) -> Element {
         let value = if self.delivers { "1" } else { "0" };
-        let deliver = Field {
-            name: "pubsub#deliver",
-            kind: "boolean",
-            label: "Get notifications",
-            values: vec![value],
-            ..Field::default()
-        };
+        let deliver = Field::new("pubsub#deliver", "boolean", "Get notifications").with(value);
         forms::write(kind, OPTIONS, [deliver])
     }
 
@@ -161,17 +154,11 @@ impl Subscribers {
     }
 
     /// Sets a subscription, and stores it.
-    pub(super) fn put(
-        &mut self,
-        hosts: &Hosts,
-        jid: &Jid,
-        mut subscription: Subscription,
-        effects: &mut Effects,
-    ) {
-        effects.put(SUBSCRIBERS, jid.as_str(), serde_json::json!(subscription).to_string());
+    pub(super) fn put(&mut self, hosts: &Hosts, jid: &Jid, given: Subscription, effects: &mut Effects) {
+        effects.put(SUBSCRIBERS, jid.as_str(), stored::write_sorted(&given));
         let jid = hosts.subscribers.address(jid);
-        subscription.key = hosts.entity_of(&jid);
-        self.0.insert(jid, subscription);
+        let key = hosts.entity_of(&jid);
+        self.0.insert(jid, Subscription { key, ..given });
     }
 
     /// Ends a subscription.

@@ -7,7 +7,7 @@ use crate::pubsub::model::item::{self, ITEMS};
 use crate::pubsub::model::transfer::{exported_item, in_words, read_affiliation};
 use crate::pubsub::model::{Config, Home, Node};
 use crate::stored;
-use crate::transfer::{IMPORTED, Imported, Importer, Stage, Taken, invalid_address};
+use crate::transfer::{IMPORTED, Imported, Importer, Notes, Stage, Taken, invalid_address};
 use std::collections::BTreeSet;
 use stentor_engine::{Collection, Effects, Now};
 use stentor_transfer::Piece;
@@ -22,10 +22,8 @@ pub(crate) const EXPORTED: &[Stage] = &[
     Stage::Records(SUBSCRIBERS, |record| {
         let subscription: Subscription = stored::read(&record.value)?;
         let (is_pending, is_paused) = (!subscription.is_approved, !subscription.delivers);
-        Some(vec![(
-            0,
-            Piece::Subscription { node: String::new(), jid: record.key.to_string(), is_pending, is_paused },
-        )])
+        let (node, jid) = (String::new(), record.key.to_string());
+        Some(vec![(0, Piece::Subscription { node, jid, is_pending, is_paused })])
     }),
     Stage::Records(ITEMS, |record| exported_item(Home::Service, record)),
 ];
@@ -50,13 +48,7 @@ impl Importer for ServiceNode {
         }
     }
 
-    fn take_piece(
-        &mut self,
-        now: Now,
-        piece: &Piece,
-        notes: &mut Vec<String>,
-        effects: &mut Effects,
-    ) -> Taken {
+    fn take_piece(&mut self, now: Now, piece: &Piece, notes: &mut Notes, effects: &mut Effects) -> Taken {
         match piece {
             Piece::Settings { fields, .. } => {
                 self.node.config = Config::imported(Home::Service, fields, notes)
@@ -93,7 +85,7 @@ impl Importer for ServiceNode {
         self.establish(now, &founder, effects);
         let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
         let people: BTreeSet<BareJid> = named.chain(self.subscribers.people()).collect();
-        self.index(now, people, effects);
+        self.index(now, Vec::from_iter(people), effects);
         if self.depends_on_roster() {
             self.ask_about_strangers(now, effects);
         }

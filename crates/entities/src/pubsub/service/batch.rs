@@ -8,10 +8,8 @@ use super::people::{self, PEOPLE};
 use super::reports::Listing;
 use super::{NodeService, Work};
 use crate::directory::{self, LISTED};
-use crate::protocol::{
-    Internal,
-    nodes::{Due, People, Removed},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{Due, People, Removed};
 use crate::pubsub::model::address;
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Forward, Now, Outcome, Record, Rows};

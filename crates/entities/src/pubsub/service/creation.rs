@@ -142,10 +142,7 @@ impl NodeService {
     pub(super) fn next_creations(&mut self, effects: &mut Effects) -> Vec<Creation> {
         if !self.index.is_built() {
             if !self.index.is_building() {
-                self.creations
-                    .take_all()
-                    .iter()
-                    .for_each(|creation| self.reply_failed(&creation.stanza, effects));
+                self.creations.take_all().iter().for_each(|it| self.reply_failed(&it.stanza, effects));
             }
             return Vec::new();
         }
@@ -167,7 +164,7 @@ impl NodeService {
         let checked = if is_listed { Ok(()) } else { self.reserve(now, &creation, created) };
         match checked {
             Ok(()) => effects.send(Key::Node(creation.node), Event::Relay(creation.stanza)),
-            Err(refusal) => self.reply(&creation.stanza, Err(refusal.into()), effects),
+            Err(refusal) => self.hosts.refuse(&creation.stanza, refusal, effects),
         }
     }
 

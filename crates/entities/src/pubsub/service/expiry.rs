@@ -22,7 +22,6 @@ const PAUSE: u64 = 60_000;
 /// The longest wait in milliseconds. The clock may be set meanwhile.
 const WAIT_MAX: u64 = 3_600_000;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Expiry {
     stage: Stage,

@@ -125,20 +125,14 @@ impl NodeService {
     }
 
     /// Passes a message on to the nodes in these records of its sender.
-    pub(super) fn pass_notice(
-        &mut self,
-        now: Now,
-        notice: Notice,
-        records: &[Record],
-        effects: &mut Effects,
-    ) {
-        for record in records {
+    pub(super) fn pass_notice(&mut self, now: Now, notice: Notice, nodes: &[Record], effects: &mut Effects) {
+        for record in nodes {
             match &notice.content {
                 Content::Removal(_) => self.begin_removal(now, &record.key, effects),
                 Content::Error(error) => self.pass_error(error, &record.key, effects),
             }
         }
-        if let Some((_, last)) = records.get(NODES_MAX - 1).and_then(|last| split(&last.key)) {
+        if let Some((_, last)) = nodes.get(NODES_MAX - 1).and_then(|last| split(&last.key)) {
             self.read_for(Request::Notice(Notice { after: last.into(), ..notice }), effects);
         } else if let Content::Removal(forward) = notice.content {
             self.mail.record_outcome(&forward.name, forward.previous, &Outcome::Accepted, effects);
@@ -173,11 +167,8 @@ impl NodeService {
     /// Reads the next nodes that have not reported yet.
     pub(super) fn continue_removals(&mut self, effects: &mut Effects) {
         self.leaving.has_new = false;
-        self.requests.ask_own(
-            Work::Leaving,
-            vec![following(LEAVING, self.leaving.after.as_deref(), NODES_MAX)],
-            effects,
-        );
+        let query = following(LEAVING, self.leaving.after.as_deref(), NODES_MAX);
+        self.requests.ask_own(Work::Leaving, vec![query], effects);
     }
 
     /// Asks these nodes again.

@@ -26,8 +26,8 @@ use expiry::Expiry;
 use leaving::Leaving;
 pub(crate) use pending::{AUTHORIZATION, is_command, stage};
 pub(crate) use people::PEOPLE;
+use requests::Request;
 pub(crate) use requests::names_node;
-use requests::{Answer, Request};
 use std::sync::Arc;
 use stentor_engine::{
     Append, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query, Reply,
@@ -56,7 +56,7 @@ mod timer {
     pub(super) const EXPIRY: u64 = 2;
 }
 
-/// See the module.
+/// The entity of a PubSub service, or of one of its parts.
 #[derive(Debug)]
 pub struct NodeService {
     service: BareJid,
@@ -158,8 +158,6 @@ impl Entity for NodeService {
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
         self.hosts = Arc::clone(hosts);
     }
-
-    fn abandon(self, _effects: &mut Effects) {}
 
     fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
         let creations = self.batch.creations.into_iter().chain(self.creations.take_all());

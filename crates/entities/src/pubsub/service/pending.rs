@@ -2,10 +2,12 @@
 //! asks for the list of his nodes, and then chooses one. The chosen node sends him its open requests again. The
 //! server stores nothing between the two steps.
 
+use super::NodeService;
 use super::people::{Relations, owned};
-use super::{Answer, NodeService};
 use crate::pubsub::model::{Refusal, address};
-use crate::stanza::xep_0004_forms::Submitted;
+use crate::stanza::answer::{Answer, Answered};
+use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::xep_0115_caps::with_features;
 use stentor_engine::{Effects, Event, Key};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, Stanza, StanzaError, ns};
@@ -34,20 +36,14 @@ pub(super) fn discovered(payload: &Element, service: &str) -> Option<Element> {
     let kind = if name == ns::COMMANDS { "command-list" } else { "command-node" };
     let about =
         about.open("identity", ns::DISCO_INFO).attr("category", "automation").attr("type", kind).close();
-    let features = [ns::COMMANDS, ns::DATA_FORMS].into_iter();
-    let write =
-        |about: ElementBuilder, feature| about.open("feature", ns::DISCO_INFO).attr("var", feature).close();
-    Some(features.fold(about, write).build())
+    Some(with_features(about, [ns::COMMANDS, ns::DATA_FORMS]).build())
 }
 
 /// One stage of the command, with a form to fill in or a note, if there is one.
 pub(crate) fn stage(status: &str, form: Option<&Element>) -> Element {
     let command = ElementBuilder::new("command", ns::COMMANDS).attr("node", GET_PENDING);
     let command = command.attr("sessionid", "pending").attr("status", status);
-    match form {
-        Some(form) => command.child(form.root()).build(),
-        None => command.build(),
-    }
+    form.into_iter().map(Element::root).fold(command, ElementBuilder::child).build()
 }
 
 /// The form that lists the nodes of an owner.
@@ -56,26 +52,15 @@ pub(super) fn form(own: &Relations) -> Result<Element, StanzaError> {
     if nodes.is_empty() {
         return Err(Refusal::Forbidden.into());
     }
-    let field = crate::stanza::xep_0004_forms::Field {
-        name: "pubsub#node",
-        kind: "list-single",
-        label: "Node",
-        options: &nodes,
-        values: Vec::new(),
-        is_required: true,
-    };
-    let form = crate::stanza::xep_0004_forms::write("form", AUTHORIZATION, [field]);
+    let field =
+        Field { options: &nodes, is_required: true, ..Field::new("pubsub#node", "list-single", "Node") };
+    let form = forms::write("form", AUTHORIZATION, [field]);
     Ok(stage("executing", Some(&form)))
 }
 
 impl NodeService {
     /// Handles a `<command/>` request.
-    pub(super) fn command(
-        &mut self,
-        stanza: &Stanza,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    pub(super) fn command(&mut self, stanza: &Stanza, payload: &Element, effects: &mut Effects) -> Answered {
         if payload.attribute("node") != Some(GET_PENDING) {
             return Err(Condition::ItemNotFound.into());
         }
@@ -88,6 +73,6 @@ impl NodeService {
         let node = form.value("pubsub#node").ok_or(Condition::BadRequest)?;
         let node = address::of(&self.service, node).ok_or(Condition::ItemNotFound)?;
         effects.send(Key::Node(node), Event::Relay(stanza.clone()));
-        Ok(Answer::Later)
+        Ok(Answer::Itself)
     }
 }

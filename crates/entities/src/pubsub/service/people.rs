@@ -2,17 +2,18 @@
 //! the store for each request, by the person's [part](super::parts).
 
 use super::reports::Record;
-use super::requests::{Answer, Request};
+use super::requests::Request;
 use super::{NodeService, parts, pending};
 use crate::directory::between;
 use crate::protocol::{Internal, nodes::Earlier};
 use crate::pubsub::model::verb_of;
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0059_paging::{self as paging, Page};
 use crate::stored;
 use std::collections::BTreeMap;
-use stentor_engine::{Collection, Effects, Event, Query};
+use stentor_engine::{Collection, Effects, Event, Query, Record as Row};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, Stanza, ns};
 
 /// One record for each pair of a person and a node.
 pub(crate) const PEOPLE: Collection = Collection("people");
@@ -58,12 +59,7 @@ pub(super) fn split(key: &str) -> Option<(&str, &str)> {
 
 impl NodeService {
     /// Answers `<subscriptions/>` and `<affiliations/>` without a node.
-    pub(super) fn look_up(
-        &mut self,
-        stanza: &Stanza,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    pub(super) fn look_up(&mut self, stanza: &Stanza, payload: &Element, effects: &mut Effects) -> Answered {
         let who = stanza.from().ok_or(Condition::BadRequest)?.to_bare();
         let page = Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |node| Ok(node.into()))?;
         if page.is_backward {
@@ -71,7 +67,7 @@ impl NodeService {
         }
         if self.part.is_none() && !self.has_people {
             self.pass_to_part(&who, Event::Relay(stanza.clone()), effects);
-            return Ok(Answer::Later);
+            return Ok(Answer::Itself);
         }
         self.enqueue(Request::Person(Lookup { stanza: stanza.clone(), who, page }))
     }
@@ -82,21 +78,12 @@ impl NodeService {
     }
 
     /// Goes on with the records that the store has read. The service adds its own to the request, and the part answers.
-    pub(super) fn finish_lookup(
-        &self,
-        lookup: Lookup,
-        records: &[stentor_engine::Record],
-        effects: &mut Effects,
-    ) {
+    pub(super) fn finish_lookup(&self, lookup: Lookup, records: &[Row], effects: &mut Effects) {
         let Lookup { mut stanza, who, page } = lookup;
         let earlier = Earlier::within(&stanza);
         let mut own: Relations =
             earlier.and_then(|earlier| stored::read(earlier.relations.as_bytes())).unwrap_or_default();
-        own.extend(
-            records
-                .iter()
-                .filter_map(|record| Some((split(&record.key)?.1.into(), stored::read(&record.value)))),
-        );
+        own.extend(records.iter().filter_map(|it| Some((split(&it.key)?.1.into(), stored::read(&it.value)))));
         if self.part.is_none() {
             stanza.push(&Earlier { relations: serde_json::json!(own).to_string() }.to_element());
             return self.pass_to_part(&who, Event::Relay(stanza), effects);
@@ -107,7 +94,7 @@ impl NodeService {
                 Some(verb) => Ok(written(verb.name(), &own, page.max)),
                 None => pending::form(&own),
             };
-        self.reply(&stanza, answer.map(Answer::With), effects);
+        self.hosts.answer(&stanza, answer.map(Answer::With), effects);
     }
 }
 

@@ -1,10 +1,8 @@
 //! How the service stores what its nodes report: their entries in the list of nodes, and the rights of people.
 
 use crate::directory::Listed;
-use crate::protocol::{
-    Internal,
-    nodes::{self, Person},
-};
+use crate::protocol::Internal;
+use crate::protocol::nodes::{self, Person};
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::Stanza;
 

@@ -10,7 +10,9 @@ use crate::directory::{self, Pager, Source, WAITING_MAX};
 use crate::protocol::{Internal, nodes::Part};
 use crate::pubsub::model::{Home, Refusal, address, named_groups, verb_of};
 use crate::pubsub::node::{default_options, defaults};
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0059_paging::Page;
+use crate::xep_0115_caps::with_features;
 use stentor_engine::{Effects, Event, Key, Now, Rows};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{Condition, ErrorType, IqType, Kind, MessageType, Stanza, StanzaError, ns};
@@ -57,13 +59,6 @@ const PUBSUB_FEATURES: &[&str] = &[
     "subscription-options",
 ];
 
-/// The answer to a request: an empty result, a result with this payload, or an answer that follows later.
-pub(super) enum Answer {
-    Done,
-    With(Element),
-    Later,
-}
-
 /// Work that needs the store.
 #[derive(Debug)]
 pub(super) enum Request {
@@ -101,35 +96,16 @@ impl NodeService {
             }
             None => Err(Condition::ServiceUnavailable.into()),
         };
-        self.reply(stanza, answer, effects);
-    }
-
-    /// Sends the answer to a request.
-    pub(super) fn reply(&self, stanza: &Stanza, answer: Result<Answer, StanzaError>, effects: &mut Effects) {
-        let reply = match answer {
-            Ok(Answer::Done) => Some(stanza.result_reply(None)),
-            Ok(Answer::With(payload)) => Some(stanza.result_reply(Some(&payload))),
-            Ok(Answer::Later) => None,
-            Err(error) => stanza.error_reply(error),
-        };
-        if let Some(reply) = reply {
-            self.hosts.send(reply, effects);
-        }
+        self.hosts.answer(stanza, answer, effects);
     }
 
     /// Answers that the store could not be read.
     pub(super) fn reply_failed(&self, stanza: &Stanza, effects: &mut Effects) {
         let error = StanzaError::new(Condition::InternalServerError).with_type(ErrorType::Wait);
-        self.reply(stanza, Err(error), effects);
+        self.hosts.answer(stanza, Err(error), effects);
     }
 
-    fn answer(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    fn answer(&mut self, now: Now, stanza: &Stanza, payload: &Element, effects: &mut Effects) -> Answered {
         let is_get = stanza.iq_type() == IqType::Get;
         let verb = verb_of(payload);
         match (payload.namespace(), is_get, verb.map_or("", |verb| verb.name())) {
@@ -152,7 +128,7 @@ impl NodeService {
                     Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |node| Ok(node.into()))?;
                 self.enqueue(Request::Nodes(stanza.clone(), Pager::new(Source::public(&self.index), page)))
             }
-            (ns::PUBSUB, false, "create") => self.create(now, stanza, payload).map(|()| Answer::Later),
+            (ns::PUBSUB, false, "create") => self.create(now, stanza, payload).map(|()| Answer::Itself),
             (ns::PUBSUB, true, "subscriptions" | "affiliations") => self.look_up(stanza, payload, effects),
             (ns::PUBSUB, true, "default") => Ok(default(ns::PUBSUB, &default_options())),
             (ns::PUBSUB_OWNER, true, "default") => Ok(default(
@@ -169,12 +145,12 @@ impl NodeService {
     }
 
     /// Keeps a request until its turn.
-    pub(super) fn enqueue(&mut self, request: Request) -> Result<Answer, StanzaError> {
+    pub(super) fn enqueue(&mut self, request: Request) -> Answered {
         if self.requests.is_full() {
             return Err(Refusal::Busy(WAITING_MAX).into());
         }
         self.requests.push(request, &self.reports);
-        Ok(Answer::Later)
+        Ok(Answer::Itself)
     }
 
     /// Asks the store for the next records that a request needs.
@@ -194,7 +170,7 @@ impl NodeService {
         };
         match request {
             Request::Nodes(stanza, mut pager) => match pager.take(&records) {
-                true => self.reply(&stanza, Ok(Answer::With(self.page(&stanza, pager))), effects),
+                true => self.hosts.answer(&stanza, Ok(Answer::With(self.page(&stanza, pager))), effects),
                 false => self.read_for(Request::Nodes(stanza, pager), effects),
             },
             Request::Person(lookup) => self.finish_lookup(lookup, &records, effects),
@@ -219,9 +195,7 @@ impl NodeService {
 
     /// Sends a node a message of the service. It may be lost.
     pub(super) fn send_to_node(&self, name: &str, content: &Element, effects: &mut Effects) {
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.service.to_jid()));
-        stanza.push(content);
+        let mut stanza = Stanza::message(MessageType::Normal).with_from(&self.service).with(content);
         if let Some(part) = self.part {
             stanza.push(&Part { number: part }.to_element());
         }
@@ -247,10 +221,7 @@ fn info() -> Element {
     let identity = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
     let query = identity.attr("category", "pubsub").attr("type", "service").attr("name", "Nodes").close();
     let own = PUBSUB_FEATURES.iter().map(|feature| format!("{}#{feature}", ns::PUBSUB));
-    let features = FEATURES.iter().map(|feature| (*feature).to_owned()).chain(own);
-    let write =
-        |query: ElementBuilder, feature| query.open("feature", ns::DISCO_INFO).attr("var", feature).close();
-    features.fold(query, write).build()
+    with_features(with_features(query, FEATURES), own).build()
 }
 
 fn default(namespace: &str, form: &Element) -> Answer {

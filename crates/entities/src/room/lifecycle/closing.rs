@@ -16,19 +16,15 @@ impl Room {
         if self.occupants.is_empty() || !self.hosts.is_closed(self.jid.domain()) {
             return;
         }
-        let nicks: Vec<String> = self.occupants.iter().map(|occupant| occupant.nick().to_owned()).collect();
-        for nick in nicks {
+        let notice = Notice { is_gone: true, codes: &[SHUTDOWN], ..Notice::default() };
+        for nick in self.occupants.nicks(|_| true) {
             let Some(gone) = self.occupants.remove_all(&nick, effects) else { continue };
             for client in &gone.clients {
                 self.forget_list(&client.jid, effects);
                 self.asked.remove(&client.jid);
                 self.end_requests_to(&client.jid, effects);
             }
-            self.show_self(
-                &gone,
-                &Notice { is_gone: true, codes: &[SHUTDOWN], ..Notice::default() },
-                effects,
-            );
+            self.show_self(&gone, &notice, effects);
         }
         self.end_if_left(now, effects);
     }

@@ -239,14 +239,8 @@ impl Shown {
     /// The field as it is written to a form.
     pub(crate) fn field(&self) -> Field<'_> {
         let Self { name, kind, label, options, values } = self;
-        Field {
-            name,
-            kind,
-            label,
-            options,
-            values: values.iter().map(String::as_str).collect(),
-            is_required: false,
-        }
+        let values = values.iter().map(String::as_str).collect();
+        Field { name, kind, label, options, values, is_required: false }
     }
 }
 

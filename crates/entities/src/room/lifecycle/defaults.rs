@@ -41,11 +41,8 @@ fn changed(changes: &BTreeMap<String, String>) -> Result<Config, String> {
             true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),
             false => vec![value.as_str()],
         };
-        let form = forms::write(
-            "submit",
-            ns::MUC_ROOMCONFIG,
-            [Field { name: field.name, values, ..Field::default() }],
-        );
+        let given = Field { name: field.name, values, ..Field::default() };
+        let form = forms::write("submit", ns::MUC_ROOMCONFIG, [given]);
         let next = config.with(&Submitted::read(form.root()).unwrap_or_default());
         config = next.map_err(|error| format!("{name}={value}: {}", error.text.unwrap_or_default()))?;
     }

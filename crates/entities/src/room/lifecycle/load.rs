@@ -164,12 +164,7 @@ impl Room {
         self.errands.recover(&errands);
         self.affiliations = Affiliations::recover(&affiliations);
         self.voices = Voices::recover(&voices);
-        for record in &seen {
-            let sender = Jid::parse(&record.key).ok().and_then(|sender| self.hosts.entity_of(&sender));
-            if let Some(sender) = sender {
-                self.mail.recover_seen(sender, &record.value);
-            }
-        }
+        self.mail.recover_all_seen(&seen, &self.hosts);
         open.iter().for_each(|row| self.load_open(row));
         self.load_log(&log, effects);
         self.recover_domains(&readers, effects);
@@ -289,30 +284,25 @@ impl Room {
     /// Ends the room, and deletes everything but the mail that it still has to deliver. There must be no occupants left.
     pub(crate) fn end(&mut self, now: Now, effects: &mut Effects) {
         self.erase(now, effects);
-        let before = std::mem::take(&mut self.stage);
-        if matches!(before, Stage::Open) {
+        self.leave_behind(now, Stage::Vacant, effects);
+    }
+
+    /// Moves an erased room to its last stage, and tells the listeners.
+    fn leave_behind(&mut self, now: Now, last: Stage, effects: &mut Effects) {
+        if matches!(std::mem::replace(&mut self.stage, last), Stage::Open) {
             self.tell(now, Fact::Ended, effects);
         }
         self.tell(now, Fact::Changed, effects);
     }
 
     /// The same. In addition, only the former owners may create the room again for a while.
-    pub(crate) fn bury(
-        &mut self,
-        now: Now,
-        venue: Option<String>,
-        reason: Option<String>,
-        effects: &mut Effects,
-    ) {
+    pub(crate) fn bury(&mut self, now: Now, venue: Option<Jid>, why: Option<String>, effects: &mut Effects) {
+        let venue = venue.map(|venue| venue.as_str().to_owned());
         let owners = self.affiliations.list(Affiliation::Owner).map(|(owner, _)| owner.to_string()).collect();
         self.erase(now, effects);
-        let tombstone = Tombstone { v: 1, at: now.unix, venue, reason, owners };
+        let tombstone = Tombstone { v: 1, at: now.unix, venue, reason: why, owners };
         put("destroyed", &tombstone, effects);
-        let before = std::mem::replace(&mut self.stage, Stage::Destroyed(tombstone));
-        if matches!(before, Stage::Open) {
-            self.tell(now, Fact::Ended, effects);
-        }
-        self.tell(now, Fact::Changed, effects);
+        self.leave_behind(now, Stage::Destroyed(tombstone), effects);
     }
 
     pub(crate) fn erase(&mut self, now: Now, effects: &mut Effects) {
@@ -369,5 +359,5 @@ fn read<T: DeserializeOwned>(records: &[Record], name: &str) -> Option<T> {
 }
 
 fn put(name: &str, value: &impl Serialize, effects: &mut Effects) {
-    effects.put(ROOM, name, serde_json::json!(value).to_string());
+    effects.put(ROOM, name, stored::write_sorted(value));
 }

@@ -2,15 +2,16 @@
 
 use super::config::{Config, Shown};
 use super::load::Stage;
-use crate::room::Fact;
-use crate::room::Room;
 use crate::room::occupants::{Notice, stamp};
-use crate::room::requests::Answer;
+use crate::room::requests::Request;
 use crate::room::rights::Affiliation;
+use crate::room::{Fact, Room};
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
+use crate::stanza::xep_0045_status::{absent, with_codes};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, Jid, MessageType, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, Jid, PresenceType, Stanza, StanzaError, ns};
 
 /// The fields with lists of people, the affiliation that each field gives, and the one that remains for somebody who is
 /// no longer in the field (10.2).
@@ -38,13 +39,8 @@ impl Room {
     }
 
     /// An owner submits or cancels the form, or destroys the room.
-    pub(crate) fn configure(
-        &mut self,
-        now: Now,
-        from: &Jid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    pub(crate) fn configure(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
+        let Request { now, from, payload, .. } = request;
         self.check_owner(from)?;
         if let Some(destroy) = payload.child("destroy", ns::MUC_OWNER) {
             self.destroy(now, &destroy.to_element(), effects);
@@ -60,11 +56,8 @@ impl Room {
             }
             return Ok(Answer::Done);
         }
-        if !form.is_submitted() {
-            return Err(Condition::BadRequest.into());
-        }
-        if form.fields().next().is_some() && form.form_type().is_some_and(|about| about != ns::MUC_ROOMCONFIG)
-        {
+        let is_of_other = form.form_type().is_some_and(|about| about != ns::MUC_ROOMCONFIG);
+        if !form.is_submitted() || (is_of_other && form.fields().next().is_some()) {
             return Err(Condition::BadRequest.into());
         }
         let config = self.config.with(&form)?;
@@ -157,47 +150,34 @@ impl Room {
     /// 10.2: the room becomes members-only, so occupants who are not members are removed.
     fn take_out_strangers(&mut self, now: Now, effects: &mut Effects) {
         let is_stranger = |person: &BareJid| self.affiliations.of(person) < Affiliation::Member;
-        let strangers = self.occupants.iter().filter(|occupant| is_stranger(&occupant.person()));
-        let strangers: Vec<String> = strangers.map(|occupant| occupant.nick().to_owned()).collect();
         let notice = Notice { is_gone: true, codes: &[322], ..Notice::default() };
-        for nick in strangers {
-            if let Some(gone) = self.occupants.remove_all(&nick, effects) {
-                self.show_self(&gone, &notice, effects);
-                self.show_others(&gone, &notice, effects);
-            }
+        for nick in self.occupants.nicks(is_stranger) {
+            self.remove_occupant(&nick, &notice, effects);
         }
         self.end_if_left(now, effects);
     }
 
     /// Sends all occupants a message of the room itself, with a status code.
     pub(crate) fn tell_all(&self, code: u16, effects: &mut Effects) {
-        let x = ElementBuilder::new("x", ns::MUC_USER).open("status", ns::MUC_USER);
-        let mut stanza = Stanza::message(MessageType::Groupchat);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.push(&x.attr("code", code.to_string()).build());
-        self.send_to_all(&stanza, effects);
+        let x = with_codes(ElementBuilder::new("x", ns::MUC_USER), &[code]);
+        self.send_to_all(&self.empty_message().with(&x.build()), effects);
     }
 
     fn destroy(&mut self, now: Now, destroy: &Element, effects: &mut Effects) {
         let reason = destroy.child("reason", ns::MUC_OWNER).map(|reason| reason.text());
         let venue = destroy.attribute("jid").and_then(|venue| Jid::parse(venue).ok());
         self.take_everybody_out(destroy, effects);
-        self.bury(now, venue.map(|venue| venue.as_str().to_owned()), reason, effects);
+        self.bury(now, venue, reason, effects);
     }
 
     /// 10.9: each occupant gets one notice of their own removal with the reason, and none about the others.
     fn take_everybody_out(&mut self, destroy: &Element, effects: &mut Effects) {
-        let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
-        let x = x.attr("affiliation", "none").attr("role", "none").close();
         let told = destroy.clone().with_namespace(ns::MUC_OWNER, ns::MUC_USER);
-        let x = x.child(told.root()).open("status", ns::MUC_USER).attr("code", "110").close().build();
-        let mut stanza = Stanza::presence(PresenceType::Unavailable);
-        stanza.push(&x);
-        let nicks: Vec<String> = self.occupants.iter().map(|occupant| occupant.nick().to_owned()).collect();
-        for nick in nicks {
+        let x = with_codes(absent().child(told.root()), &[110]).build();
+        let stanza = Stanza::presence(PresenceType::Unavailable).with(&x);
+        for nick in self.occupants.nicks(|_| true) {
             let Some(occupant) = self.occupants.remove_all(&nick, effects) else { continue };
-            let mut stanza = stanza.clone();
-            stanza.set_from(Some(occupant.address.clone().into()));
+            let mut stanza = stanza.clone().with_from(&occupant.address);
             stamp(&mut stanza, &occupant.id);
             for client in &occupant.clients {
                 self.send_own(&stanza, client, &Notice::default(), effects);

@@ -5,12 +5,11 @@ use super::load::Subject;
 use crate::archive::{IDS, Ids};
 use crate::listeners::each_of_room as each;
 use crate::mail::entry::{Entry, Way};
-use crate::room::Listener;
-use crate::room::Room;
 use crate::room::collection::{AFFILIATIONS, ROOM};
 use crate::room::occupants::Secret;
 use crate::room::rights::{Affiliated, Affiliation};
-use crate::transfer::{Imported, Importer, Stage, Taken, invalid_address, read_message, stored_text};
+use crate::room::{Listener, Room};
+use crate::transfer::{Imported, Importer, Notes, Stage, Taken, invalid_address, read_message, stored_text};
 use crate::{Archive, protocol, stored};
 use std::sync::LazyLock;
 use stentor_engine::{Collection, Effects, Now, Record};
@@ -70,13 +69,7 @@ impl Importer for Room {
         }
     }
 
-    fn take_piece(
-        &mut self,
-        now: Now,
-        piece: &Piece,
-        notes: &mut Vec<String>,
-        effects: &mut Effects,
-    ) -> Taken {
+    fn take_piece(&mut self, now: Now, piece: &Piece, notes: &mut Notes, effects: &mut Effects) -> Taken {
         match piece {
             Piece::Settings { fields, .. } => self.config = Config::imported(fields, notes),
             Piece::Message(message) => self.import_message(now, message, notes, effects)?,
@@ -147,7 +140,7 @@ impl Room {
         &mut self,
         now: Now,
         message: &Message,
-        notes: &mut Vec<String>,
+        notes: &mut Notes,
         effects: &mut Effects,
     ) -> Taken {
         let archive = self.archive();

@@ -1,11 +1,10 @@
 //! Messages: to all occupants (XEP-0045 7.4), the subject (8.1), and private ones (7.5).
 
 use crate::protocol::{Internal, rooms::Removed};
-use crate::room::Fact;
-use crate::room::Room;
 use crate::room::lifecycle::{Senders, Stage, Subject};
 use crate::room::occupants::{Occupant, stamp};
 use crate::room::rights::Role;
+use crate::room::{Fact, Room};
 use crate::stanza::{xep_0203_delay, xep_0334_hints};
 use crate::{protocol, user};
 use stentor_engine::{Effects, Now, Outcome};

@@ -2,6 +2,7 @@
 
 use crate::room::Room;
 use crate::room::rights::{Affiliated, Affiliation};
+use crate::stanza::answer::Decided;
 use crate::stanza::xep_0004_forms::Submitted;
 use crate::{limit, protocol};
 use stentor_engine::{Effects, Key, Now};
@@ -13,13 +14,8 @@ const INVITED_MAX: usize = 500;
 
 impl Room {
     /// Handles a message that asks the room itself for something.
-    pub(crate) fn mediated(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
-        let from = stanza.from().and_then(Jid::to_full).ok_or(Condition::NotAcceptable)?;
+    pub(crate) fn mediated(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Decided {
+        let from = sender_of(stanza)?;
         if let Some(form) = stanza.child("x", ns::DATA_FORMS).and_then(|form| Submitted::read(form.root())) {
             return self.asks_for_voice(now, &from, &form, effects);
         }
@@ -32,25 +28,16 @@ impl Room {
             return Err(limit::reached(Condition::PolicyViolation, "invitations in a message", INVITED_MAX));
         }
         if let Some(decline) = x.child("decline", ns::MUC_USER) {
-            return self.declines(now, &from, decline, stanza, effects);
+            return self.declines(now, decline, stanza, effects);
         }
         if invites.is_empty() {
             return Err(Condition::BadRequest.into());
         }
-        for invite in invites {
-            self.invites(now, &from, invite, stanza, effects)?;
-        }
-        Ok(())
+        invites.into_iter().try_for_each(|invite| self.invites(now, invite, stanza, effects))
     }
 
-    fn invites(
-        &mut self,
-        now: Now,
-        from: &FullJid,
-        invite: Node<'_>,
-        stanza: &Stanza,
-        effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
+    fn invites(&mut self, now: Now, invite: Node<'_>, stanza: &Stanza, effects: &mut Effects) -> Decided {
+        let from = &sender_of(stanza)?;
         let occupant = self.occupants.of(from).ok_or(Condition::NotAcceptable)?;
         let invited = invite.attribute("to").ok_or(Condition::BadRequest)?;
         let invited = Jid::parse(invited).map_err(|_| Condition::JidMalformed)?;
@@ -73,8 +60,7 @@ impl Room {
         // Only people who see addresses in the room see the inviter's address.
         let inviter =
             if self.config.is_non_anonymous { occupant.person().to_jid() } else { occupant.address.to_jid() };
-        let mut invitation = self.invitation(&inviter, Some(invite));
-        invitation.set_to(Some(invited));
+        let mut invitation = self.invitation(&inviter, Some(invite)).with_to(invited);
         protocol::rooms::name_author(&mut invitation, from, &self.hosts);
         if !self.pass_on(now, (from, &self.jid.to_jid(), stanza.id()), invitation, effects) {
             return Err(Condition::ItemNotFound.into());
@@ -89,19 +75,13 @@ impl Room {
 
     /// A mediated invitation (7.8.2), without `to`.
     pub(crate) fn invitation(&self, from: &Jid, invite: Option<Node<'_>>) -> Stanza {
-        let mut x =
-            ElementBuilder::new("x", ns::MUC_USER).open("invite", ns::MUC_USER).attr("from", from.as_str());
-        for child in invite.into_iter().flat_map(Node::children) {
-            x = x.child(child);
-        }
-        x = x.close();
+        let x = ElementBuilder::new("x", ns::MUC_USER).open("invite", ns::MUC_USER);
+        let children = invite.into_iter().flat_map(Node::children);
+        let mut x = children.fold(x.attr("from", from.as_str()), ElementBuilder::child).close();
         if let Some(password) = self.config.password() {
             x = x.open("password", ns::MUC_USER).text(password).close();
         }
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.push(&x.build());
-        stanza
+        Stanza::message(MessageType::Normal).with_from(&self.jid).with(&x.build())
     }
 
     /// An invitation could not be delivered. If the person is a member only by this invitation, that ends: clients
@@ -133,14 +113,8 @@ impl Room {
 
     /// An invited person declines. Only people who belong to the room are notified, so this cannot be used to reach
     /// others.
-    fn declines(
-        &mut self,
-        now: Now,
-        from: &FullJid,
-        decline: Node<'_>,
-        stanza: &Stanza,
-        effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
+    fn declines(&mut self, now: Now, decline: Node<'_>, stanza: &Stanza, effects: &mut Effects) -> Decided {
+        let from = &sender_of(stanza)?;
         let to = decline.attribute("to").ok_or(Condition::BadRequest)?;
         let to = Jid::parse(to).map_err(|_| Condition::JidMalformed)?;
         // Invitations contain the inviter's own address only if the room does not keep addresses secret. Otherwise, a
@@ -149,9 +123,7 @@ impl Room {
             && (!self.config.is_members_only || self.affiliations.of(&from.to_bare()) >= Affiliation::Member);
         let occupant = match to.resource().filter(|_| to.bare() == self.jid.as_str()) {
             Some(nick) => self.occupants.get(nick),
-            None if is_known => {
-                self.occupants.iter().find(|occupant| occupant.person().as_str() == to.bare())
-            }
+            None if is_known => self.occupants.iter().find(|it| it.person().as_str() == to.bare()),
             None => None,
         };
         let inviter = occupant.and_then(|occupant| occupant.shown()).map(|client| client.jid.to_jid());
@@ -162,11 +134,13 @@ impl Room {
         let mut x = ElementBuilder::new("x", ns::MUC_USER).open("decline", ns::MUC_USER);
         x = x.attr("from", from.bare());
         x = decline.children().fold(x, ElementBuilder::child);
-        let mut told = Stanza::message(MessageType::Normal);
-        told.set_from(Some(self.jid.to_jid()));
-        told.set_to(Some(inviter));
+        let mut told = Stanza::message(MessageType::Normal).with_from(&self.jid).with_to(inviter);
         told.push(&x.close().build());
         let is_sent = self.pass_on(now, (from, &self.jid.to_jid(), stanza.id()), told, effects);
         if is_sent { Ok(()) } else { Err(Condition::ItemNotFound.into()) }
     }
+}
+
+fn sender_of(stanza: &Stanza) -> Result<FullJid, Condition> {
+    stanza.from().and_then(Jid::to_full).ok_or(Condition::NotAcceptable)
 }

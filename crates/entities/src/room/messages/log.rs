@@ -6,8 +6,7 @@ use super::history::Said;
 use crate::mail::entry::{Entry, Way};
 use crate::protocol::stay::{Signal, plain};
 use crate::protocol::{Internal, rooms::Follows};
-use crate::room::Fact;
-use crate::room::{Due, Room};
+use crate::room::{Due, Fact, Room};
 use crate::transfer::append_entry;
 use crate::{Archive, user};
 use std::collections::{BTreeMap, VecDeque};
@@ -111,9 +110,8 @@ impl Room {
             let is_kept = |id: &LogId| self.log.kept.front().is_some_and(|oldest| oldest <= id);
             let mut gone: Vec<LogId> = shown.into_iter().chain(passed).collect();
             gone.dedup();
-            gone.iter()
-                .filter(|id| !is_kept(id) && !self.recent.has(**id))
-                .for_each(|id| effects.remove(*id));
+            gone.retain(|id| !is_kept(id) && !self.recent.has(*id));
+            gone.into_iter().for_each(|id| effects.remove(id));
         }
     }
 

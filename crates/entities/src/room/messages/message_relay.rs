@@ -34,7 +34,7 @@ impl Errands {
     /// Stores all of them again, after the room has erased its records.
     pub(crate) fn record_all(&self, effects: &mut Effects) {
         for (id, errand) in &self.0 {
-            effects.put(ERRANDS, name(*id), serde_json::json!(errand).to_string());
+            effects.put(ERRANDS, name(*id), stored::write_sorted(errand));
         }
     }
 
@@ -81,7 +81,7 @@ impl Room {
         let errand =
             Errand { v: 1, from: from.to_string(), to: to.to_string(), id: id.map(ToOwned::to_owned) };
         let place = self.mail.tail();
-        effects.put(ERRANDS, name(place), serde_json::json!(errand).to_string());
+        effects.put(ERRANDS, name(place), stored::write_sorted(&errand));
         self.errands.0.insert(place, errand);
         true
     }

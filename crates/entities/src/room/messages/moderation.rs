@@ -7,10 +7,10 @@ use super::groupchat::is_subject;
 use crate::archive::aliases;
 use crate::mail::entry::{Entry, Way};
 use crate::protocol::is_internal;
-use crate::room::Due;
-use crate::room::Room;
-use crate::room::requests::Answer;
+use crate::room::requests::Request;
 use crate::room::rights::Role;
+use crate::room::{Due, Room};
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{Effects, LogId, Now, Query, Rows, Write};
 use stentor_xml::{Element, ElementBuilder, Node};
@@ -57,30 +57,19 @@ pub(crate) struct Retraction {
 impl Room {
     /// Checks that a further retraction can wait.
     pub(crate) fn check_retractions(&self) -> Result<(), StanzaError> {
-        self.questions.check(
-            |due| matches!(due, Due::Retraction(_)),
-            "retractions that wait in a room",
-            WAITING_MAX,
-        )
+        let is_retraction = |due: &Due| matches!(due, Due::Retraction(_));
+        self.questions.check(is_retraction, "retractions that wait in a room", WAITING_MAX)
     }
 
     /// A moderator asks for the retraction of a message (3).
-    pub(crate) fn moderate(
-        &mut self,
-        stanza: &Stanza,
-        from: &Jid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    pub(crate) fn moderate(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
+        let Request { stanza, from, payload, .. } = request;
         let occupant = from.to_full().and_then(|from| self.occupants.of(&from));
         if occupant.is_none_or(|occupant| occupant.role != Role::Moderator) {
             return Err(Condition::Forbidden.into());
         }
-        let moderate = moderation(payload);
-        let is_retraction = moderate
-            .children()
-            .any(|child| child.is("retract", ns::RETRACT) || child.is("retract", RETRACT_BEFORE));
-        if !is_retraction {
+        let retracts = |it: Node<'_>| it.is("retract", ns::RETRACT) || it.is("retract", RETRACT_BEFORE);
+        if !moderation(payload).children().any(retracts) {
             return Err(Condition::FeatureNotImplemented.into());
         }
         let id = payload.attribute("id").ok_or(Condition::ItemNotFound)?;
@@ -110,11 +99,8 @@ impl Room {
     }
 
     fn wait_for(&mut self, query: Query, id: LogId, by: By, effects: &mut Effects) {
-        self.questions.ask(
-            Due::Retraction(Box::new(Retraction { id, by, is_late: false })),
-            vec![query],
-            effects,
-        );
+        let retraction = Box::new(Retraction { id, by, is_late: false });
+        self.questions.ask(Due::Retraction(retraction), vec![query], effects);
     }
 
     /// Asks the store for the message. The caller has checked that there is room to wait.
@@ -166,13 +152,7 @@ impl Room {
                 let done = said.ok_or(Condition::ItemNotFound);
                 let done = done.and_then(|said| Ok((said, self.moderation_in(&request)?)));
                 let done = done.map(|(said, moderation)| self.moderated(now, id, said, &moderation, effects));
-                let reply = match done {
-                    Ok(()) => Some(request.result_reply(None)),
-                    Err(condition) => request.error_reply(condition.into()),
-                };
-                if let Some(reply) = reply {
-                    self.hosts.send(reply, effects);
-                }
+                self.hosts.answer(&request, done.map(|()| Answer::Done).map_err(Into::into), effects);
             }
         }
     }
@@ -219,10 +199,8 @@ impl Room {
         let retract = about(retract.attr("id", retracted_id));
         let retracted = ElementBuilder::new("retracted", ns::RETRACT).attr("stamp", timestamp(now.unix));
         let retracted = about(retracted.attr("id", &name));
-        let mut stanza = Stanza::message(MessageType::Groupchat);
-        stanza.set_from(Some(self.jid.to_jid()));
+        let mut stanza = self.empty_message().with(&retract);
         stanza.set_id(Some(&name));
-        stanza.push(&retract);
         let before = ElementBuilder::new("apply-to", FASTEN).attr("id", retracted_id);
         let before = before.open("moderated", MODERATE_BEFORE).attr("by", &address);
         let before = before.open("retract", RETRACT_BEFORE).close();

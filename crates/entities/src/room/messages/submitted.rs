@@ -1,9 +1,8 @@
 //! Messages that a backend posts in the room without entering it.
 
-use crate::room::Fact;
-use crate::room::Room;
 use crate::room::lifecycle::Stage;
 use crate::room::occupants::stamp;
+use crate::room::{Fact, Room};
 use crate::stanza::xep_0334_hints;
 use crate::submission::Submission;
 use crate::user;
@@ -23,31 +22,23 @@ impl Room {
         if !self.stage.exists() || matches!(self.stage, Stage::Locked) {
             return Reply::NotFound;
         }
-        submission.decide(
-            self,
-            |it| &mut it.receipts,
-            now,
-            request,
-            effects,
-            |this, mut message, effects| {
-                let (room, nick) =
-                    (this.jid.clone(), message.from().and_then(Jid::resource).unwrap_or_default());
-                if this.occupants.is_anothers(nick, &room) || this.affiliations.is_reserved(nick, &room) {
-                    return Err(StanzaError::new(Condition::Conflict)
-                        .with_text("somebody in the room has this nickname"));
-                }
-                if !xep_0334_hints::is_lasting(&message) {
-                    return Err(StanzaError::new(Condition::NotAllowed)
-                        .with_text("a hint forbids to store the message"));
-                }
-                message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
-                user::strip_own(&mut message, &room);
-                stamp(&mut message, &this.secret.id_of(&room));
-                let id = this.mail.next_id(now.unix);
-                let message = this.publish(now, id, &room, message, effects);
-                this.tell(now, Fact::Said(&message), effects);
-                Ok(this.ids.text(id).to_string())
-            },
-        )
+        let refused = |condition, text| Err(StanzaError::new(condition).with_text(text));
+        let accept = |this: &mut Self, mut message: Stanza, effects: &mut Effects| {
+            let (room, nick) = (this.jid.clone(), message.from().and_then(Jid::resource).unwrap_or_default());
+            if this.occupants.is_anothers(nick, &room) || this.affiliations.is_reserved(nick, &room) {
+                return refused(Condition::Conflict, "somebody in the room has this nickname");
+            }
+            if !xep_0334_hints::is_lasting(&message) {
+                return refused(Condition::NotAllowed, "a hint forbids to store the message");
+            }
+            message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
+            user::strip_own(&mut message, &room);
+            stamp(&mut message, &this.secret.id_of(&room));
+            let id = this.mail.next_id(now.unix);
+            let message = this.publish(now, id, &room, message, effects);
+            this.tell(now, Fact::Said(&message), effects);
+            Ok(this.ids.text(id).to_string())
+        };
+        submission.decide(self, |it| &mut it.receipts, now, request, effects, accept)
     }
 }

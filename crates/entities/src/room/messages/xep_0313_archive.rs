@@ -6,9 +6,9 @@
 use crate::archive::{Archived, Ids, Question, Step};
 use crate::mail::entry::{Entry, Way, contact};
 use crate::protocol::stay::plain;
-use crate::room::requests::Answer;
 use crate::room::rights::Role;
 use crate::room::{Due, Room, Timer};
+use crate::stanza::answer::{Answer, Answered};
 use crate::user::strip_own;
 use crate::{Archive, limit};
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Reply, Rows};
@@ -90,11 +90,7 @@ impl Room {
     }
 
     /// Handles a request to the archive.
-    pub(crate) fn ask_archive(
-        &mut self,
-        stanza: &Stanza,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    pub(crate) fn ask_archive(&mut self, stanza: &Stanza, effects: &mut Effects) -> Answered {
         if self.archive() == Archive::Off {
             return Err(Condition::ServiceUnavailable.into());
         }
@@ -103,11 +99,7 @@ impl Room {
         } else if self.searches.len() < WAITING_MAX {
             self.searches.push_back(stanza.clone());
         } else {
-            return Err(limit::reached(
-                Condition::ResourceConstraint,
-                "queries that wait in a room",
-                WAITING_MAX,
-            ));
+            return Err(limit::full("queries that wait in a room", WAITING_MAX));
         }
         Ok(Answer::Itself)
     }
@@ -144,22 +136,21 @@ impl Room {
     }
 
     fn question_steps(&mut self, stanza: Stanza, step: Result<Step, StanzaError>, effects: &mut Effects) {
-        let reply = match step {
+        let answer = match step {
             Ok(Step::Ask(question, queries)) => {
                 return self.questions.ask(Due::Archive(Box::new((stanza, question))), queries, effects);
             }
             Ok(Step::Answer(found, payload)) => {
                 let (room, asker) = (self.jid.to_jid(), stanza.from().and_then(Jid::to_full));
                 for result in asker.iter().flat_map(|asker| found.iter().map(|f| f.carried(&room, asker))) {
-                    Stanza::from_bytes(&result)
-                        .into_iter()
-                        .for_each(|result| self.hosts.send(result, effects));
+                    let Some(result) = Stanza::from_bytes(&result) else { continue };
+                    self.hosts.send(result, effects);
                 }
-                Some(stanza.result_reply(Some(&payload)))
+                Ok(Answer::With(payload))
             }
-            Err(error) => stanza.error_reply(error),
+            Err(error) => Err(error),
         };
-        reply.into_iter().for_each(|reply| self.hosts.send(reply, effects));
+        self.hosts.answer(&stanza, answer, effects);
     }
 
     /// 6.1.2: the archive for the sender of this request, who must be allowed to enter. It does not matter whether

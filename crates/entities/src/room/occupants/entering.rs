@@ -5,19 +5,18 @@ use super::presence::Notice;
 use super::table::{Client, Stay};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
-use crate::RoomCreators;
-use crate::limit;
 use crate::protocol::is_internal;
 use crate::protocol::stay::{Signal, plain};
-use crate::room::Fact;
-use crate::room::Room;
 use crate::room::lifecycle::Stage;
 use crate::room::messages::Wanted;
 use crate::room::rights::{Affiliation, Role};
+use crate::room::{Fact, Room};
+use crate::stanza::xep_0045_status::with_codes;
 use crate::stanza::xep_0203_delay;
+use crate::{RoomCreators, limit};
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, ErrorType, FullJid, Jid, MessageType, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, ErrorType, FullJid, Jid, PresenceType, Stanza, StanzaError, ns};
 
 /// Bytes of one client's presence, which every occupant gets.
 const PRESENCE_BYTES_MAX: usize = 8 * 1024;
@@ -67,22 +66,27 @@ impl Room {
                 None => self.turn_out(from, &address, stanza, effects),
             },
             (_, Some(_)) if self.asked.defer(stanza) => {}
-            (None, Some(join)) => self.enters(now, from, &address, stanza, &join, effects),
-            (Some(current), join) => {
-                if current != address && !self.renames(from, &current, &address, stanza, effects) {
-                    return;
+            // 7.1: a client that asks to enter first gets the list of occupants.
+            (None, Some(join)) => {
+                let address = self.free_address(from, &address);
+                match self.admit(now, from, &address, &join) {
+                    Ok(()) => {
+                        self.begin_list(now, List::new(from, &address, Then::Enter(stanza.clone())), effects)
+                    }
+                    Err(error) => self.refuse_entry(stanza, error, effects),
                 }
+            }
+            (Some(current), join) => {
                 if current == address {
-                    self.updates(from, &address, stanza, join.is_some(), effects);
+                    self.updates(from, &address, stanza, effects);
+                } else if !self.renames(from, &address, stanza, effects) {
+                    return;
                 }
                 if join.is_some() {
                     self.note_end_of_stay(now, from);
                     self.asked.remove(from);
                     // 17.3: the client has lost its state, so it gets everything that it would get on entering.
-                    let list = List::new(from, &address, Then::Welcome(stanza.clone()));
-                    if let Some(list) = self.show_list(list, effects) {
-                        self.finish_list(now, list, effects);
-                    }
+                    self.begin_list(now, List::new(from, &address, Then::Welcome(stanza.clone())), effects);
                 }
             }
         }
@@ -94,11 +98,8 @@ impl Room {
         let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         x = x.attr("affiliation", "none").attr("role", "none");
         x = x.open("reason", ns::MUC_USER).text("You are not in the room.").close().close();
-        for code in ["110", "307", "333"] {
-            x = x.open("status", ns::MUC_USER).attr("code", code).close();
-        }
-        let mut stanza = Stanza::presence(PresenceType::Unavailable);
-        stanza.set_from(Some(address.clone().into()));
+        let x = with_codes(x, &[110, 307, 333]);
+        let mut stanza = Stanza::presence(PresenceType::Unavailable).with_from(address);
         stanza.push(&x.build());
         stamp(&mut stanza, &self.secret.id_of(&from.to_bare()));
         Stay::named_in(presence, self.last_said).add_to(&mut stanza);
@@ -116,21 +117,8 @@ impl Room {
         }
     }
 
-    /// A client asks to enter. First it gets the list of occupants (7.1).
-    fn enters(
-        &mut self,
-        now: Now,
-        from: &FullJid,
-        address: &FullJid,
-        stanza: &Stanza,
-        join: &Element,
-        effects: &mut Effects,
-    ) {
-        let address = self.free_address(from, address);
-        if let Err(error) = self.admit(now, from, &address, join) {
-            return self.refuse_entry(stanza, error, effects);
-        }
-        let list = List::new(from, &address, Then::Enter(stanza.clone()));
+    /// Sends the first portion of a list, and finishes the list if that is all.
+    fn begin_list(&mut self, now: Now, list: List, effects: &mut Effects) {
         if let Some(list) = self.show_list(list, effects) {
             self.finish_list(now, list, effects);
         }
@@ -141,13 +129,8 @@ impl Room {
     pub(crate) fn may_go_on(&self, now: Now, list: &List, effects: &mut Effects) -> bool {
         let Then::Enter(request) = &list.then else { return self.occupants.of(&list.client).is_some() };
         let Some(join) = request.child("x", ns::MUC) else { return false };
-        match self.admit(now, &list.client, &list.address, &join) {
-            Ok(()) => true,
-            Err(error) => {
-                self.refuse_entry(request, error, effects);
-                false
-            }
-        }
+        let admitted = self.admit(now, &list.client, &list.address, &join);
+        admitted.map_err(|error| self.refuse_entry(request, error, effects)).is_ok()
     }
 
     /// A client has received the whole list of occupants.
@@ -210,10 +193,8 @@ impl Room {
             return wanted.clone();
         }
         let like = |number| self.jid.with_resource(&format!("{} {number}", wanted.resource())).ok();
-        (2..=NUMBERS_MAX)
-            .filter_map(like)
-            .find(|address| !is_taken(address))
-            .unwrap_or_else(|| wanted.clone())
+        let free = (2..=NUMBERS_MAX).filter_map(like).find(|address| !is_taken(address));
+        free.unwrap_or_else(|| wanted.clone())
     }
 
     /// The role that a client has with this nickname, or would have.
@@ -309,32 +290,18 @@ impl Room {
             xep_0203_delay::stamp(&mut stanza, self.jid.as_str(), subject.at);
             Some(stanza)
         });
-        let subject = set.unwrap_or_else(|| {
-            let mut stanza = Stanza::message(MessageType::Groupchat);
-            stanza.set_from(Some(self.jid.to_jid()));
-            stanza.push(&ElementBuilder::new("subject", ns::CLIENT).build());
-            stanza
-        });
-        self.send_to(&subject, client, effects);
+        let none = || self.empty_message().with(&ElementBuilder::new("subject", ns::CLIENT).build());
+        self.send_to(&set.unwrap_or_else(none), client, effects);
         self.tell(now, Fact::Entered(client), effects);
         self.show_voice_requests(client, effects);
     }
 
     /// An occupant changes their presence (7.7).
-    fn updates(
-        &mut self,
-        from: &FullJid,
-        address: &FullJid,
-        stanza: &Stanza,
-        is_join: bool,
-        effects: &mut Effects,
-    ) {
+    fn updates(&mut self, from: &FullJid, address: &FullJid, stanza: &Stanza, effects: &mut Effects) {
+        let is_join = stanza.has_child("x", ns::MUC);
         let Some(occupant) = self.occupants.get(address.resource()) else { return };
-        let client = Client::new(
-            from.clone(),
-            self.occupants.stay_of(from).unwrap_or_default(),
-            &without_claims(stanza),
-        );
+        let stay = self.occupants.stay_of(from).unwrap_or_default();
+        let client = Client::new(from.clone(), stay, &without_claims(stanza));
         // 17.3: a repeated request to enter is shown to others only if the presence has changed.
         if is_join && occupant.shown() == Some(&client) {
             return;
@@ -351,14 +318,7 @@ impl Room {
     }
 
     /// A client changes its nickname (7.6). Returns whether it may.
-    fn renames(
-        &mut self,
-        from: &FullJid,
-        current: &FullJid,
-        address: &FullJid,
-        stanza: &Stanza,
-        effects: &mut Effects,
-    ) -> bool {
+    fn renames(&mut self, from: &FullJid, address: &FullJid, stanza: &Stanza, effects: &mut Effects) -> bool {
         if let Err(error) = self.may_have(from, address) {
             self.refuse_entry(stanza, error, effects);
             return false;
@@ -379,7 +339,7 @@ impl Room {
         if let Some(occupant) = self.occupants.get(address.resource()) {
             self.show(occupant, &Notice { id: stanza.id(), ..Notice::default() }, effects);
         }
-        if let Some(occupant) = self.occupants.get(current.resource()) {
+        if let Some(occupant) = self.occupants.get(before.nick()) {
             self.show_others(occupant, &Notice::default(), effects);
         }
         true

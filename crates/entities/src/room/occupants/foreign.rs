@@ -6,7 +6,7 @@ use crate::room::{Room, Timer};
 use std::collections::HashSet;
 use stentor_engine::{Effects, Key};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{FullJid, Jid, ns};
 
 /// Milliseconds of silence after which a client is checked.
 const SILENT: u64 = 10 * 60_000;
@@ -55,9 +55,7 @@ impl Room {
 
     /// Sends a client a message that its server refuses if the client does not exist any more.
     pub(crate) fn try_foreign(&self, client: &FullJid, effects: &mut Effects) {
-        let mut stanza = Stanza::message(MessageType::Groupchat);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.push(&ElementBuilder::new("x", ns::MUC_USER).build());
-        self.send_to(&stanza, client, effects);
+        let x = ElementBuilder::new("x", ns::MUC_USER).build();
+        self.send_to(&self.empty_message().with(&x), client, effects);
     }
 }

@@ -4,12 +4,11 @@
 
 use crate::limit;
 use crate::room::Room;
-use crate::room::requests::Answer;
 use crate::seldom::Empty;
 use std::collections::VecDeque;
 use stentor_engine::Effects;
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, ns};
 
 /// Requests under way in one room. When there are more, the oldest ends, and its sender gets an error.
 const PASSED_MAX: usize = 1_000;
@@ -39,44 +38,31 @@ impl Empty for Passing {
 
 impl Room {
     /// Passes a request of an occupant to another.
-    pub(crate) fn pass_request(
-        &mut self,
-        stanza: &Stanza,
-        asker: &FullJid,
-        address: &FullJid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
-        let other = self.occupants.get(address.resource()).ok_or(Condition::ItemNotFound)?;
-        let is_of_person = matches!(payload.namespace(), ns::VCARD | ns::PUBSUB);
-        let target = if is_of_person {
-            other.person().to_jid()
-        } else {
-            other.shown().ok_or(Condition::ItemNotFound)?.jid.to_jid()
-        };
+    pub(crate) fn pass_request(&mut self, stanza: &Stanza, asker: Jid, target: Jid, effects: &mut Effects) {
         self.passing.last += 1;
         let number = self.passing.last;
-        let mut passed = stanza.clone();
-        passed.set_from(Some(asker.to_jid()));
-        passed.set_to(Some(target.clone()));
+        let mut passed = stanza.clone().with_from(asker).with_to(&target);
         passed.set_id(Some(&format!("{ID}{number}")));
         self.hosts.send(passed, effects);
         let mut request = Stanza::iq(stanza.iq_type(), stanza.id().unwrap_or_default());
         request.set_from(stanza.from().cloned());
         request.set_to(stanza.to().cloned());
         self.passing.waiting.push_back(Passed { number, request, target });
-        if self.passing.waiting.len() > PASSED_MAX {
-            self.give_up_request(effects);
+        if self.passing.waiting.len() > PASSED_MAX
+            && let Some(oldest) = self.passing.waiting.pop_front()
+        {
+            let error =
+                limit::reached(Condition::RecipientUnavailable, "open requests to occupants", PASSED_MAX);
+            self.hosts.refuse(&oldest.request, error, effects);
         }
-        Ok(Answer::Itself)
     }
 
-    fn give_up_request(&mut self, effects: &mut Effects) {
-        let oldest = self.passing.waiting.pop_front();
-        let error =
-            || limit::reached(Condition::RecipientUnavailable, "open requests to occupants", PASSED_MAX);
-        if let Some(reply) = oldest.and_then(|passed| passed.request.error_reply(error())) {
-            self.hosts.send(reply, effects);
+    /// The address that gets a request to an occupant. The person answers about vCards and PEP, a client all else.
+    pub(crate) fn target_of(&self, address: &FullJid, payload: &Element) -> Result<Jid, Condition> {
+        let other = self.occupants.get(address.resource()).ok_or(Condition::ItemNotFound)?;
+        match payload.namespace() {
+            ns::VCARD | ns::PUBSUB => Ok(other.person().to_jid()),
+            _ => Ok(other.shown().ok_or(Condition::ItemNotFound)?.jid.to_jid()),
         }
     }
 
@@ -100,11 +86,8 @@ impl Room {
     pub(crate) fn end_requests_to(&mut self, client: &FullJid, effects: &mut Effects) {
         let is_his = |passed: &Passed| passed.target.as_str() == client.as_str();
         while let Some(place) = self.passing.waiting.iter().position(is_his) {
-            let passed = self.passing.waiting.remove(place);
-            let error = || Condition::RecipientUnavailable.into();
-            if let Some(reply) = passed.and_then(|passed| passed.request.error_reply(error())) {
-                self.hosts.send(reply, effects);
-            }
+            let Some(Passed { request, .. }) = self.passing.waiting.remove(place) else { break };
+            self.hosts.refuse(&request, Condition::RecipientUnavailable, effects);
         }
     }
 }

@@ -4,7 +4,7 @@ use super::presence::Notice;
 use crate::room::Room;
 use crate::room::lifecycle::Stage;
 use stentor_engine::{Effects, Now};
-use stentor_xmpp::{Condition, FullJid, Kind, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, FullJid, Jid, Kind, Stanza};
 
 /// Errors which show that a client does not exist any more: the list of 16.1.2, and the usual answers of servers for
 /// a client that is offline.
@@ -20,6 +20,13 @@ const GONE: &[Condition] = &[
 ];
 
 impl Room {
+    /// Removes all clients with a nickname, and notifies first them, then the others.
+    pub(crate) fn remove_occupant(&mut self, nick: &str, notice: &Notice<'_>, effects: &mut Effects) {
+        let Some(gone) = self.occupants.remove_all(nick, effects) else { return };
+        self.show_self(&gone, notice, effects);
+        self.show_others(&gone, notice, effects);
+    }
+
     /// A client leaves. If it is not in the room, nothing happens (17.3).
     pub(crate) fn leaves(&mut self, now: Now, client: &FullJid, stanza: &Stanza, effects: &mut Effects) {
         self.forget_list(client, effects);
@@ -61,8 +68,7 @@ impl Room {
 
     /// Handles the error for a stanza that could not be delivered to a client.
     pub(crate) fn undeliverable(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-        let Some((client, error)) = stanza.from().and_then(|from| from.to_full()).zip(error) else { return };
+        let Some((client, error)) = stanza.from().and_then(Jid::to_full).zip(stanza.error()) else { return };
         // A client of another server has missed a message that has no position, or that its server refused. It is
         // removed, and gets the history when it enters again.
         let has_no_room = error.condition == Condition::ResourceConstraint;

@@ -13,7 +13,7 @@ use crate::room::{Room, Timer};
 use std::collections::HashMap;
 use stentor_engine::{Effects, Event, Now, Record};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, ns};
 
 /// The number of stanzas in a portion.
 const PORTION: usize = 100;
@@ -187,8 +187,7 @@ impl Room {
     }
 
     fn ask_of(&self, list: &List, effects: &mut Effects) {
-        let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", list.number));
-        ping.set_from(Some(self.jid.to_jid()));
+        let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", list.number)).with_from(&self.jid);
         ping.push(&ElementBuilder::new("ping", ns::PING).build());
         self.send_to(&ping, &list.client, effects);
     }
@@ -199,8 +198,7 @@ impl Room {
     pub(crate) fn list_goes_on(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
         let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse::<u64>().ok());
         let Some((number, client)) = number.zip(stanza.from().and_then(Jid::to_full)) else { return false };
-        let error = stanza.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-        let has_arrived = error.is_none_or(|error| error.condition != Condition::ResourceConstraint);
+        let has_arrived = stanza.error().is_none_or(|error| error.condition != Condition::ResourceConstraint);
         if has_arrived && self.lists.under_way.get(&client).is_some_and(|list| list.number == number) {
             self.next_portion(now, &client, effects);
         }

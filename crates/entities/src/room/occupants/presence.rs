@@ -5,6 +5,7 @@ use super::xep_0421_occupant_ids::stamp;
 use crate::protocol::stay::Signal;
 use crate::room::Room;
 use crate::room::rights::Role;
+use crate::stanza::xep_0045_status::with_codes;
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{FullJid, PresenceType, Stanza, ns};
@@ -90,9 +91,10 @@ impl Room {
         if notice.is_end {
             x = x.open("destroy", ns::MUC_USER).close();
         }
-        let own = [110].iter().chain(notice.own_codes).filter(|_| is_own);
-        let codes = own.chain(notice.codes);
-        codes.fold(x, |x, code| x.open("status", ns::MUC_USER).attr("code", code.to_string()).close()).build()
+        if is_own {
+            x = with_codes(with_codes(x, &[110]), notice.own_codes);
+        }
+        with_codes(x, notice.codes).build()
     }
 
     /// Shows an occupant to all others in the room, and then to the occupant's own clients.
@@ -146,8 +148,6 @@ impl Room {
 
     /// Sends a stanza to one client.
     pub(crate) fn send_to(&self, stanza: &Stanza, client: &FullJid, effects: &mut Effects) {
-        let mut stanza = stanza.clone();
-        stanza.set_to(Some(client.clone().into()));
-        self.hosts.send(stanza, effects);
+        self.hosts.send(stanza.clone().with_to(client), effects);
     }
 }

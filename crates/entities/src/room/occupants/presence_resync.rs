@@ -6,10 +6,10 @@ use super::presence::Notice;
 use crate::room::lifecycle::OCCUPANTS_MAX;
 use crate::room::{Room, Timer};
 use crate::seldom::Empty;
+use crate::stanza::xep_0045_status::absent;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, ns};
+use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza};
 
 /// The milliseconds until an entry is sent again. By then, a full link usually has room. If not, the stanza is refused
 /// and repeated again.
@@ -124,11 +124,8 @@ impl Room {
 
     /// Presence that says that nobody has this nickname, without any detail.
     fn absence_of(&self, nick: &str) -> Stanza {
-        let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
-        let x = x.attr("affiliation", "none").attr("role", "none").close();
-        let mut stanza = Stanza::presence(PresenceType::Unavailable);
+        let mut stanza = Stanza::presence(PresenceType::Unavailable).with(&absent().build());
         stanza.set_from(self.jid.with_resource(nick).ok().map(Jid::from));
-        stanza.push(&x.build());
         stanza
     }
 }

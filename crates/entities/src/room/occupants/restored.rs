@@ -109,8 +109,7 @@ impl Room {
     pub(crate) fn ask_again(&self, effects: &mut Effects) {
         for (number, client) in &self.asked.clients {
             let Some(occupant) = self.occupants.of(client) else { continue };
-            let mut probe = Stanza::presence(PresenceType::Probe);
-            probe.set_from(Some(occupant.address.clone().into()));
+            let mut probe = Stanza::presence(PresenceType::Probe).with_from(&occupant.address);
             probe.set_id(Some(&format!("{ID}{number}")));
             self.send_to(&probe, client, effects);
         }

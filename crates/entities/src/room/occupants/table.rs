@@ -90,7 +90,6 @@ impl Occupant {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Occupants {
     /// Sorted by nickname.
@@ -141,6 +140,11 @@ fn is_zero(at: &u64) -> bool {
 }
 
 impl Occupants {
+    /// The nicknames of the people who are meant.
+    pub(crate) fn nicks(&self, is_meant: impl Fn(&BareJid) -> bool) -> Vec<String> {
+        self.iter().filter(|it| is_meant(&it.person())).map(|it| it.nick().to_owned()).collect()
+    }
+
     /// Restores a client of a room from its record, which was written at the time returned with it. `None` if the record
     /// cannot be read.
     pub(crate) fn recover(
@@ -248,7 +252,7 @@ impl Occupants {
         let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_shown);
         let (stay, start) = (client.stay.id, client.stay.start.0);
         let stored = Stored { v: 1, nick, role, presence, is_hidden, at: self.now, stay, start };
-        effects.put(OCCUPANTS, jid.as_str(), serde_json::json!(stored).to_string());
+        effects.put(OCCUPANTS, jid.as_str(), stored::write_sorted(&stored));
     }
 
     /// Removes a client. Returns the occupant with this client alone, and whether other clients of the person stay.

@@ -16,7 +16,6 @@ use stentor_xmpp::Stanza;
 /// Milliseconds after which a domain is asked, and asked again.
 const ASK_AFTER: u64 = 2_000;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Unconfirmed {
     /// The nicknames, each with the number of its last change.

@@ -3,17 +3,18 @@
 //! It removes hats that clients put into their own presence. Not here: further content of a hat, and its language.
 
 use super::presence::Notice;
-use crate::limit;
 use crate::room::collection::ROOM;
-use crate::room::requests::Answer;
+use crate::room::requests::Request;
 use crate::room::rights::Affiliation;
 use crate::room::{Config, Room};
 use crate::seldom::Empty;
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Effects, Now};
+use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, Jid, StanzaError, ns};
 
@@ -122,9 +123,7 @@ impl Hats {
         let uri = text(URI)?.ok_or(Condition::BadRequest)?;
         let person = || {
             let jid = form.value(JID).ok_or(Condition::BadRequest)?;
-            Ok::<_, Condition>(
-                Jid::parse(jid.trim()).map_err(|_| Condition::JidMalformed)?.to_bare().as_str().to_owned(),
-            )
+            Jid::parse(jid.trim()).map(|jid| jid.bare().to_owned()).map_err(|_| Condition::JidMalformed)
         };
         if name != "create" && !self.hats.contains_key(uri) {
             return Err(Condition::ItemNotFound.into());
@@ -133,7 +132,7 @@ impl Hats {
             "create" => {
                 let (title, hue) = (text(TITLE)?.ok_or(Condition::BadRequest)?, text(HUE)?);
                 if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {
-                    return Err(limit::reached(Condition::ResourceConstraint, "hats in a room", HATS_MAX));
+                    return Err(limit::full("hats in a room", HATS_MAX));
                 }
                 let hat = Hat { title: title.to_owned(), hue: hue.map(ToOwned::to_owned) };
                 self.hats.insert(uri.to_owned(), hat);
@@ -146,15 +145,11 @@ impl Hats {
             "assign" => {
                 let person = person()?;
                 if !self.worn.contains_key(&person) && self.worn.len() >= PEOPLE_MAX {
-                    return Err(limit::reached(
-                        Condition::ResourceConstraint,
-                        "people with hats",
-                        PEOPLE_MAX,
-                    ));
+                    return Err(limit::full("people with hats", PEOPLE_MAX));
                 }
                 let worn = self.worn.entry(person.clone()).or_default();
                 if !worn.contains(uri) && worn.len() >= WORN_MAX {
-                    return Err(limit::reached(Condition::ResourceConstraint, "hats of a person", WORN_MAX));
+                    return Err(limit::full("hats of a person", WORN_MAX));
                 }
                 worn.insert(uri.to_owned());
                 Ok(BTreeSet::from([person]))
@@ -172,18 +167,15 @@ impl Hats {
         let lines: Vec<Vec<(&str, String)>> = if is_of_people {
             let worn = self.worn.iter().flat_map(|(person, worn)| worn.iter().map(move |uri| (person, uri)));
             let found = worn.filter_map(|(person, uri)| Some((person, uri, self.hats.get(uri)?)));
-            let lines =
-                found.map(|(person, uri, hat)| [vec![(JID, person.clone())], line(uri, hat)].concat());
-            lines.collect()
+            found.map(|(person, uri, hat)| [vec![(JID, person.clone())], line(uri, hat)].concat()).collect()
         } else {
             self.hats.iter().map(|(uri, hat)| line(uri, hat)).collect()
         };
         let columns = [JID, URI, TITLE, HUE].into_iter().skip(usize::from(!is_of_people));
         let field = |form: ElementBuilder, name| form.open("field", ns::DATA_FORMS).attr("var", name);
         let mut form = ElementBuilder::new("x", ns::DATA_FORMS).attr("type", "result");
-        form = columns
-            .fold(form.open("reported", ns::DATA_FORMS), |form, name| field(form, name).close())
-            .close();
+        form = form.open("reported", ns::DATA_FORMS);
+        form = columns.fold(form, |form, name| field(form, name).close()).close();
         for line in lines {
             form = line.iter().fold(form.open("item", ns::DATA_FORMS), |form, (name, value)| {
                 field(form, name).open("value", ns::DATA_FORMS).text(value).close().close()
@@ -197,12 +189,12 @@ impl Hats {
         let uris: Vec<&str> = self.hats.keys().map(String::as_str).collect();
         let fields = wanted.iter().map(|name| match *name {
             URI if !wanted.contains(&TITLE) => {
-                Field { name, kind: "list-single", label: "Hat", options: &uris, ..Field::default() }
+                Field { options: &uris, ..Field::new(name, "list-single", "Hat") }
             }
-            JID => Field { name, kind: "jid-single", label: "Address", ..Field::default() },
-            TITLE => Field { name, kind: "text-single", label: "Title", ..Field::default() },
-            HUE => Field { name, kind: "text-single", label: "Colour, as an angle", ..Field::default() },
-            _ => Field { name, kind: "text-single", label: "URI", ..Field::default() },
+            JID => Field::new(name, "jid-single", "Address"),
+            TITLE => Field::new(name, "text-single", "Title"),
+            HUE => Field::new(name, "text-single", "Colour, as an angle"),
+            _ => Field::new(name, "text-single", "URI"),
         });
         forms::write("form", FORM, fields.map(|field| Field { is_required: field.name != HUE, ..field }))
     }
@@ -221,13 +213,8 @@ impl Room {
     }
 
     /// Runs a command of an admin.
-    pub(crate) fn execute(
-        &mut self,
-        now: Now,
-        from: &Jid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    pub(crate) fn execute(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
+        let Request { now, from, payload, .. } = request;
         let node = payload.attribute("node").unwrap_or_default();
         let name = node.strip_prefix(FORM).and_then(|name| name.strip_prefix(':'));
         let command = NAMES.iter().find(|(known, ..)| Some(*known) == name);
@@ -248,7 +235,7 @@ impl Room {
                 let people: Vec<_> = people.map(|person| (self.knows(&person), person)).collect();
                 self.hats = hats;
                 self.hats.v = 1;
-                effects.put(ROOM, HATS, serde_json::json!(*self.hats).to_string());
+                effects.put(ROOM, HATS, stored::write_sorted(&*self.hats));
                 for (did_belong, person) in people {
                     self.tell_account(now, &person, did_belong, effects);
                 }
@@ -267,14 +254,13 @@ impl Room {
     /// An account was removed. Deletes its hats, because another person may take the name later.
     pub(crate) fn take_hats(&mut self, person: &BareJid, effects: &mut Effects) {
         if self.hats.worn.remove(person.as_str()).is_some() {
-            effects.put(ROOM, HATS, serde_json::json!(*self.hats).to_string());
+            effects.put(ROOM, HATS, stored::write_sorted(&*self.hats));
         }
     }
 
     /// Shows the changed hats to the occupants.
     fn show_hats(&self, changed: &BTreeSet<String>, effects: &mut Effects) {
-        for occupant in self.occupants.iter().filter(|occupant| changed.contains(occupant.person().as_str()))
-        {
+        for occupant in self.occupants.iter().filter(|it| changed.contains(it.person().as_str())) {
             self.show(occupant, &Notice::default(), effects);
         }
         self.tell_all(Config::CHANGED, effects);

@@ -2,13 +2,12 @@
 //! client, or the entity of another server ([`domains`](crate::room::readers::domains)). Readers at the same position share one read.
 
 use crate::protocol::stay::Signal;
-use crate::room::Due;
-use crate::room::Room;
 use crate::room::messages::Said;
+use crate::room::{Due, Room};
+use crate::stanza::xep_0045_status::{absent, with_codes};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Key, LogId, Now, Query, Rows};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{FullJid, Jid, MessageType, Stanza};
 
 /// Log entries that are read for a page.
 const PAGE: usize = 100;
@@ -100,22 +99,16 @@ impl Room {
 
     /// A message of the room without content.
     pub(crate) fn empty_message(&self) -> Stanza {
-        let mut stanza = Stanza::message(MessageType::Groupchat);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza
+        Stanza::message(MessageType::Groupchat).with_from(&self.jid)
     }
 
     /// A client has missed its removal, or the end of the room (10.9). Its account makes a presence of this message.
     fn tell_out(&self, client: &FullJid, stay: u64, effects: &mut Effects) {
-        let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
-        let x = x.attr("affiliation", "none").attr("role", "none").close();
-        let status = |x: ElementBuilder, code| x.open("status", ns::MUC_USER).attr("code", code).close();
         let x = match self.stage.end() {
-            Some(destroy) => status(x.child(destroy.root()), "110"),
-            None => status(status(x, "110"), "333"),
+            Some(destroy) => with_codes(absent().child(destroy.root()), &[110]),
+            None => with_codes(absent(), &[110, 333]),
         };
-        let mut stanza = self.empty_message();
-        stanza.push(&x.build());
+        let mut stanza = self.empty_message().with(&x.build());
         Signal::Out(stay).add_to(&mut stanza);
         self.send_to(&stanza, client, effects);
     }
@@ -131,11 +124,8 @@ impl Room {
         while reading.len() < READING_MAX
             && let Some(after) = waiting.keys().find(|position| !reading.contains_key(position)).copied()
         {
-            self.questions.ask(
-                Due::Page(after),
-                vec![Query::LogAfter { after, limit: PAGE as u32 }],
-                effects,
-            );
+            let query = Query::LogAfter { after, limit: PAGE as u32 };
+            self.questions.ask(Due::Page(after), vec![query], effects);
             reading.insert(after, Vec::new());
         }
     }
@@ -150,7 +140,7 @@ impl Room {
             let read = rows.last().map_or(position, |row| row.id);
             let since = since.into_iter().filter(|said| is_end && said.id > read);
             let said = rows.iter().filter_map(|row| self.said_in(row)).chain(since);
-            let page = self.page((position, read), said, has_more);
+            let page = self.page(position, read, said, has_more);
             for (reader, name) in waiting {
                 match reader {
                     Reader::Client(client, stay) => {
@@ -164,12 +154,7 @@ impl Room {
     }
 
     /// Makes a page of the messages behind a position. The log was read up to the entry `read`.
-    fn page(
-        &self,
-        (position, read): (LogId, LogId),
-        all: impl Iterator<Item = Said>,
-        has_more: bool,
-    ) -> Page {
+    fn page(&self, position: LogId, read: LogId, all: impl Iterator<Item = Said>, has_more: bool) -> Page {
         let mut page = Page { said: Vec::new(), end: position, has_more, lost: None };
         let mut bytes = 0;
         for said in all {

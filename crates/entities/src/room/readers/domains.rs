@@ -3,6 +3,7 @@
 //! So while messages are under way to a domain, the room has a record of its position.
 
 use super::catch_up::{Page, Reader};
+use crate::protocol::Internal;
 use crate::protocol::stay::{Advance, Progress};
 use crate::room::collection::READERS;
 use crate::room::messages::Said;
@@ -62,7 +63,7 @@ impl Room {
 
     /// Handles the report of a domain. Returns false for other messages.
     pub(crate) fn take_progress(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some(Progress { handled, is_behind }) = Progress::of(stanza) else { return false };
+        let Some(Progress { handled, is_behind }) = Progress::within(stanza) else { return false };
         let Some(domain) = stanza.from().and_then(|from| self.hosts.entity_of(from)) else { return true };
         let Some(settled) = self.domains.settled.get(&domain).copied() else { return true };
         if handled >= self.last_said {
@@ -140,11 +141,7 @@ impl Room {
         match settled {
             Some(settled) => {
                 self.domains.settled.insert(domain.clone(), settled);
-                effects.put(
-                    READERS,
-                    name,
-                    serde_json::json!(Stored { v: 1, settled: settled.0 }).to_string(),
-                );
+                effects.put(READERS, name, stored::write_sorted(&Stored { v: 1, settled: settled.0 }));
             }
             None if self.domains.settled.remove(domain).is_some() => effects.delete(READERS, name),
             None => {}
@@ -173,9 +170,7 @@ impl Room {
         Advance { founded: self.founded, settled, after, id, has_more: false, clients: Vec::new() }
     }
 
-    fn send_step(domain: &Key, step: Advance, mut stanza: Stanza, effects: &mut Effects) {
-        stanza.set_to(Some(domain.jid().to_jid()));
-        step.add_to(&mut stanza);
-        effects.send(domain.clone(), Event::Relay(stanza));
+    fn send_step(domain: &Key, step: Advance, stanza: Stanza, effects: &mut Effects) {
+        effects.send(domain.clone(), Event::Relay(stanza.with_to(domain.jid()).with(&step.to_element())));
     }
 }

@@ -13,7 +13,6 @@ const AGAIN_AFTER: u64 = 1_000;
 /// Clients that are remembered although they are not in the room. They may have missed their removal.
 const STRANGERS_MAX: usize = 10_000;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Missed(BTreeSet<FullJid>);
 

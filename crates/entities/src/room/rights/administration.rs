@@ -6,7 +6,8 @@ use super::privileges::{Affiliation, Role, Standing, may_affiliate, may_give_rol
 use crate::limit;
 use crate::room::Room;
 use crate::room::occupants::{List, Notice, Occupant, Then};
-use crate::room::requests::Answer;
+use crate::room::requests::Request;
+use crate::stanza::answer::{Answer, Answered};
 use std::cmp::Ordering;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder, Node};
@@ -43,16 +44,14 @@ impl Room {
             (Some(role), None) => {
                 let role = Role::from_name(role).ok_or(Condition::BadRequest)?;
                 self.check_reads_role(self.standing(from), role)?;
-                self.occupants.iter().filter(|occupant| occupant.role == role).fold(
-                    query,
-                    |query, occupant| {
-                        let item = query.open("item", ns::MUC_ADMIN);
-                        let affiliation = self.affiliations.of(&occupant.person()).name();
-                        let jid = occupant.shown().map_or("", |client| client.jid.as_str());
-                        let item = item.attr("affiliation", affiliation).attr("jid", jid);
-                        item.attr("nick", occupant.nick()).attr("role", role.name()).close()
-                    },
-                )
+                let occupants = self.occupants.iter().filter(|occupant| occupant.role == role);
+                occupants.fold(query, |query, occupant| {
+                    let item = query.open("item", ns::MUC_ADMIN);
+                    let affiliation = self.affiliations.of(&occupant.person()).name();
+                    let jid = occupant.shown().map_or("", |client| client.jid.as_str());
+                    let item = item.attr("affiliation", affiliation).attr("jid", jid);
+                    item.attr("nick", occupant.nick()).attr("role", role.name()).close()
+                })
             }
             (None, Some(affiliation)) => {
                 let affiliation = Affiliation::from_name(affiliation).ok_or(Condition::BadRequest)?;
@@ -95,14 +94,8 @@ impl Room {
     }
 
     /// Changes roles and affiliations.
-    pub(crate) fn administer(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        from: &Jid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
+    pub(crate) fn administer(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
+        let Request { now, stanza, from, payload } = request;
         let actor = self.standing(from);
         let items: Vec<Node<'_>> = payload.children().filter(|item| item.is("item", ns::MUC_ADMIN)).collect();
         if items.is_empty() {
@@ -118,7 +111,7 @@ impl Room {
                 let is_wrong = |item: &Node<'_>| {
                     self.change(actor, from, *item).is_err_and(|it| it.condition == Condition::NotAllowed)
                 };
-                self.refuse_items(stanza, items.into_iter().filter(is_wrong), effects);
+                self.refuse_items(stanza, items.into_iter().filter(is_wrong).collect(), effects);
                 return Ok(Answer::Itself);
             }
             Err(error) => return Err(error),
@@ -159,16 +152,11 @@ impl Room {
     }
 
     /// 8.4: the error contains the items that are not allowed.
-    fn refuse_items<'a>(
-        &self,
-        stanza: &Stanza,
-        items: impl Iterator<Item = Node<'a>>,
-        effects: &mut Effects,
-    ) {
-        let query = items.fold(ElementBuilder::new("query", ns::MUC_ADMIN), ElementBuilder::child).build();
-        if let Some(mut reply) = stanza.error_reply(Condition::NotAllowed.into()) {
-            reply.push(&query);
-            self.hosts.send(reply, effects);
+    fn refuse_items(&self, stanza: &Stanza, items: Vec<Node<'_>>, effects: &mut Effects) {
+        let query =
+            items.into_iter().fold(ElementBuilder::new("query", ns::MUC_ADMIN), ElementBuilder::child);
+        if let Some(reply) = stanza.error_reply(Condition::NotAllowed.into()) {
+            self.hosts.send(reply.with(&query.build()), effects);
         }
     }
 
@@ -214,10 +202,8 @@ impl Room {
                     Some(nick) => Some(nick.to_owned()),
                 };
                 let reserved = reserved.filter(|_| affiliation > Affiliation::None);
-                Ok(Change::Affiliation {
-                    person,
-                    to: Affiliated { nick: reserved, reason, ..Affiliated::new(affiliation) },
-                })
+                let to = Affiliated { nick: reserved, reason, ..Affiliated::new(affiliation) };
+                Ok(Change::Affiliation { person, to })
             }
             // 17.4: an item has either a role or an affiliation.
             _ => Err(Condition::BadRequest.into()),
@@ -227,11 +213,10 @@ impl Room {
     /// 10.4: a room keeps at least one owner, unless it is a group's.
     fn check_owners_stay(&self, changes: &[Change]) -> Result<(), Condition> {
         let is_changed_to = |person: &BareJid| {
-            let mut found = changes.iter().rev().filter_map(|change| match change {
+            changes.iter().rev().find_map(|change| match change {
                 Change::Affiliation { person: changed, to } if changed == person => Some(to.affiliation),
                 _ => None,
-            });
-            found.next()
+            })
         };
         let stays = |person: &BareJid| is_changed_to(person).is_none_or(|to| to == Affiliation::Owner);
         let new_owner = changes.iter().any(|change| match change {
@@ -284,12 +269,7 @@ impl Room {
         let is_of_domain =
             |other: &BareJid| other.to_domain() == *person && self.affiliations.get(other).is_none();
         let is_meant = |other: &BareJid| other == person || is_of_domain(other);
-        let nicks: Vec<String> = self
-            .occupants
-            .iter()
-            .filter(|occupant| is_meant(&occupant.person()))
-            .map(|occupant| occupant.nick().to_owned())
-            .collect();
+        let nicks = self.occupants.nicks(is_meant);
         if nicks.is_empty() && before != affiliation {
             self.tell_affiliation(now, person, before, affiliation, effects);
         }
@@ -302,10 +282,7 @@ impl Room {
             let mut notice = Notice { reason: reason.as_deref(), actor, ..Notice::default() };
             if let Some(codes) = removal {
                 (notice.is_gone, notice.codes) = (true, codes);
-                if let Some(gone) = self.occupants.remove_all(&nick, effects) {
-                    self.show_self(&gone, &notice, effects);
-                    self.show_others(&gone, &notice, effects);
-                }
+                self.remove_occupant(&nick, &notice, effects);
                 continue;
             }
             let Some(role) = self.occupants.get(&nick).map(|occupant| occupant.role) else { continue };
@@ -334,16 +311,13 @@ impl Room {
         let Some(target @ Key::User(_)) = self.hosts.entity_of(&person.to_jid()) else { return };
         if self.config.is_members_only && before == Affiliation::None && affiliation > Affiliation::None {
             // 9.5: a person who may enter a members-only room for the first time is invited.
-            let mut invitation = self.invitation(&self.jid.to_jid(), None);
-            invitation.set_to(Some(person.to_jid()));
+            let invitation = self.invitation(&self.jid.to_jid(), None).with_to(person.to_jid());
             return self.mail.post(now, target, invitation, effects);
         }
         let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         let x = x.attr("affiliation", affiliation.name()).close();
         let x = x.open("status", ns::MUC_USER).attr("code", "101").close().build();
-        let mut told = self.own_message(&x);
-        told.set_to(Some(person.to_jid()));
-        self.hosts.send(told, effects);
+        self.hosts.send(self.own_message(&x).with_to(person.to_jid()), effects);
     }
 
     /// Announces the affiliation of somebody who is not in the room, to occupants who see addresses (10.3).
@@ -353,19 +327,14 @@ impl Room {
             item.attr("affiliation", affiliation.name()).attr("jid", person.as_str()).attr("role", "none");
         let told = self.own_message(&item.close().build());
         for occupant in self.occupants.iter().filter(|occupant| self.sees_addresses(occupant.role)) {
-            for client in &occupant.clients {
-                self.send_to(&told, &client.jid, effects);
-            }
+            occupant.clients.iter().for_each(|client| self.send_to(&told, &client.jid, effects));
         }
     }
 
     /// A message of the room itself. It is not stored for clients that are offline.
-    fn own_message(&self, x: &Element) -> Stanza {
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.push(x);
-        stanza.push(&ElementBuilder::new("no-store", ns::HINTS).build());
-        stanza
+    pub(super) fn own_message(&self, x: &Element) -> Stanza {
+        let stanza = Stanza::message(MessageType::Normal).with_from(&self.jid).with(x);
+        stanza.with(&ElementBuilder::new("no-store", ns::HINTS).build())
     }
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Key, Now, Record};
-use stentor_xmpp::{BareJid, Condition, Jid, Stanza, StanzaError, compared_nickname};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError, compared_nickname};
 
 /// People who are affiliated with one room.
 const AFFILIATIONS_MAX: usize = 10_000;
@@ -36,7 +36,6 @@ impl Affiliated {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Affiliations {
     /// Boxed, because the map has room for eleven, and most rooms have only their owner.
@@ -121,7 +120,7 @@ impl Affiliations {
         if self.get(person).is_some() || self.people.len() < AFFILIATIONS_MAX {
             return Ok(());
         }
-        Err(limit::reached(Condition::ResourceConstraint, "members and bans of a room", AFFILIATIONS_MAX))
+        Err(limit::full("members and bans of a room", AFFILIATIONS_MAX))
     }
 
     /// Sets and stores somebody's affiliation.
@@ -130,7 +129,7 @@ impl Affiliations {
             self.insert(person, None);
             return effects.delete(AFFILIATIONS, person.as_str());
         }
-        effects.put(AFFILIATIONS, person.as_str(), serde_json::json!(affiliated).to_string());
+        effects.put(AFFILIATIONS, person.as_str(), stored::write_sorted(&affiliated));
         self.insert(person, Some(affiliated));
     }
 }

@@ -7,26 +7,21 @@
 use super::affiliations::Affiliated;
 use super::privileges::Affiliation;
 use crate::room::Room;
-use crate::room::requests::Answer;
+use crate::room::requests::Request;
+use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
-use stentor_engine::{Effects, Now};
+use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
+use stentor_xmpp::{Condition, IqType, ns};
 
 /// The field with the nickname.
 const NICK: &str = "muc#register_roomnick";
 
 impl Room {
     /// Handles a request in the namespace `jabber:iq:register`.
-    pub(crate) fn register(
-        &mut self,
-        now: Now,
-        kind: IqType,
-        from: &Jid,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<Answer, StanzaError> {
-        let person = from.to_bare();
+    pub(crate) fn register(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
+        let Request { now, stanza, from, payload } = request;
+        let (kind, person) = (stanza.iq_type(), from.to_bare());
         let affiliation = self.affiliations.of(&person);
         let reserved = self.affiliations.get(&person).and_then(|own| own.nick.clone());
         let is_removal = kind == IqType::Set && payload.child("remove", ns::REGISTER).is_some();
@@ -68,10 +63,8 @@ impl Room {
             return Err(Condition::Conflict.into());
         }
         self.affiliations.check_room_for(&person)?;
-        let to = Affiliated {
-            nick: Some(nick.to_owned()),
-            ..Affiliated::new(affiliation.max(Affiliation::Member))
-        };
+        let member = Affiliated::new(affiliation.max(Affiliation::Member));
+        let to = Affiliated { nick: Some(nick.to_owned()), ..member };
         self.affiliate(now, &person, to, None, effects);
         Ok(Answer::Done)
     }
@@ -84,13 +77,7 @@ impl Room {
         }
         let text = "Choose a nickname that nobody else may have in this room.";
         let query = query.open("instructions", ns::REGISTER).text(text).close();
-        let nick = Field {
-            name: NICK,
-            kind: "text-single",
-            label: "Nickname",
-            is_required: true,
-            ..Field::default()
-        };
+        let nick = Field { is_required: true, ..Field::new(NICK, "text-single", "Nickname") };
         query.child(forms::write("form", ns::MUC_REGISTER, [nick]).root()).build()
     }
 }

@@ -11,8 +11,7 @@ use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, Now, Record};
-use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, FullJid, Jid, MessageType, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, FullJid, Jid, Stanza, StanzaError, ns};
 
 /// The number of people about whose voice a room remembers a decision.
 const DECIDED_MAX: usize = 10_000;
@@ -26,7 +25,6 @@ struct Decided {
     has_voice: bool,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Voices {
     /// People for whom a moderator has decided otherwise than the room does for their affiliation: whether they have
@@ -61,7 +59,7 @@ impl Voices {
         if self.has(person) || self.decided.len() < DECIDED_MAX {
             return Ok(());
         }
-        Err(limit::reached(Condition::ResourceConstraint, "people whose voice a room remembers", DECIDED_MAX))
+        Err(limit::full("people whose voice a room remembers", DECIDED_MAX))
     }
 
     /// The room is no longer moderated. Everybody in it may speak.
@@ -94,7 +92,7 @@ impl Room {
         let did_belong = self.knows(person);
         self.voices.asked.remove(person);
         self.voices.decided.insert(person.clone(), has_voice);
-        effects.put(VOICES, person.as_str(), serde_json::json!(Decided { v: 1, has_voice }).to_string());
+        effects.put(VOICES, person.as_str(), stored::write_sorted(&Decided { v: 1, has_voice }));
         self.tell_account(now, person, did_belong, effects);
     }
 
@@ -174,7 +172,7 @@ impl Room {
         let visitors = self.occupants.iter().filter(|occupant| occupant.role == Role::Visitor);
         let visitors: BTreeSet<BareJid> = visitors.map(Occupant::person).collect();
         self.voices.asked.retain(|person, _| visitors.contains(person));
-        let Some(visitor) = self.occupants.iter().find(|occupant| occupant.person() == person) else {
+        let Some(visitor) = self.occupants.iter().find(|it| it.person() == person) else {
             return;
         };
         let request = self.voice_request(visitor);
@@ -201,19 +199,14 @@ impl Room {
     /// The form with which a moderator decides about a request (8.6).
     fn voice_request(&self, visitor: &Occupant) -> Stanza {
         let jid = visitor.shown().map_or("", |client| client.jid.as_str());
-        let field =
-            |name, kind, label, value| Field { name, kind, label, values: vec![value], ..Field::default() };
+        let field = |name, kind, label, value| Field::new(name, kind, label).with(value);
         let fields = [
             field("muc#role", "list-single", "Requested role", "participant"),
             field("muc#jid", "jid-single", "Address", jid),
             field("muc#roomnick", "text-single", "Nickname", visitor.nick()),
             field("muc#request_allow", "boolean", "Give voice to this person?", "false"),
         ];
-        let mut stanza = Stanza::message(MessageType::Normal);
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.push(&forms::write("form", ns::MUC_REQUEST, fields));
-        stanza.push(&ElementBuilder::new("no-store", ns::HINTS).build());
-        stanza
+        self.own_message(&forms::write("form", ns::MUC_REQUEST, fields))
     }
 
     /// Gives voice to visitors who are still in the room since it was moderated, but to at most so many that `most`

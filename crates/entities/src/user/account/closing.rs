@@ -26,7 +26,7 @@ impl User {
     pub(crate) fn end_closed(&mut self, now: Now, effects: &mut Effects) {
         if self.is_closed && !self.resources.is_empty() {
             let error = StreamError::new(StreamCondition::HostGone).with_text("the domain is closed");
-            self.end_all(now, None, &error, effects);
+            self.end_all(now, None, error, effects);
         }
     }
 

@@ -5,10 +5,9 @@
 use super::xep_0484_clients::{is_of, remove_client, removed, with_all};
 use crate::stanza::xep_0004_forms::{self as forms, Submitted};
 use crate::stanza::xep_0203_delay::timestamp;
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::iq::{Answer, Reply, Request, in_turn};
 use crate::user::services::{Command, asks, completed, note, refusal};
+use crate::user::{Fact, User};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Record};
 

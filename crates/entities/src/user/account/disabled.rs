@@ -5,10 +5,9 @@
 use super::external::External;
 use crate::protocol::accounts::State;
 use crate::stored;
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply};
+use crate::user::{Fact, User};
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, Now, Record};
@@ -62,7 +61,7 @@ pub(super) fn disable_by(
 ) {
     let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
     let disabled = Disabled { v: 1, since, reason: reason.map(Into::into), by };
-    effects.put(STATE, DISABLED, serde_json::to_vec(&disabled).unwrap_or_default());
+    effects.put(STATE, DISABLED, stored::write(&disabled));
     if user.disabled.replace(Box::new(disabled)).is_none() {
         user.tell(now, Fact::StandingChanged { is_disabled: true }, effects);
     }
@@ -75,7 +74,7 @@ pub(super) fn disable_by(
     let text =
         reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
     let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
-    user.end_all(now, None, &error, effects);
+    user.end_all(now, None, error, effects);
     user.tell(now, Fact::ClientsRemoved(&|_| true), effects);
 }
 

@@ -43,7 +43,7 @@ impl External {
     }
 
     pub(super) fn put(self, effects: &mut Effects) {
-        effects.put(STATE, EXTERNAL, serde_json::to_vec(&Self { v: 1, ..self }).unwrap_or_default());
+        effects.put(STATE, EXTERNAL, stored::write(&Self { v: 1, ..self }));
     }
 }
 
@@ -85,7 +85,7 @@ pub(super) fn answer(user: &mut User, request: &Request<'_>, _: &mut Effects) ->
                 // RFC 6120 4.9.3.16
                 let error =
                     StreamError::new(StreamCondition::Reset).with_text("log in again with a new token");
-                user.end_all(now, None, &error, effects);
+                user.end_all(now, None, error, effects);
             }
             Ok(Reply::Done)
         }),

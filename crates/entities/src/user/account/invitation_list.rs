@@ -5,7 +5,7 @@ use super::invitation_records::{self as records, Invitation, List};
 use crate::chores::{Invitations, Invited};
 use crate::user::chores::with;
 use crate::user::iq::{Answer, Next, Reply};
-use stentor_engine::{Now, Rows};
+use stentor_engine::Rows;
 
 /// The most invitations in a page, and in an order to revoke them.
 const PAGE_MAX: u32 = 1_000;
@@ -18,18 +18,13 @@ impl Invitation {
 }
 
 /// A page of the invitations that have not expired. Those of earlier versions are migrated first.
-pub(crate) fn list_invitations(
-    now: Now,
-    contact: Option<String>,
-    after: Option<String>,
-    limit: u32,
-) -> Answer {
-    let limit = limit.clamp(1, PAGE_MAX);
+pub(crate) fn list_invitations(now: u64, contact: Option<String>, after: Option<String>, max: u32) -> Answer {
+    let limit = max.clamp(1, PAGE_MAX);
     let list = contact.as_deref().map_or(List::Expiry, List::Contact);
-    let queries = vec![list.query_valid(now.unix, after.as_deref(), limit + 1), records::query_old()];
+    let queries = vec![list.query_valid(now, after.as_deref(), limit + 1), records::query_old()];
     let next: Next = Box::new(move |_, request, rows, effects| {
         if records::migrate(rows.last(), effects) {
-            return list_invitations(request.now, contact, after, limit);
+            return list_invitations(request.now.unix, contact, after, limit);
         }
         let list = contact.as_deref().map_or(List::Expiry, List::Contact);
         let mut found = list.read(rows.first());

@@ -158,7 +158,7 @@ impl Invitation {
     }
 
     fn put(&self, key: String, effects: &mut Effects) {
-        effects.put(INVITED, key, serde_json::to_vec(self).unwrap_or_default());
+        effects.put(INVITED, key, stored::write(self));
     }
 }
 

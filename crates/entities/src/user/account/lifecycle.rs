@@ -3,10 +3,9 @@
 use super::external;
 use crate::protocol::{Payload, operators::Special};
 use crate::transfer::{self, Importer};
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::State;
+use crate::user::{Fact, User};
 use bytes::Bytes;
 use stentor_engine::{Ask, Command, Effects, Entity, Now, Reply, SessionInfo};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
@@ -98,7 +97,7 @@ impl User {
         }
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
-        self.end_all(now, but, &error, effects);
+        self.end_all(now, but, error, effects);
         Reply::Done
     }
 
@@ -136,13 +135,7 @@ impl User {
         reply
     }
 
-    pub(super) fn end_all(
-        &mut self,
-        now: Now,
-        but: Option<&str>,
-        error: &StreamError,
-        effects: &mut Effects,
-    ) {
+    pub(super) fn end_all(&mut self, now: Now, but: Option<&str>, error: StreamError, effects: &mut Effects) {
         while let Some(index) = self.resources.iter().position(|r| Some(r.name()) != but) {
             self.end_resource(now, index, Some(error.clone()), effects);
         }

@@ -5,10 +5,8 @@
 //! change of the password ends the link.
 
 use super::CREDENTIALS;
-use crate::protocol::{
-    accounts::{AboutReset, CheckReset, MakeReset, UseReset},
-    json,
-};
+use crate::protocol::accounts::{AboutReset, CheckReset, MakeReset, UseReset};
+use crate::protocol::json;
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::{ACCOUNT, STATE};

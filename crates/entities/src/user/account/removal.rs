@@ -28,8 +28,7 @@ impl User {
         if self.account.is_none() || !self.has_undelivered() {
             return finish(self, now, effects);
         }
-        let mut request = Stanza::iq(IqType::Set, "remove");
-        request.set_from(Some(self.jid.to_domain().to_jid()));
+        let mut request = Stanza::iq(IqType::Set, "remove").with_from(self.jid.to_domain());
         request.set_to(Some(self.jid.to_jid()));
         request.push(&ElementBuilder::new("remove", ns::REGISTER).build());
         let (queries, next) =
@@ -113,7 +112,7 @@ impl User {
     pub(super) fn remove(&mut self, now: Now, effects: &mut Effects) -> Reply {
         let Some(account) = self.account.take() else { return Reply::NotFound };
         let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
-        self.end_all(now, None, &error, effects);
+        self.end_all(now, None, error, effects);
         let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
         for contact in contacts {
             self.leave(now, &contact, effects);

@@ -2,10 +2,8 @@
 //! owner. So nobody can register it again. Only an operator gives it out, by `stentor user add` or by an invitation
 //! with that name. The host's own entity stores the names, beside its invitations.
 
-use crate::protocol::{
-    Internal,
-    invitations::{Removed, Revoke},
-};
+use crate::protocol::Internal;
+use crate::protocol::invitations::{Removed, Revoke};
 use crate::user::User;
 use crate::user::feature::Asked;
 use crate::user::iq::Origin;

@@ -3,20 +3,16 @@
 //! since only username and password are needed. Errors have no numbers (9), because XEP-0086, which defines them, is
 //! deprecated.
 
-use crate::protocol::{
-    Internal,
-    accounts::{Admit, MakeReset},
-};
-use crate::user::Due;
-use crate::user::User;
+use crate::protocol::Internal;
+use crate::protocol::accounts::{Admit, MakeReset};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::user::{Due, User};
 use bytes::Bytes;
 use stentor_engine::{Effects, Now};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, FullJid, IqType, Stanza, StanzaError, ns};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{Condition, FullJid, IqType, Stanza, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::REGISTER],
     requests: &[
@@ -64,7 +60,7 @@ impl User {
     /// removal is the last stanza on the stream. The other one follows after the keys are derived.
     fn change_registration(&mut self, index: usize, request: &Request<'_>, effects: &mut Effects) -> Answer {
         self.expect_no_provider()?;
-        let Request { stanza, payload, .. } = request;
+        let payload = &request.payload;
         let is_removal = payload.child("remove", ns::REGISTER).is_some();
         if is_removal && payload.children().count() > 1 {
             // 3.2: `<remove/>` must be the only child.
@@ -73,18 +69,11 @@ impl User {
         if is_removal {
             return self.remove_for_client(request, effects);
         }
-        self.change_password(index, stanza, payload, effects)?;
-        Ok(Reply::Itself)
+        self.change_password(index, request, effects)
     }
 
-    fn change_password(
-        &mut self,
-        index: usize,
-        stanza: &Stanza,
-        payload: &Element,
-        effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
-        let text = |name| payload.child(name, ns::REGISTER).map(|field| field.text());
+    fn change_password(&mut self, index: usize, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        let text = |name| request.payload.child(name, ns::REGISTER).map(|field| field.text());
         let (Some(username), Some(password)) = (text("username"), text("password")) else {
             return Err(Condition::BadRequest.into());
         };
@@ -95,32 +84,21 @@ impl User {
         if password.is_empty() || stentor_xmpp::prepare_password(&password).is_err() {
             return Err(Condition::NotAcceptable.into());
         }
-        self.questions.check(
-            |due| matches!(due, Due::Password(_)),
-            "changes of a password at once",
-            CHANGES_MAX,
-        )?;
-        let Some(by) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return Ok(()) };
-        self.questions.derive(
-            Due::Password(Box::new(PasswordChange { by, request: stanza.clone() })),
-            password,
-            effects,
-        );
-        Ok(())
+        let is_change = |due: &Due| matches!(due, Due::Password(_));
+        self.questions.check(is_change, "changes of a password at once", CHANGES_MAX)?;
+        if let Some(by) = self.resources.get(index).map(|resource| resource.jid.clone()) {
+            let change = Box::new(PasswordChange { by, request: request.stanza.clone() });
+            self.questions.derive(Due::Password(change), password, effects);
+        }
+        Ok(Reply::Itself)
     }
 
     /// The keys of a password are derived. `None` if it cannot be used as one.
-    pub(crate) fn derived(
-        &mut self,
-        now: Now,
-        token: u64,
-        credentials: Option<Bytes>,
-        effects: &mut Effects,
-    ) {
+    pub(crate) fn derived(&mut self, now: Now, token: u64, keys: Option<Bytes>, effects: &mut Effects) {
         let Some(Due::Password(change)) = self.questions.answered(token) else { return };
         let PasswordChange { by, request } = *change;
         let Some(index) = self.resources.iter().position(|resource| resource.jid == by) else { return };
-        let Some(credentials) = credentials else {
+        let Some(credentials) = keys else {
             return self.refuse(index, &request, Condition::NotAcceptable, effects);
         };
         self.reply(index, &request.result_reply(None), effects);

@@ -8,7 +8,6 @@ use crate::user::sessions::RESTING;
 use stentor_engine::{Effects, Key, Now, Reply};
 use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, is_guest, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     guard: Some(refused),
     ..Feature::named("XEP-0175", "Best Practices for Use of SASL ANONYMOUS", "1.2")

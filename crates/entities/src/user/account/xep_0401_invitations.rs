@@ -16,7 +16,6 @@ use crate::user::iq::{Answer, Reply, Request, in_turn, with};
 use stentor_engine::{Effects, Rows};
 use stentor_xmpp::{Condition, StanzaError};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[(Asked::Operator, Make::NAMESPACE, answer), (Asked::Server, Make::NAMESPACE, answer_user)],
     on_removed: User::report_removal,
@@ -123,9 +122,7 @@ fn is_reserved(now: u64, name: Option<&str>, rows: Option<&Rows>, own: Option<&I
 
 fn make(now: u64, invitation: &Invitation, rows: &[Rows], effects: &mut Effects) -> Result<(), StanzaError> {
     if is_reserved(now, invitation.name.as_deref(), rows.first(), Some(invitation)) {
-        return Err(
-            StanzaError::from(Condition::Conflict).with_text("this name is promised to somebody else")
-        );
+        return Err(StanzaError::new(Condition::Conflict).with_text("this name is promised to somebody else"));
     }
     List::Expiry.read(rows.get(2)).iter().filter(|it| it.ends <= now).for_each(|it| it.remove(effects));
     invitation.insert(effects);

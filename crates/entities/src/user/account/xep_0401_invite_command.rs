@@ -16,7 +16,6 @@ use stentor_upload::escaped;
 use stentor_xml::Element;
 use stentor_xmpp::Stanza;
 
-/// See the module.
 pub(crate) const INVITE: Command =
     Command { node: "urn:xmpp:invite#invite", name: "Invite somebody", run: invite };
 
@@ -62,10 +61,8 @@ fn invite(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
     let answer = completed(user, request, &form);
     // The host's entity stores invitations that include an account. It also answers the client, with this answer or
     // with an error.
-    let mut stanza = Stanza::iq(request.kind, request.stanza.id().unwrap_or_default());
-    stanza.push(&Invite { token, ends, answer: Some(answer) }.to_element());
-    stanza.set_from(Some(request.from.clone()));
-    stanza.set_to(Some(host.to_jid()));
+    let stanza = Stanza::iq(request.kind, request.stanza.id().unwrap_or_default()).with_from(request.from);
+    let stanza = stanza.with_to(&host).with(&Invite { token, ends, answer: Some(answer) }.to_element());
     effects.send(Key::User(host), Event::Relay(stanza));
     Ok(Reply::Itself)
 }
@@ -90,13 +87,7 @@ fn shown(uri: &str, page: Option<&str>, ends: u64) -> Element {
         ("expire", "Ends", Some(&ends)),
     ];
     let given = fields.into_iter().filter_map(|(name, label, value)| Some((name, label, value?)));
-    let fields = given.map(|(name, label, value)| Field {
-        name,
-        kind: "text-single",
-        label,
-        values: vec![value],
-        ..Field::default()
-    });
+    let fields = given.map(|(name, label, value)| Field::new(name, "text-single", label).with(value));
     forms::write("result", INVITATION, fields)
 }
 

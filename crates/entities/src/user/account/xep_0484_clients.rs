@@ -16,7 +16,6 @@ use stentor_auth::{KnownClient, TokenRecord};
 use stentor_engine::{Effects, Now, Query, Record, Rows};
 use stentor_xmpp::{Condition, StreamCondition, StreamError};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[(Asked::Operator, Login::NAMESPACE, answer)],
     ..Feature::named("XEP-0484", "Fast Authentication Streamlining Tokens", "0.2.0")
@@ -38,19 +37,13 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
     }
 }
 
-fn change(
-    user: &mut User,
-    now: Now,
-    asked: AboutAccess,
-    records: &[Record],
-    effects: &mut Effects,
-) -> Answer {
+fn change(user: &mut User, now: Now, asked: AboutAccess, all: &[Record], effects: &mut Effects) -> Answer {
     match asked {
-        AboutAccess::Login(given) => return login(user, now.unix, given, records, effects),
-        AboutAccess::Bound(Bound { id, resource }) => bound(user, &id, &resource, records, effects),
-        AboutAccess::RemoveDevice(device) => remove_client(user, now, &device.id, records, effects)?,
+        AboutAccess::Login(given) => return login(user, now.unix, given, all, effects),
+        AboutAccess::Bound(Bound { id, resource }) => bound(user, &id, &resource, all, effects),
+        AboutAccess::RemoveDevice(device) => remove_client(user, now, &device.id, all, effects)?,
         AboutAccess::Disable(Disable { reason }) if user.account.is_some() => {
-            disabled::disable_by(user, now, None, reason.as_deref(), records, effects);
+            disabled::disable_by(user, now, None, reason.as_deref(), all, effects);
         }
         _ => return Err(Condition::ItemNotFound.into()),
     }
@@ -177,16 +170,8 @@ fn list(records: &[Record]) -> Answer {
         let token_ends = [&client.current, &client.new].into_iter().flatten().map(|token| token.ends).max();
         let KnownClient { software, device, resource, since, seen, bound, .. } = client;
         let chosen = bound.into_iter().map(|name| Chosen { resource: name.into() }).collect();
-        Some(Device {
-            id: record.key.to_string(),
-            software,
-            device,
-            resource: resource.into(),
-            since,
-            seen,
-            token_ends,
-            chosen,
-        })
+        let (id, resource) = (record.key.to_string(), resource.into());
+        Some(Device { id, software, device, resource, since, seen, token_ends, chosen })
     };
     with(&Devices { all: records.iter().filter_map(device).collect() })
 }

@@ -42,10 +42,9 @@ pub(super) fn take(user: &User, announcement: Announcement) -> Answer {
             return with(&Announced::Repeated);
         }
         // Some apps hide headlines, and none is stored. So this is a chat message.
-        let mut message = Stanza::message(MessageType::Chat);
-        message.set_from(Some(user.jid.to_domain().to_jid()));
-        message.set_to(Some(user.jid.to_jid()));
+        let mut message = Stanza::message(MessageType::Chat).with_from(user.jid.to_domain());
         message.set_id(Some(&format!("{}-{}", announcement.key, now.unix)));
+        message.set_to(Some(user.jid.to_jid()));
         message.push(&ElementBuilder::new("body", ns::CLIENT).text(&announcement.text).build());
         let received = Received { now, stanza: &message, is_kept: user.keeps() };
         if user.outcome_of(received, effects) != Outcome::Accepted {
@@ -53,7 +52,7 @@ pub(super) fn take(user: &User, announcement: Announcement) -> Answer {
         }
         keys.drain(..(keys.len() + 1).saturating_sub(KEYS_MAX));
         keys.push((announcement.key, now.unix));
-        effects.put(TAKEN.0, TAKEN.1, serde_json::to_vec(&Taken { v: 1, keys }).unwrap_or_default());
+        effects.put(TAKEN.0, TAKEN.1, stored::write(&Taken { v: 1, keys }));
         with(&Announced::Sent)
     };
     Ok(Reply::Ask(vec![Query::Record { collection: TAKEN.0, key: TAKEN.1.into() }], Box::new(next)))

@@ -3,9 +3,8 @@
 mod announcements;
 mod purge;
 
-use super::User;
-use super::account;
 use super::iq::{Answer, Reply, Request, in_turn};
+use super::{User, account};
 use crate::chores::{self, Order};
 use crate::protocol::Internal;
 use serde::Serialize;
@@ -28,7 +27,7 @@ fn carry_out(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> A
         (Order::Invitations { .. }, false) => with(&user.expected_contacts(request.now)),
         (Order::Revoke(ids), false) => with(&user.revoke_expected(request.now, &ids, effects)),
         (Order::Invitations { contact, after, limit }, true) => {
-            account::list_invitations(request.now, contact, after, limit)
+            account::list_invitations(request.now.unix, contact, after, limit)
         }
         (Order::Revoke(ids), true) => account::revoke_invitations(ids),
         _ => Err(Condition::NotAllowed.into()),

@@ -64,10 +64,7 @@ impl User {
             effects.remove(id);
         }
         if purged.waiting > 0 {
-            self.withdraw_unacknowledged(
-                |_, stanza| stanza.kind() == Kind::Message && is_from(stanza, sender),
-                effects,
-            );
+            self.withdraw_unacknowledged(|_, it| it.kind() == Kind::Message && is_from(it, sender), effects);
         }
         if let Some(item) = self.roster.get(sender).filter(|_| purged.requests > 0).map(|item| item.own()) {
             // RFC 6121 3.3.3: as if the sender had withdrawn the request.

@@ -29,9 +29,7 @@ impl User {
     pub(crate) fn judge_author(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
         let Received { stanza, is_kept, .. } = received;
         let author = Author::within(stanza).map(|author| author.jid);
-        let is_unwanted = author
-            .as_ref()
-            .is_some_and(|author| self.is_blocked(author) || self.is_unwanted_stranger(author))
+        let is_unwanted = author.iter().any(|it| self.is_blocked(it) || self.is_unwanted_stranger(it))
             || named_author(stanza).is_some_and(|author| self.is_blocked(&author));
         let is_of_own_room = || stanza.from().is_some_and(|from| self.hosts.has_rooms(from.domain()));
         match author {

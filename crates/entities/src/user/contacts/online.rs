@@ -179,7 +179,7 @@ impl User {
                 Ok(jid) if self.account.is_some() => {
                     let directed: BTreeSet<Jid> =
                         shown.directed.iter().filter_map(|jid| Jid::parse(jid).ok()).collect();
-                    self.watch_lost(now, &jid, directed.iter(), effects);
+                    self.watch_lost(now, &jid, &directed, effects);
                     let stanza = bare_presence(PresenceType::Unavailable, jid.into());
                     self.take_back(now, &stanza, shown.is_available, Some(Arc::new(directed)), effects);
                     self.online.records.insert(name, Ownerless::Told(now.monotonic));
@@ -203,11 +203,7 @@ impl User {
             Ownerless::Told(at) | Ownerless::Heard(at) => at.saturating_add(STAYS) <= now.monotonic,
             Ownerless::Found(_) => false,
         };
-        let (over, stay) =
-            std::mem::take(&mut self.online.records).into_iter().partition(|(_, r)| is_over(r));
-        let over: BTreeMap<Box<str>, Ownerless> = over;
-        self.online.records = stay;
-        for name in over.into_keys() {
+        for (name, _) in self.online.records.extract_if(.., |_, record| is_over(record)) {
             self.ended.retain(|ended| ended.resource() != &*name);
             effects.delete(ONLINE, name);
         }

@@ -7,10 +7,9 @@
 
 use super::rfc_6121_presence::bare_presence;
 use crate::protocol::{Internal, accounts::Directed, remote::Returned};
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::received::{Received, Step};
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Key, Now};
@@ -190,9 +189,8 @@ impl User {
             }
         }
         let heard = self.ended.iter().filter(|ended| self.online.is_heard(ended.resource()));
-        for mut gone in heard.map(is_gone).collect::<Vec<_>>() {
-            gone.set_to(Some(self.jid.to_jid()));
-            self.reply_to_available(&gone, effects);
+        for gone in heard.map(is_gone).collect::<Vec<_>>() {
+            self.reply_to_available(&gone.with_to(&self.jid), effects);
         }
     }
 

@@ -3,10 +3,9 @@
 use super::presence_resync::{AGAIN, THERE};
 use super::sharing::GROUPED;
 use crate::Responsible;
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::messages::Stranded;
 use crate::user::sessions::{Available, Source};
+use crate::user::{Fact, Resource, User};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{Effects, Key, Now};
@@ -84,9 +83,7 @@ impl User {
         self.record_online(now, index, false, effects);
         if was_available && is_by_client {
             // 4.5.2: the resource that sent it gets it too.
-            let mut own = stanza.clone();
-            own.set_to(Some(self.jid.to_jid()));
-            self.reply(index, &own, effects);
+            self.reply(index, &stanza.clone().with_to(&self.jid), effects);
         }
         self.take_back(now, &stanza, was_available, directed, effects);
     }
@@ -118,9 +115,7 @@ impl User {
     /// Sends presence to every subscribed contact (4.2.2, 4.4.2, 4.5.2), and to the user's own available resources.
     pub(crate) fn broadcast(&mut self, stanza: &Stanza, effects: &mut Effects) {
         self.send_to(self.roster.subscribers(), stanza, effects);
-        let mut own = stanza.clone();
-        own.set_to(Some(self.jid.to_jid()));
-        self.reply_to_available(&own, effects);
+        self.reply_to_available(&stanza.clone().with_to(&self.jid), effects);
     }
 
     /// Changes the presence of each available client, and sends it again.
@@ -154,9 +149,7 @@ impl User {
 
     /// Sends a stanza to one more address.
     pub(crate) fn send_copy(&self, stanza: &Stanza, to: Jid, effects: &mut Effects) {
-        let mut stanza = stanza.clone();
-        stanza.set_to(Some(to));
-        self.route(stanza, effects);
+        self.route(stanza.clone().with_to(to), effects);
     }
 
     /// Shows the user's other resources to one that has become available (4.2.2).
@@ -164,9 +157,8 @@ impl User {
         let others = self.resources.iter().enumerate().filter(|(other, _)| *other != index);
         let presences: Vec<Stanza> =
             others.filter_map(|(_, other)| other.presence.as_ref().map(|p| p.stanza.clone())).collect();
-        for mut presence in presences {
-            presence.set_to(Some(self.jid.to_jid()));
-            self.reply(index, &presence, effects);
+        for presence in presences {
+            self.reply(index, &presence.with_to(&self.jid), effects);
         }
     }
 
@@ -236,11 +228,7 @@ impl User {
 
     /// Presence that only shows that a resource is available (4.3.2 for a full JID, 4.6.6). If it is not, or the
     /// sender may not know it, the answer is the same as for an account that does not exist (4.3.2, 1).
-    fn mere_presence(
-        &self,
-        probe: &Stanza,
-        is_meant: impl Fn(&crate::user::Resource) -> bool,
-    ) -> Vec<Stanza> {
+    fn mere_presence(&self, probe: &Stanza, is_meant: impl Fn(&Resource) -> bool) -> Vec<Stanza> {
         let from = probe.from();
         if let Some(resource) = self.resources.iter().find(|resource| is_meant(resource)) {
             let is_there =
@@ -280,7 +268,7 @@ impl User {
             None if hidden.is_empty() => self.reply_to_available(stanza, effects),
             None => {
                 for index in 0..self.resources.len() {
-                    let is_shown = |resource: &&crate::user::Resource| {
+                    let is_shown = |resource: &&Resource| {
                         resource.presence.is_some() && hidden.iter().all(|name| name != resource.name())
                     };
                     if self.resources.get(index).filter(is_shown).is_some() {
@@ -288,11 +276,7 @@ impl User {
                     }
                 }
             }
-            Some(name) => {
-                if let Some(index) = self.resources.iter().position(|resource| resource.name() == name) {
-                    self.reply(index, stanza, effects);
-                }
-            }
+            Some(_) => self.deliver_to_named(stanza.clone(), effects),
         }
     }
 
@@ -361,20 +345,14 @@ impl User {
     pub(crate) fn show_to_address(&self, to: &Jid, is_available: bool, effects: &mut Effects) {
         for resource in &self.resources {
             let Some(presence) = &resource.presence else { continue };
-            let mut stanza = if is_available {
-                presence.stanza.clone()
-            } else {
-                bare_presence(PresenceType::Unavailable, resource.jid.clone().into())
-            };
-            stanza.set_to(Some(to.clone()));
-            self.route(stanza, effects);
+            let gone = || bare_presence(PresenceType::Unavailable, resource.jid.to_jid());
+            let stanza = if is_available { presence.stanza.clone() } else { gone() };
+            self.route(stanza.with_to(to), effects);
         }
     }
 }
 
 /// Presence with nothing but its type and sender.
 pub(crate) fn bare_presence(kind: PresenceType, from: Jid) -> Stanza {
-    let mut stanza = Stanza::presence(kind);
-    stanza.set_from(Some(from));
-    stanza
+    Stanza::presence(kind).with_from(from)
 }

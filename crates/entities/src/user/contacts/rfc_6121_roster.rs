@@ -2,16 +2,14 @@
 
 use super::rfc_6121_subscription::State;
 use super::roster::Item;
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::collection::{ROSTER, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request};
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[
         (Asked::OwnAccount, ns::ROSTER, User::roster_iq),
@@ -192,9 +190,7 @@ impl User {
         self.tell(now, Fact::RosterChanged(&query), effects);
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get_mut(index).filter(|r| r.is_interested) else { continue };
-            let mut push = Stanza::iq(IqType::Set, &resource.next_iq_id());
-            push.set_to(Some(resource.jid.clone().into()));
-            push.push(&query);
+            let push = Stanza::iq(IqType::Set, &resource.next_iq_id()).with_to(&resource.jid).with(&query);
             self.reply(index, &push, effects);
         }
     }

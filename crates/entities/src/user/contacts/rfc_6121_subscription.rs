@@ -237,16 +237,8 @@ impl Subscription {
         let subscription = Self { state, approved };
         // 3.2.2, 3: a denial is pushed too, even if the item looks the same.
         let is_denial = route && stanza == SubscriptionType::Unsubscribed;
-        Outbound {
-            subscription,
-            route,
-            push: subscription.shows_other_than(self) || is_denial,
-            notify: match () {
-                () if is_granted => Some(Notify::Available),
-                () if is_cancelled => Some(Notify::Unavailable),
-                () => None,
-            },
-        }
+        let notify = is_granted.then_some(Notify::Available).or(is_cancelled.then_some(Notify::Unavailable));
+        Outbound { subscription, route, push: subscription.shows_other_than(self) || is_denial, notify }
     }
 
     /// The contact sends `stanza` to the user (A.3).
@@ -274,13 +266,8 @@ impl Subscription {
         let state = self.state.after_inbound(SubscriptionType::Subscribe);
         let subscription =
             Self { state: state.after_outbound(SubscriptionType::Subscribed), approved: false };
-        Inbound {
-            subscription,
-            deliver: false,
-            push: subscription.shows_other_than(self),
-            reply: Some(SubscriptionType::Subscribed),
-            notify: Some(Notify::Available),
-        }
+        let (reply, notify) = (Some(SubscriptionType::Subscribed), Some(Notify::Available));
+        Inbound { subscription, deliver: false, push: subscription.shows_other_than(self), reply, notify }
     }
 
     /// The user removes the contact from the roster (2.5.2). Returns the stanzas that the contact gets on behalf of

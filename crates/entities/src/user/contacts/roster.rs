@@ -91,13 +91,8 @@ struct Stored {
 impl Item {
     /// An item without any content.
     pub(crate) fn new(jid: BareJid) -> Self {
-        Self {
-            jid,
-            name: None,
-            subscription: Subscription::default(),
-            is_listed: false,
-            more: Seldom::default(),
-        }
+        let (subscription, more) = Default::default();
+        Self { jid, name: None, subscription, is_listed: false, more }
     }
 
     /// Sets the groups that the user has put the contact in.
@@ -139,13 +134,8 @@ impl Item {
         }
         groups.shrink_to_fit();
         let shown = name.clone().or_else(|| shares.iter().find_map(|share| share.name.clone()));
-        let shared = Shared {
-            shares: shares.into(),
-            name,
-            groups: more.groups.clone().into(),
-            subscription,
-            is_listed,
-        };
+        let own_groups = more.groups.clone().into();
+        let shared = Shared { shares: shares.into(), name, groups: own_groups, subscription, is_listed };
         let more = More { groups, request: more.request.clone(), shared: Some(Box::new(shared)) }.into();
         let subscription = Subscription { state: State::Both, approved: false };
         Self { jid, name: shown, subscription, is_listed: true, more }
@@ -166,7 +156,7 @@ impl Item {
             request: own.more.request.clone(),
             shares: self.shares().to_vec(),
         };
-        serde_json::to_vec(&stored).unwrap_or_default()
+        stored::write(&stored)
     }
 
     /// Reads what `to_json` wrote. `None` if it cannot be read.
@@ -175,13 +165,8 @@ impl Item {
         let subscription =
             Subscription::from_stored(&stored.subscription, stored.ask, stored.approved, stored.pending_in)?;
         let jid = BareJid::parse(jid).ok()?;
-        let own = Self {
-            jid,
-            name: stored.name,
-            subscription,
-            is_listed: stored.listed,
-            more: More { groups: stored.groups, request: stored.request, shared: None }.into(),
-        };
+        let more = More { groups: stored.groups, request: stored.request, shared: None }.into();
+        let own = Self { jid, name: stored.name, subscription, is_listed: stored.listed, more };
         Some(own.with_shares(stored.shares))
     }
 

@@ -4,8 +4,7 @@
 use super::rfc_6121_subscription::{Notify, Subscription, SubscriptionType};
 use super::roster::Item;
 use crate::Responsible;
-use crate::user::Fact;
-use crate::user::User;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Now};
 use stentor_xmpp::{BareJid, Condition, Kind, PresenceType, Stanza, StanzaError};
 
@@ -72,10 +71,7 @@ impl User {
 
     /// Answers a request that is beyond the limit in this text.
     fn refuse_subscription(&self, request: &Stanza, text: String, effects: &mut Effects) {
-        if let Some(error) = request.error_reply(StanzaError::new(Condition::PolicyViolation).with_text(text))
-        {
-            self.route(error, effects);
-        }
+        self.bounce(request, StanzaError::new(Condition::PolicyViolation).with_text(text), effects);
     }
 
     /// Handles a subscription stanza from a contact (A.3).
@@ -176,16 +172,8 @@ impl User {
     }
 
     /// Sends a contact a request or an answer in the user's name.
-    pub(super) fn write_to(
-        &mut self,
-        now: Now,
-        contact: &BareJid,
-        kind: SubscriptionType,
-        effects: &mut Effects,
-    ) {
-        let mut stanza = Stanza::presence(kind.into());
-        stanza.set_from(Some(self.jid.to_jid()));
-        stanza.set_to(Some(contact.to_jid()));
+    pub(super) fn write_to(&mut self, now: Now, to: &BareJid, kind: SubscriptionType, effects: &mut Effects) {
+        let stanza = Stanza::presence(kind.into()).with_from(&self.jid).with_to(to);
         self.send_subscription(now, stanza, effects);
     }
 

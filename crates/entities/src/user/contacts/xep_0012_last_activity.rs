@@ -10,7 +10,6 @@ use stentor_engine::{Effects, Now};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, Stanza, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::LAST_ACTIVITY],
     account_features: &[ns::LAST_ACTIVITY],

@@ -8,12 +8,11 @@
 use super::authors::named_author;
 use super::rfc_6121_presence::bare_presence;
 use crate::protocol::{Internal, accounts::Hidden};
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Passing};
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::sessions::{Pending, Source};
+use crate::user::{Fact, User};
 use crate::{limit, stored};
 use core::ops::Bound;
 use serde::{Deserialize, Serialize};
@@ -26,7 +25,6 @@ use stentor_xmpp::{
     BareJid, Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, Unacknowledged, ns,
 };
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::BLOCKING],
     requests: &[(Asked::OwnAccount, ns::BLOCKING, answer)],
@@ -62,11 +60,8 @@ impl Blocked {
 
     /// The list in a record, if it is this feature's.
     pub(crate) fn exported(record: &stentor_engine::Record) -> Option<Piece> {
-        let jids = Some(record)
-            .filter(|record| &*record.key == BLOCKED)
-            .map(|record| Self::recover(&record.value).0);
-        jids.filter(|jids| !jids.is_empty())
-            .map(|jids| Piece::Blocked(jids.into_iter().map(Into::into).collect()))
+        let jids = (&*record.key == BLOCKED).then(|| Self::recover(&record.value).0)?;
+        (!jids.is_empty()).then(|| Piece::Blocked(jids.into_iter().map(Into::into).collect()))
     }
 
     /// 5: whether the resource, the account, the domain's resource, or the domain is blocked.
@@ -94,12 +89,9 @@ fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError
     let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
     other.is_some_and(|other| user.is_blocked(other)).then(|| match passing {
         Passing::Received => Condition::ServiceUnavailable.into(),
-        Passing::Sent => {
-            let mut error = StanzaError::from(Condition::NotAcceptable);
-            error.kind = stentor_xmpp::ErrorType::Cancel;
-            error.application = Some(format!("<blocked xmlns='{}'/>", ns::BLOCKING_ERRORS).into());
-            error
-        }
+        Passing::Sent => StanzaError::new(Condition::NotAcceptable)
+            .with_type(stentor_xmpp::ErrorType::Cancel)
+            .with_application(format!("<blocked xmlns='{}'/>", ns::BLOCKING_ERRORS)),
     })
 }
 
@@ -120,10 +112,7 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
             user.tell(request.now, Fact::Blocked(request), effects);
             Ok(answer)
         }
-        ("unblock", IqType::Set) => {
-            let items = items(&request.payload)?;
-            user.unblock(&items, effects)
-        }
+        ("unblock", IqType::Set) => user.unblock(&items(&request.payload)?, effects),
         _ => Err(Condition::BadRequest.into()),
     }
 }
@@ -162,7 +151,7 @@ impl User {
     /// 3.3: blocks addresses. They first get unavailable presence, while that is still possible.
     fn block(&mut self, items: BTreeSet<Box<str>>, effects: &mut Effects) -> Answer {
         if self.blocked.0.union(&items).count() > BLOCKED_MAX {
-            return Err(limit::reached(Condition::ResourceConstraint, "blocked addresses", BLOCKED_MAX));
+            return Err(limit::full("blocked addresses", BLOCKED_MAX));
         }
         let news = Blocked(items.difference(&self.blocked.0).cloned().collect());
         for to in self.subscribers_of(&news) {
@@ -263,9 +252,7 @@ impl User {
                 // A connected client is about to answer the request.
                 if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != Kind::Iq) {
                     self.refuse_request(&pending.bytes, effects);
-                    let mut empty = Stanza::message(MessageType::Headline);
-                    empty.set_from(Some(self.jid.to_jid()));
-                    empty.set_to(Some(jid.clone().into()));
+                    let empty = Stanza::message(MessageType::Headline).with_from(&self.jid).with_to(&jid);
                     let source = pending.source.waiting().map_or(Source::Passing, Source::Log);
                     pending = Pending { bytes: empty.to_bytes(), source };
                 }
@@ -297,9 +284,7 @@ impl User {
         }
         let from = stanza.from().cloned();
         let gone = |client: Jid| {
-            let mut gone = bare_presence(PresenceType::Unavailable, from.clone()?);
-            gone.set_to(Some(client));
-            Some((target.clone(), gone))
+            Some((target.clone(), bare_presence(PresenceType::Unavailable, from.clone()?).with_to(client)))
         };
         clients.into_iter().filter_map(gone).collect()
     }
@@ -307,13 +292,11 @@ impl User {
     /// Stores the list, and notifies the clients that have asked for it.
     fn blocking_changed(&mut self, push: &Element, effects: &mut Effects) {
         let stored = Stored { v: 1, jids: self.blocked.0.clone() };
-        effects.put(STATE, BLOCKED, serde_json::to_vec(&stored).unwrap_or_default());
+        effects.put(STATE, BLOCKED, stored::write(&stored));
         for index in 0..self.resources.len() {
             let watches = |resource: &&mut crate::user::Resource| resource.switches.get(WATCHES).is_some();
             let Some(resource) = self.resources.get_mut(index).filter(watches) else { continue };
-            let mut stanza = Stanza::iq(IqType::Set, &resource.next_iq_id());
-            stanza.set_to(Some(resource.jid.clone().into()));
-            stanza.push(push);
+            let stanza = Stanza::iq(IqType::Set, &resource.next_iq_id()).with_to(&resource.jid).with(push);
             self.reply(index, &stanza, effects);
         }
     }

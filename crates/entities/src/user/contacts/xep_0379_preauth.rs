@@ -4,6 +4,7 @@
 use super::rfc_6121_subscription::SubscriptionType;
 use crate::chores::{Invitations, Invited, invitation_id};
 use crate::seldom::{Empty, Seldom};
+use crate::stanza::answer::Decided;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature};
@@ -11,10 +12,9 @@ use crate::user::iq::{Answer, Reply, Request};
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};
-use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, Stanza, ns};
 use subtle::ConstantTimeEq;
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[(Asked::Operator, ns::PARS, expect)],
     records: &[(EXPECTED, |user, record| *user.expected = Expected::recover(record))],
@@ -69,15 +69,11 @@ impl User {
         token: &str,
         ends: u64,
         effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
+    ) -> Decided {
         let tokens = &mut self.expected.tokens;
         tokens.retain(|(_, ends)| *ends > now.unix);
         if tokens.len() >= TOKENS_MAX {
-            return Err(limit::reached(
-                Condition::ResourceConstraint,
-                "open invitations of an account",
-                TOKENS_MAX,
-            ));
+            return Err(limit::full("open invitations of an account", TOKENS_MAX));
         }
         tokens.push((token.into(), ends));
         self.record_expected(effects);
@@ -110,7 +106,7 @@ impl User {
 
     fn record_expected(&mut self, effects: &mut Effects) {
         self.expected.v = 1;
-        effects.put(STATE, EXPECTED, serde_json::to_vec(&*self.expected).unwrap_or_default());
+        effects.put(STATE, EXPECTED, stored::write(&*self.expected));
     }
 
     /// True if a subscription request has one of the account's tokens. This uses up the token. A request with an

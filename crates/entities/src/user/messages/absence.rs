@@ -8,9 +8,8 @@ use super::inbox::Waiting;
 use crate::mail::entry::{Entry, For, Way};
 use crate::mail::time_of;
 use crate::stanza::notable::notable;
-use crate::user::Fact;
 use crate::user::timer::Timer;
-use crate::user::{Due, User};
+use crate::user::{Due, Fact, User};
 use stentor_engine::{Effects, LogId, Now, Query, Rows, Write};
 use stentor_xmpp::{Jid, MessageType, Stanza};
 

@@ -348,8 +348,8 @@ impl User {
         let Some(stanza) = Stanza::from_bytes(bytes) else { return };
         if self.has_room(stanza.size()) {
             self.append_in(&Entry::new(now, Way::In(For::Any), stanza), effects);
-        } else if let Some(error) = stanza.error_reply(self.inbox_full()) {
-            self.route(error, effects);
+        } else {
+            self.bounce(&stanza, self.inbox_full(), effects);
         }
     }
 }

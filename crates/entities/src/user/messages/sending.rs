@@ -3,12 +3,12 @@
 use super::strip_forged;
 use crate::Responsible;
 use crate::mail::{Letter, Mark};
+use crate::stanza::answer::Decided;
 use crate::stanza::xep_0334_hints;
 use crate::submission::Submission;
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::feature::Passing;
 use crate::user::iq::Origin;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Key, Now, Reply};
 use stentor_xmpp::{Condition, MessageType, Stanza, StanzaError};
 
@@ -21,7 +21,7 @@ impl User {
         origin: Origin,
         mut stanza: Stanza,
         effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
+    ) -> Decided {
         let client = origin.client();
         if client.is_none() {
             stanza.set_from(Some(self.jid.to_jid()));
@@ -67,11 +67,8 @@ impl User {
         let counted = client.and_then(|index| self.resources.get_mut(index)?.logged());
         let letter = Letter { stanza: stanza.clone(), counted, mark, is_archived: decision.is_archived };
         let id = self.mail.send(now, target, letter, effects);
-        self.tell(
-            now,
-            Fact::Sent { message: &stanza, id: Some(id), is_archived: decision.is_archived },
-            effects,
-        );
+        let sent = Fact::Sent { message: &stanza, id: Some(id), is_archived: decision.is_archived };
+        self.tell(now, sent, effects);
         if decision.is_copied && self.resources.len() > usize::from(client.is_some()) {
             let stamped = self.stamped(id, &stanza, decision.is_archived);
             self.copy_entry(Passing::Sent, id, &stamped, effects);

@@ -16,7 +16,6 @@ use stentor_engine::Effects;
 use stentor_xml::Element;
 use stentor_xmpp::{Condition, IqType, Jid, Kind, MessageType, Stanza, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::CARBONS, ns::CARBONS_RULES],
     account_features: &[ns::CARBONS, ns::CARBONS_RULES],

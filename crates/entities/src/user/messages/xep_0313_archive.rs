@@ -9,13 +9,13 @@ use super::xep_0359_stanza_ids::strip_own;
 use super::xep_0441_preferences::preferences;
 use crate::archive::{self, Archived, IDS, Ids, Question, Step};
 use crate::mail::entry::{Entry, contact};
-use crate::user::Due;
-use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Handling, Passing};
+use crate::user::iq::Next;
 use crate::user::iq::{Answer, Origin, Reply, Request};
 use crate::user::sessions::Source;
 use crate::user::timer::Timer;
+use crate::user::{Due, User};
 use crate::{Archive, Profile};
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Rows};
 use stentor_xmpp::{Condition, Jid, Stanza, ns};
@@ -54,12 +54,11 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
 fn go_on(user: &mut User, request: &Request<'_>, step: Step, effects: &mut Effects) -> Reply {
     match step {
         Step::Ask(question, queries) => {
-            let next =
-                move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
-                    let step = question.goes_on(user, rows)?;
-                    Ok(go_on(user, request, step, effects))
-                };
-            Reply::Ask(queries, Box::new(next))
+            let next: Next = Box::new(move |user, request, rows, effects| {
+                let step = question.goes_on(user, rows)?;
+                Ok(go_on(user, request, step, effects))
+            });
+            Reply::Ask(queries, next)
         }
         Step::Answer(found, payload) => {
             let account = user.jid.to_jid();
@@ -91,12 +90,9 @@ impl Archived for User {
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
         let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         if let Some(with) = with {
-            let is_with = |jid: Option<&Jid>| {
-                jid.is_some_and(
-                    |jid| if with.is_bare() { jid.to_bare() == with.to_bare() } else { jid == with },
-                )
-            };
-            let (from, to) = (is_with(entry.stanza.from()), is_with(entry.stanza.to()));
+            let is_with =
+                |jid: &Jid| if with.is_bare() { jid.to_bare() == with.to_bare() } else { jid == with };
+            let [from, to] = [entry.stanza.from(), entry.stanza.to()].map(|jid| jid.is_some_and(is_with));
             // 4.1.1: for the own address, only messages from the account to itself.
             let is_own = with.is_bare() && with.to_bare() == self.jid;
             if !(if is_own { from && to } else { from || to }) {

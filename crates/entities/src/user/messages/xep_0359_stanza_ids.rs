@@ -10,7 +10,6 @@ use stentor_engine::LogId;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::STANZA_IDS],
     account_features: &[ns::STANZA_IDS],

@@ -98,7 +98,7 @@ pub(crate) fn preferences(user: &mut User, request: &Request<'_>, effects: &mut 
             let text = format!("both lists together can have {ADDRESSES_MAX} addresses");
             return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
         }
-        effects.put(STATE, PREFERENCES, serde_json::to_vec(&given).unwrap_or_default());
+        effects.put(STATE, PREFERENCES, stored::write(&given));
         user.preferences = Some(Box::new(given));
     }
     Ok(Reply::With(user.preferences.as_deref().unwrap_or(&Preferences::UNSAID).to_element()))
@@ -122,7 +122,7 @@ impl User {
         };
         let [always, never] = lists.map(|list| list.iter().filter_map(&mut prepared).collect());
         let preferences = Preferences { v: 1, default, always, never };
-        effects.put(STATE, PREFERENCES, serde_json::to_vec(&preferences).unwrap_or_default());
+        effects.put(STATE, PREFERENCES, stored::write(&preferences));
         self.preferences = Some(Box::new(preferences));
         Ok(())
     }

@@ -33,7 +33,6 @@ impl Empty for Open {
     const EMPTY: &'static Self = &Self { asks: Vec::new(), is_timed: false };
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Asks(Seldom<Open>);
 

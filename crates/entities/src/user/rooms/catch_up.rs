@@ -5,12 +5,11 @@
 use super::asks::Asks;
 use super::stays::has_no_room;
 use crate::protocol::stay::{Signal, plain};
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::received::Step;
 use crate::user::sessions::Resource;
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Key, Now};
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
@@ -57,9 +56,7 @@ impl User {
                 }
                 Some(_) => return false,
             }
-            let mut question = Stanza::message(MessageType::Normal);
-            question.set_from(Some(ask.client.to_jid()));
-            question.set_to(Some(room.to_jid()));
+            let mut question = Stanza::message(MessageType::Normal).with_from(&ask.client).with_to(&room);
             question.set_id(Some(ID));
             let stay = stay.map_or(0, |stay| stay.id);
             Signal::Ask { stay, after, wants_changes: ask.wants_changes }.add_to(&mut question);
@@ -72,14 +69,8 @@ impl User {
     }
 
     /// Handles a message from a room, or from an address in it.
-    pub(super) fn take_room_message(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        room: &str,
-        signal: Option<Signal<'_>>,
-        effects: &mut Effects,
-    ) -> Step {
+    pub(super) fn take_room_message(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Step {
+        let (room, signal) = (stanza.from().map_or("", Jid::bare), Signal::of(stanza));
         if stanza.is_error() && stanza.id() == Some(ID) {
             if !has_no_room(stanza) {
                 // The room cannot be read. Its next message shows a gap, if there is one.
@@ -90,7 +81,7 @@ impl User {
         let index = self.named_resource(stanza);
         let resource = index.and_then(|index| self.resources.get_mut(index));
         let Some((index, resource)) = index.zip(resource) else {
-            return self.take_without_stay(now, stanza, room, signal, effects);
+            return self.take_without_stay(now, stanza, room, effects);
         };
         if let Some(Signal::Said { after, id }) = signal
             && resource.advance_stay(room, after, id.unwrap_or(after))
@@ -100,14 +91,13 @@ impl User {
             return Step::TAKEN;
         }
         let Some(stay) = resource.stay(room) else {
-            return self.take_without_stay(now, stanza, room, signal, effects);
+            return self.take_without_stay(now, stanza, room, effects);
         };
         match signal {
             // The client has missed the beginning of its stay. It gets the subject when it has entered again.
             None => {
-                return Step::taken_if(
-                    stay.last.is_none() && stanza.message_type() == MessageType::Groupchat,
-                );
+                let is_groupchat = stanza.message_type() == MessageType::Groupchat;
+                return Step::taken_if(stay.last.is_none() && is_groupchat);
             }
             Some(Signal::Last(last)) if last.is_some() && last == stay.last => {}
             Some(Signal::Said { .. } | Signal::Last(_)) => self.rooms.asks.note_gap(&resource.jid, room),
@@ -134,16 +124,9 @@ impl User {
     }
 
     /// Handles such a message for a client that has no stay in the room, or does not exist.
-    fn take_without_stay(
-        &mut self,
-        now: Now,
-        stanza: &Stanza,
-        room: &str,
-        signal: Option<Signal<'_>>,
-        effects: &mut Effects,
-    ) -> Step {
+    fn take_without_stay(&mut self, now: Now, stanza: &Stanza, room: &str, effects: &mut Effects) -> Step {
         let resource = self.named_resource(stanza).and_then(|index| self.resources.get(index));
-        let Some((signal, client)) = signal.zip(stanza.to().and_then(Jid::to_full)) else {
+        let Some((signal, client)) = Signal::of(stanza).zip(stanza.to().and_then(Jid::to_full)) else {
             return Step::Continue;
         };
         match (signal, resource.map(|resource| resource.address_in(room).is_some())) {
@@ -191,8 +174,7 @@ fn doubt(asks: &mut Asks, resource: &Resource, ticks: u8, wants_changes: bool) {
 
 /// The presence that tells a client that it is not in a room, with the elements of the room's answer.
 fn removal(address: &Jid, client: &FullJid, answer: &Stanza) -> Stanza {
-    let mut removal = bare_presence(PresenceType::Unavailable, address.clone());
-    removal.set_to(Some(client.to_jid()));
+    let mut removal = bare_presence(PresenceType::Unavailable, address.clone()).with_to(client.to_jid());
     answer.children().for_each(|child| removal.push(&answer.element(child)));
     removal
 }

@@ -125,18 +125,15 @@ impl User {
         advance(resource, number, effects);
         let text = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
         let stored = Stored { v: 1, stream: stream.to_string(), number, at, stanza: text };
-        effects.put(STATE, name(stream, number), serde_json::to_vec(&stored).unwrap_or_default());
+        effects.put(STATE, name(stream, number), stored::write(&stored));
         let journals = &mut self.rooms.journals.0;
         let all: usize = journals.values().map(|journal| journal.messages.len()).sum();
         let journal = journals.entry(stream).or_default();
         let others = all - journal.messages.len();
         journal.is_claimed = true;
         journal.push(number, at, stanza.clone());
-        journal.keep_last(
-            ACCOUNT_MESSAGES_MAX.saturating_sub(others).clamp(1, MESSAGES_MAX),
-            stream,
-            effects,
-        );
+        let kept = ACCOUNT_MESSAGES_MAX.saturating_sub(others).clamp(1, MESSAGES_MAX);
+        journal.keep_last(kept, stream, effects);
         while journal.bytes > BYTES_MAX && journal.messages.len() > 1 {
             journal.keep_last(journal.messages.len() - 1, stream, effects);
         }

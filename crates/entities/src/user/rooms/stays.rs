@@ -12,7 +12,7 @@ use crate::user::received::{Received, Step};
 use crate::user::sessions::Resource;
 use std::sync::Arc;
 use stentor_engine::{Effects, Event, Key, Now, Stay};
-use stentor_xmpp::{Condition, FullJid, Jid, Kind, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, FullJid, Jid, Kind, PresenceType, Stanza, ns};
 
 /// The prefix of the switches with requests to enter. The room's address follows.
 const REQUEST: &str = "enters ";
@@ -130,8 +130,7 @@ impl User {
 
     /// Tells a room once more that a client has left.
     pub(super) fn leave_again(client: &FullJid, room: Key, effects: &mut Effects) {
-        let mut leave = bare_presence(PresenceType::Unavailable, client.to_jid());
-        leave.set_to(Some(room.jid().to_jid()));
+        let leave = bare_presence(PresenceType::Unavailable, client.to_jid()).with_to(room.jid());
         effects.send(room, Event::Relay(leave));
     }
 
@@ -166,23 +165,22 @@ impl User {
         let Some((from, to)) = from.zip(stanza.to()).filter(|(_, to)| !to.is_bare()) else {
             return Step::Continue;
         };
-        match (stanza.kind(), Signal::of(stanza)) {
-            (Kind::Iq, _) => Step::Continue,
-            (Kind::Message, signal) => self.take_room_message(now, stanza, from.bare(), signal, effects),
-            (Kind::Presence, None) => self.take_room_presence(now, stanza, from.bare(), effects),
-            (Kind::Presence, Some(signal)) => {
-                match self.named_resource(stanza).filter(|index| self.has_stay_at(*index, from)) {
-                    Some(index) => self.take_own_presence(now, index, stanza, signal, effects),
-                    // It is about an earlier client with this address.
-                    None if stanza.presence_type() == PresenceType::Unavailable && !is_renaming(stanza) => {
-                        self.rooms.asks.forget(to.as_str(), from.bare());
-                        self.pass_to_client(now, stanza, effects);
-                    }
-                    None => {}
-                }
-                Step::TAKEN
+        let signal = match stanza.kind() {
+            Kind::Iq => return Step::Continue,
+            Kind::Message => return self.take_room_message(now, stanza, effects),
+            Kind::Presence => Signal::of(stanza),
+        };
+        let Some(signal) = signal else { return self.take_room_presence(now, stanza, from.bare(), effects) };
+        match self.named_resource(stanza).filter(|index| self.has_stay_at(*index, from)) {
+            Some(index) => self.take_own_presence(now, index, stanza, signal, effects),
+            // It is about an earlier client with this address.
+            None if stanza.presence_type() == PresenceType::Unavailable && !is_renaming(stanza) => {
+                self.rooms.asks.forget(to.as_str(), from.bare());
+                self.pass_to_client(now, stanza, effects);
             }
+            None => {}
         }
+        Step::TAKEN
     }
 
     /// Takes a room's probe, and an error that does not come from the room itself.
@@ -294,6 +292,5 @@ fn is_renaming(presence: &Stanza) -> bool {
 
 /// True for the error with which the server refuses a stanza while a queue is full, or a room moves.
 pub(super) fn has_no_room(error: &Stanza) -> bool {
-    let error = error.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-    error.is_some_and(|error| error.condition == Condition::ResourceConstraint)
+    error.error().is_some_and(|error| error.condition == Condition::ResourceConstraint)
 }

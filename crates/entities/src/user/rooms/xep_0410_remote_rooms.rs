@@ -11,6 +11,7 @@ mod seats;
 pub(super) use seats::Seats;
 
 use crate::protocol::{Internal, remote::Broken};
+use crate::stanza::xep_0045_status::{absent, with_codes};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
@@ -21,9 +22,8 @@ use leaving::Left;
 use seats::Seat;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Kind, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, FullJid, IqType, Jid, Kind, PresenceType, Stanza, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     records: &[(leaving::RECORD, |user, record| user.rooms.seats.recover_leaving(record))],
     is_idle: |user| user.rooms.seats.left.iter().all(|left| left.due().is_none()),
@@ -100,18 +100,12 @@ impl User {
     }
 
     /// A client leaves a room, or all of them.
-    pub(crate) fn leaves_seat(
-        &mut self,
-        now: Now,
-        index: usize,
-        address: Option<&Jid>,
-        effects: &mut Effects,
-    ) {
+    pub(crate) fn leaves_seat(&mut self, now: Now, index: usize, at: Option<&Jid>, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index).filter(|_| !self.rooms.seats.is_empty()) else {
             return;
         };
         let is_left = |seat: &Seat| {
-            seat.client == resource.jid && address.is_none_or(|left| left.as_str() == seat.address.as_str())
+            seat.client == resource.jid && at.is_none_or(|left| left.as_str() == seat.address.as_str())
         };
         let left: Vec<Seat> = self.rooms.seats.seats.extract_if(.., |seat| is_left(seat)).collect();
         if left.is_empty() {
@@ -169,13 +163,12 @@ impl User {
         }
         let is_own = |seat: &Seat| seat.client == client && seat.address.as_str() == from.as_str();
         let Some(place) = self.rooms.seats.seats.iter().position(is_own) else { return Step::Continue };
-        let is_ours = stanza.id().is_some_and(|id| id.starts_with(ID));
         match stanza.kind() {
-            Kind::Iq if is_ours => {
+            Kind::Iq if is_ours(stanza) => {
                 self.room_answers(now, place, stanza, effects);
                 Step::TAKEN
             }
-            Kind::Presence => Step::taken_if(self.room_shows(now, place, stanza, is_ours, effects)),
+            Kind::Presence => Step::taken_if(self.room_shows(now, place, stanza, effects)),
             Kind::Message | Kind::Iq => Step::Continue,
         }
     }
@@ -194,14 +187,7 @@ impl User {
     }
 
     /// Handles the client's own presence in the room. Returns true if no later step may see it.
-    fn room_shows(
-        &mut self,
-        now: Now,
-        place: usize,
-        stanza: &Stanza,
-        is_ours: bool,
-        effects: &mut Effects,
-    ) -> bool {
+    fn room_shows(&mut self, now: Now, place: usize, stanza: &Stanza, effects: &mut Effects) -> bool {
         self.note_echo(now, place, stanza, effects);
         let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return false };
         match stanza.presence_type() {
@@ -220,9 +206,9 @@ impl User {
             PresenceType::Error => {
                 let (client, address) = (seat.client.clone(), seat.address.clone());
                 self.leaves_at(now, place, effects);
-                if is_ours {
+                if is_ours(stanza) {
                     // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
-                    self.show_gone(&client, &address, &["110", "333"], effects);
+                    self.show_gone(&client, &address, &[110, 333], effects);
                     return true;
                 }
             }
@@ -255,12 +241,8 @@ impl User {
     pub(crate) fn doubt_seats(&mut self, now: Now, domain: Option<&str>, effects: &mut Effects) {
         if !self.rooms.seats.is_empty() {
             let is_of = |seat: &&mut Seat| domain.is_none_or(|domain| seat.address.domain() == domain);
-            self.rooms
-                .seats
-                .seats
-                .iter_mut()
-                .filter(is_of)
-                .for_each(|seat| seat.ask = now.monotonic + BROKEN);
+            let seats = self.rooms.seats.seats.iter_mut().filter(is_of);
+            seats.for_each(|seat| seat.ask = now.monotonic + BROKEN);
             self.schedule_rooms(now, effects);
         }
     }
@@ -271,25 +253,18 @@ impl User {
         let seats = self.rooms.seats.seats.iter().enumerate().filter(|(_, seat)| seat.client == client);
         let seats: Vec<(usize, FullJid)> = seats.map(|(place, seat)| (place, seat.address.clone())).collect();
         for (place, address) in seats.into_iter().rev() {
-            let mut presence = bare_presence(PresenceType::Unavailable, client.to_jid());
-            presence.set_to(Some(address.to_jid()));
-            self.route(presence, effects);
+            let presence = bare_presence(PresenceType::Unavailable, client.to_jid());
+            self.route(presence.with_to(address.to_jid()), effects);
             self.leaves_at(now, place, effects);
-            self.show_gone(&client, &address, &["110", "333"], effects);
+            self.show_gone(&client, &address, &[110, 333], effects);
         }
     }
 
     /// Notifies a client that the occupant with this address is not in the room any more.
-    fn show_gone(&mut self, client: &FullJid, address: &FullJid, codes: &[&str], effects: &mut Effects) {
-        let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
-        x = x.attr("affiliation", "none").attr("role", "none").close();
-        for code in codes {
-            x = x.open("status", ns::MUC_USER).attr("code", code).close();
-        }
-        let mut told = bare_presence(PresenceType::Unavailable, address.to_jid());
-        told.set_to(Some(client.to_jid()));
-        told.push(&x.build());
-        self.deliver_to_named(told, effects);
+    fn show_gone(&mut self, client: &FullJid, address: &FullJid, codes: &[u16], effects: &mut Effects) {
+        let x = with_codes(absent(), codes);
+        let told = bare_presence(PresenceType::Unavailable, address.to_jid()).with_to(client.to_jid());
+        self.deliver_to_named(told.with(&x.build()), effects);
     }
 
     /// 3.2: handles the answer to a ping.
@@ -304,11 +279,7 @@ impl User {
                     self.enters_again(now, place, effects);
                 }
             }
-            Some(
-                Condition::RemoteServerNotFound
-                | Condition::RemoteServerTimeout
-                | Condition::ResourceConstraint,
-            ) => {
+            Some(condition) if condition == Condition::ResourceConstraint || is_unreachable(answer) => {
                 seat.ask = now.monotonic + AGAIN;
             }
             // This includes `item-not-found`. This server knows of changed nicknames, so the room does not exist any
@@ -348,8 +319,7 @@ impl User {
         let mut pings = Vec::new();
         for seat in self.rooms.seats.seats.iter_mut().filter(|seat| seat.ask <= now.monotonic) {
             seat.ask = now.monotonic + AGAIN;
-            let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", now.monotonic));
-            ping.set_from(Some(seat.client.to_jid()));
+            let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", now.monotonic)).with_from(&seat.client);
             ping.set_to(Some(seat.address.to_jid()));
             ping.push(&ElementBuilder::new("ping", ns::PING).build());
             pings.push(ping);
@@ -370,10 +340,14 @@ impl User {
 }
 
 fn condition_of(stanza: &Stanza) -> Option<Condition> {
-    let error = stanza.child("error", ns::CLIENT)?;
-    StanzaError::parse(error.root()).map(|error| error.condition)
+    stanza.error().map(|error| error.condition)
 }
 
 fn is_unreachable(stanza: &Stanza) -> bool {
     matches!(condition_of(stanza), Some(Condition::RemoteServerNotFound | Condition::RemoteServerTimeout))
+}
+
+/// True for the answer to a stanza that the account has sent for its client.
+fn is_ours(stanza: &Stanza) -> bool {
+    stanza.id().is_some_and(|id| id.starts_with(ID))
 }

@@ -6,13 +6,12 @@ use super::xep_0050_commands as commands;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
-use crate::xep_0115_caps::{Form, Identity, Info, server_node};
+use crate::xep_0115_caps::{Form, Identity, Info, server_node, with_features};
 use crate::{Profile, specifications};
 use stentor_engine::Effects;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, IqType, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::DISCO_INFO, ns::DISCO_ITEMS],
     account_features: &[ns::DISCO_INFO, ns::DISCO_ITEMS],
@@ -120,10 +119,7 @@ fn info(request: &Request<'_>, info: Info<'_>, node: Option<String>) -> Answer {
         }
         query = query.close();
     }
-    for feature in info.features {
-        query = query.open("feature", ns::DISCO_INFO).attr("var", feature).close();
-    }
-    let query = info.forms.into_iter().fold(query, write_form);
+    let query = info.forms.into_iter().fold(with_features(query, info.features), write_form);
     Ok(Reply::With(query.build()))
 }
 
@@ -150,7 +146,7 @@ fn items(request: &Request<'_>) -> Answer {
 }
 
 /// 8: a stranger gets no items of an account, whether or not it exists.
-fn no_items(_: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
+pub(super) fn no_items(_: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
     only_get(request)?;
     Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))
 }

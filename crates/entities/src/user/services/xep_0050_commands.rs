@@ -8,11 +8,11 @@ use super::xep_0133_administration as administration;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Handler, Reply, Request, only_get};
 use crate::user::{User, account};
+use crate::xep_0115_caps::with_features;
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, StanzaError, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::COMMANDS],
     requests: &[(Asked::Server, ns::COMMANDS, run)],
@@ -66,10 +66,7 @@ pub(super) fn about(user: &User, request: &Request<'_>, node: &str, effects: &mu
     let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", node);
     let query = query.open("identity", ns::DISCO_INFO).attr("category", "automation");
     let query = query.attr("type", kind).attr("name", name).close();
-    let features = [ns::COMMANDS, ns::DATA_FORMS];
-    let query = features
-        .into_iter()
-        .fold(query, |query, feature| query.open("feature", ns::DISCO_INFO).attr("var", feature).close());
+    let query = with_features(query, [ns::COMMANDS, ns::DATA_FORMS]);
     Some(only_get(request).map(|()| Reply::With(query.build())).map_err(Into::into))
 }
 

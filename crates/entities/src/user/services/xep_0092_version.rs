@@ -6,7 +6,6 @@ use crate::user::iq::{Answer, Reply, Request, only_get};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns;
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::VERSION],
     requests: &[(Asked::Server, ns::VERSION, |user, request, _| version(user, request))],

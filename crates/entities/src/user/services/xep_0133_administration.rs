@@ -12,7 +12,6 @@ use stentor_engine::Effects;
 use stentor_xml::Element;
 use stentor_xmpp::Condition;
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[(Asked::Operator, SetRole::NAMESPACE, set_role)],
     records: &[(ROLE, |user, _| user.has_role = true)],

@@ -5,7 +5,6 @@ use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
 use stentor_xmpp::ns;
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::PING],
     requests: &[

@@ -1,6 +1,7 @@
 //! XEP-0215 External Service Discovery, version 1.0.0: STUN and TURN servers, which calls need to connect, with
 //! temporary passwords. Updates are not pushed (3.2), since a password outlives the sessions of most clients.
 
+use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
@@ -12,7 +13,6 @@ use std::fmt;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, is_guest, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::EXTERNAL_SERVICES],
     requests: &[(Asked::Server, ns::EXTERNAL_SERVICES, |user, request, _| answer(user, request))],
@@ -96,9 +96,7 @@ fn answer(user: &User, request: &Request<'_>) -> Answer {
             let expires = request.now.unix / 1_000 + valid_for;
             let (name, password) = credentials(secret, expires, user.jid.as_str());
             answer = answer.attr("username", &name).attr("password", &password);
-            answer = answer
-                .attr("expires", crate::stanza::xep_0203_delay::timestamp(expires * 1_000))
-                .attr("restricted", "true");
+            answer = answer.attr("expires", timestamp(expires * 1_000)).attr("restricted", "true");
         }
         answer = answer.close();
     }

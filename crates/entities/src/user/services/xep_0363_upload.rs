@@ -2,11 +2,13 @@
 //! accounts. The HTTP server has the files. Purposes (5) make no difference: every file is stored like one in a
 //! message.
 
+use super::xep_0030_disco::no_items;
 use crate::user::User;
 use crate::user::account::{CREDENTIALS, REMOVED};
 use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, only_get};
+use crate::xep_0115_caps::with_features;
 use crate::{Hosts, Served, Web, stored};
 use std::sync::Arc;
 use stentor_engine::{Key, Query, Rows, Write, WriteSet};
@@ -14,11 +16,10 @@ use stentor_upload::{Slot, escaped};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Condition, StanzaError, ns};
 
-/// See the module.
 pub(crate) const FEATURE: Feature = Feature {
     requests: &[
         (Asked::Uploads, ns::DISCO_INFO, |user, request, _| about(user, request)),
-        (Asked::Uploads, ns::DISCO_ITEMS, |_, request, _| items(request)),
+        (Asked::Uploads, ns::DISCO_ITEMS, no_items),
         (Asked::Uploads, ns::UPLOAD, |user, request, _| slot(user, request)),
     ],
     ..Feature::named("XEP-0363", "HTTP File Upload", "1.2.0")
@@ -89,20 +90,12 @@ fn about(user: &User, request: &Request<'_>) -> Answer {
     let bytes_max = served.profile.uploads.file_bytes_max;
     let query = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
     let query = query.attr("category", "store").attr("type", "file").attr("name", "HTTP File Upload").close();
-    let features = [ns::DISCO_INFO, ns::DISCO_ITEMS, ns::UPLOAD];
-    let query = features
-        .into_iter()
-        .fold(query, |query, feature| query.open("feature", ns::DISCO_INFO).attr("var", feature).close());
+    let query = with_features(query, [ns::DISCO_INFO, ns::DISCO_ITEMS, ns::UPLOAD]);
     let query = query.open("x", ns::DATA_FORMS).attr("type", "result").open("field", ns::DATA_FORMS);
     let query = query.attr("var", "FORM_TYPE").attr("type", "hidden").open("value", ns::DATA_FORMS);
     let query =
         query.text(ns::UPLOAD).close().close().open("field", ns::DATA_FORMS).attr("var", "max-file-size");
     Ok(Reply::With(query.open("value", ns::DATA_FORMS).text(&bytes_max.to_string()).build()))
-}
-
-fn items(request: &Request<'_>) -> Answer {
-    only_get(request)?;
-    Ok(Reply::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))
 }
 
 /// 4
@@ -159,10 +152,7 @@ fn too_large(bytes_max: u64) -> StanzaError {
 /// A file's name as the last segment of a URL (RFC 3986 3.3).
 fn file_name(given: &str) -> Option<String> {
     let name = given.rsplit(['/', '\\']).next().unwrap_or_default().trim();
-    let mut start = name.len().saturating_sub(NAME_BYTES_MAX);
-    while !name.is_char_boundary(start) {
-        start += 1;
-    }
+    let start = name.ceil_char_boundary(name.len().saturating_sub(NAME_BYTES_MAX));
     let escaped = escaped(name.get(start..).unwrap_or_default());
     // One or two dots alone would mean another folder.
     (!escaped.trim_matches('.').is_empty()).then_some(escaped)

@@ -1,8 +1,7 @@
 //! Resource binding (RFC 6120 7), also when a resource is in use, or the account has too many.
 
 use super::resource::Resource;
-use crate::user::Fact;
-use crate::user::User;
+use crate::user::{Fact, User};
 use core::net::IpAddr;
 use stentor_engine::{Effects, Now, SessionKey, ToSession};
 use stentor_xmpp::{Condition, StanzaError, StreamCondition};

@@ -2,13 +2,12 @@
 
 use super::resource::{Management, Resource};
 use super::unacknowledged::{Pending, Source};
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::collection::STREAMS;
 use crate::user::contacts::GIVEN_LATELY;
 use crate::user::load::{Over, put_stream};
 use crate::user::messages::Stranded;
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use core::net::IpAddr;
 use stentor_engine::{
     Effects, FromSession, MemberId, Now, Planted, Resumed, SessionKey, StreamId, ToSession,
@@ -43,7 +42,7 @@ impl User {
             }
             FromSession::Passed { attachment, number, answer } => {
                 let Some(index) = self.attached(session, attachment, effects) else { return };
-                self.passed(index, number, answer.as_ref(), effects);
+                self.passed(index, number, answer, effects);
             }
             FromSession::EnableManagement { attachment, stream, resume, max } => {
                 let Some(index) = self.attached(session, attachment, effects) else { return };
@@ -382,11 +381,8 @@ impl User {
         // The account's own requests, such as roster pushes, need no answer when the stream ends.
         let is_of_other =
             |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() != self.jid.as_str());
-        let error = stanza
-            .filter(is_of_other)
-            .and_then(|request| request.error_reply(Condition::ServiceUnavailable.into()));
-        if let Some(error) = error {
-            self.route(error, effects);
+        if let Some(request) = stanza.filter(is_of_other) {
+            self.bounce(&request, Condition::ServiceUnavailable, effects);
         }
     }
 }

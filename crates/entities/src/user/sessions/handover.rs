@@ -17,8 +17,7 @@ impl User {
             expected.push(Expected { session, jid: resource.jid, snapshot });
         }
         for jid in self.ended {
-            let mut presence = Stanza::presence(PresenceType::Available);
-            presence.set_from(Some(jid.clone().into()));
+            let presence = Stanza::presence(PresenceType::Available).with_from(&jid);
             let snapshot = Snapshot { presence: Some(presence), ..Snapshot::default() };
             expected.push(Expected { session: None, jid, snapshot });
         }
@@ -28,12 +27,8 @@ impl User {
             expected.extend(gathering.expected.into_iter().chain(gathering.gone));
             events = gathering.deferred;
         }
-        events.push_front(Event::TakenOver(TakenOver {
-            gathers,
-            is_given: false,
-            attachments,
-            resources: expected,
-        }));
+        let taken_over = TakenOver { gathers, is_given: false, attachments, resources: expected };
+        events.push_front(Event::TakenOver(taken_over));
         events.into()
     }
 }

@@ -41,12 +41,8 @@ pub(crate) struct Gathering {
     pub(crate) deferred: VecDeque<Event>,
 }
 
-impl Gathering {
-    /// Events that were not handled.
-    pub(crate) fn deferred(self) -> VecDeque<Event> {
-        self.deferred
-    }
-}
+/// The new attachment of a session, with the stanzas to replay. `None` if the session was not attached.
+type Restored = Option<(u64, Replay)>;
 
 impl User {
     /// Handles an event while sessions are expected. Returns the event if it can be handled at once.
@@ -172,20 +168,15 @@ impl User {
     pub(crate) fn attach(&mut self, now: Now, session: SessionKey, attach: Attach, effects: &mut Effects) {
         let Some((attachment, replay)) = self.restore(now, session, attach, effects) else { return };
         self.replay(now, attachment, replay, effects);
-        let index = self.resources.iter().position(|resource| resource.attachment == attachment);
-        let Some((index, resource)) = index.and_then(|index| Some((index, self.resources.get(index)?)))
-        else {
-            return;
-        };
+        let Some(index) = self.index_of(attachment) else { return };
+        let Some(resource) = self.resources.get(index) else { return };
         if let Some(stanza) = resource.presence.as_ref().map(|presence| presence.stanza.clone()) {
             // Contacts may have been notified that it is offline.
             self.broadcast(&stanza, effects);
             // It does not know yet which resources have come or ended before it attached.
             self.show_own(index, effects);
-            let own = self.jid.to_jid();
-            for mut gone in self.ended().collect::<Vec<_>>() {
-                gone.set_to(Some(own.clone()));
-                self.reply(index, &gone, effects);
+            for gone in self.ended().collect::<Vec<_>>() {
+                self.reply(index, &gone.with_to(&self.jid), effects);
             }
         }
         self.record_online(now, index, false, effects);
@@ -197,13 +188,7 @@ impl User {
     }
 
     /// Restores a resource with the data of its session.
-    fn restore(
-        &mut self,
-        now: Now,
-        session: SessionKey,
-        attach: Attach,
-        effects: &mut Effects,
-    ) -> Option<(u64, Replay)> {
+    fn restore(&mut self, now: Now, session: SessionKey, attach: Attach, effects: &mut Effects) -> Restored {
         let mut refuse = |condition: StreamCondition| {
             effects.session(session, ToSession::End(condition.into()));
             None
@@ -231,7 +216,11 @@ impl User {
                 return refuse(StreamCondition::Conflict);
             }
             if other.origin == attach.attachment {
-                return self.restore_again(now, session, index, attach, effects);
+                if !Self::is_ahead_of(&attach, other) {
+                    return None;
+                }
+                self.forget_resource(index);
+                return self.restore(now, session, attach, effects);
             }
             if self.gathering.is_some() && attach.snapshot.presence.is_some() {
                 // Contacts already know the newer resource, so they need not be notified.
@@ -283,35 +272,19 @@ impl User {
 
     /// The same attachment is handed over twice: by the previous owner, as a stream that waits to be resumed, and by
     /// the member of its session, which did not know that. The later state is used.
-    fn restore_again(
-        &mut self,
-        now: Now,
-        session: SessionKey,
-        index: usize,
-        attach: Attach,
-        effects: &mut Effects,
-    ) -> Option<(u64, Replay)> {
-        let known = self.resources.get(index)?;
+    fn is_ahead_of(attach: &Attach, known: &Resource) -> bool {
         let queue = known.management.as_deref().map(|management| &management.queue);
         let sent = queue.map_or_else(Counter::default, |queue| queue.acknowledged().plus(queue.len() as u32));
         let told = attach.acknowledged.plus(attach.unacknowledged.len() as u32);
         // Counters wrap around.
         let is_behind = sent != told && told.since(sent) < u32::MAX / 2;
-        if known.handled > attach.confirmed || known.handled == attach.confirmed && !is_behind {
-            return None;
-        }
-        self.forget_resource(index);
-        self.restore(now, session, attach, effects)
+        known.handled < attach.confirmed || known.handled == attach.confirmed && is_behind
     }
 
     /// The stanzas that a client has not acknowledged. An entry that is not in the log any more was settled by
     /// another client. It still counts as a log entry.
-    pub(crate) fn queue(
-        &mut self,
-        acknowledged: Counter,
-        copies: Vec<OutboundCopy>,
-    ) -> Unacknowledged<Pending> {
-        let mut queue = Unacknowledged::starting_at(acknowledged);
+    pub(crate) fn queue(&mut self, start: Counter, copies: Vec<OutboundCopy>) -> Unacknowledged<Pending> {
+        let mut queue = Unacknowledged::starting_at(start);
         for OutboundCopy { stanza: bytes, entry } in copies {
             let source = match entry {
                 Some(entry) => {
@@ -345,10 +318,8 @@ impl User {
         let Management { durable, recorded, superseded_by, .. } = *management;
         let over = crate::user::load::Over { handled: Some(durable), at: 0, recorded, superseded_by };
         self.streams.insert(management.stream, over);
-        for pending in management.queue {
-            if let Some(id) = pending.source.waiting() {
-                self.given_back(id);
-            }
+        for id in management.queue.iter().filter_map(|pending| pending.source.waiting()) {
+            self.given_back(id);
         }
     }
 

@@ -22,7 +22,7 @@ impl User {
         let last = last.map_or(0, |last| replay.first + last as u64);
         for (number, copy) in (replay.first..).zip(replay.copies) {
             // A stanza may end a resource.
-            let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
+            let Some(index) = self.index_of(attachment) else { return };
             let Some(resource) = self.resources.get_mut(index) else { return };
             let is_new = number > resource.handled;
             resource.handled = number.max(resource.handled);
@@ -41,7 +41,7 @@ impl User {
                 return;
             }
         }
-        if let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) {
+        if let Some(index) = self.index_of(attachment) {
             self.tell_handled(index, true, effects);
         }
     }

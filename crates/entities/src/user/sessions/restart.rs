@@ -48,9 +48,7 @@ impl User {
             let Some((stream, resting)) = self.resources.get(index).and_then(|r| resting(now, r)) else {
                 continue;
             };
-            if let Ok(value) = serde_json::to_vec(&resting) {
-                effects.put(RESTING, stream.to_string(), value);
-            }
+            effects.put(RESTING, stream.to_string(), stored::write(&resting));
         }
     }
 

@@ -8,10 +8,9 @@ use super::compaction::without_outdated;
 use super::resource::Resource;
 use super::unacknowledged::{Pending, Source};
 use crate::UserLimits;
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::messages::Stranded;
 use crate::user::timer::Timer;
+use crate::user::{Fact, User};
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{Counter, IqType, Stanza, Unacknowledged};
 

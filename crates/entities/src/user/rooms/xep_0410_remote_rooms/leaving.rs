@@ -12,6 +12,7 @@ use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::contacts::bare_presence;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xmpp::{FullJid, Jid, Kind, PresenceType, Stanza, ns};
 
@@ -78,10 +79,8 @@ impl Seats {
 
     /// The room itself has ended this stay, so there is no leaving to repeat.
     pub(super) fn end_checks(&mut self, client: &str, address: &str) {
-        self.left
-            .iter_mut()
-            .filter(|left| left.is_of(client, address))
-            .for_each(|left| left.checks = CHECKS.len());
+        let left = self.left.iter_mut().filter(|left| left.is_of(client, address));
+        left.for_each(|left| left.checks = CHECKS.len());
     }
 }
 
@@ -103,15 +102,15 @@ impl User {
 
     /// A client was lost with its member, and had sent presence to these addresses. Nobody knows any more which of them
     /// are in rooms. So each that could be one is checked.
-    pub(crate) fn watch_lost<'a>(
+    pub(crate) fn watch_lost(
         &mut self,
         now: Now,
         client: &FullJid,
-        directed: impl Iterator<Item = &'a Jid>,
+        directed: &BTreeSet<Jid>,
         effects: &mut Effects,
     ) {
         let is_remote = |to: &&Jid| matches!(self.hosts.entity_of(to), Some(Key::Domain(_)));
-        let others = directed.filter(is_remote).filter(|to| !self.sees_presence(to));
+        let others = directed.iter().filter(is_remote).filter(|to| !self.sees_presence(to));
         for address in others.filter_map(Jid::to_full).collect::<Vec<_>>() {
             self.rooms.seats.watch_leaving(Some(now), client.clone(), address);
         }
@@ -177,9 +176,8 @@ impl User {
             let mut directed =
                 resource.flat_map(|it| it.directed.iter().flat_map(|directed| directed.iter()));
             if !left.is_gone && !directed.any(|to| to.bare() == left.address.bare()) {
-                let mut presence = bare_presence(PresenceType::Unavailable, left.client.to_jid());
-                presence.set_to(Some(left.address.to_jid()));
-                repeats.push(presence);
+                let presence = bare_presence(PresenceType::Unavailable, left.client.to_jid());
+                repeats.push(presence.with_to(&left.address));
             }
         }
         repeats.into_iter().for_each(|presence| self.route(presence, effects));
