@@ -26,7 +26,6 @@ const VCARD: &str = "vcard-temp";
 /// The private element by which ejabberd marks a banned account.
 const BANNED: &str = "jabber:ejabberd:banned";
 
-/// See the module.
 pub(crate) struct Collector<'a> {
     pub spool: Spool,
     pub report: RefCell<Report>,
@@ -125,13 +124,8 @@ impl<'a> Collector<'a> {
                 return self.add(owner, Piece::Credentials(Credentials::default()));
             }
         };
-        self.add(
-            owner,
-            Piece::Credentials(Credentials {
-                keys: BTreeMap::from([(hash.to_owned(), keys)]),
-                password: None,
-            }),
-        )
+        let keys = BTreeMap::from([(hash.to_owned(), keys)]);
+        self.add(owner, Piece::Credentials(Credentials { keys, password: None }))
     }
 
     /// Adds a clear password.
@@ -156,12 +150,8 @@ impl<'a> Collector<'a> {
     }
 
     fn derived_item(&self, owner: &Owner, node: &str, id: &str, payload: &Element) -> Result {
-        let item = Item {
-            node: node.to_owned(),
-            id: id.to_owned(),
-            xml: text_of(payload.root()),
-            ..Item::default()
-        };
+        let xml = text_of(payload.root());
+        let item = Item { node: node.to_owned(), id: id.to_owned(), xml, ..Item::default() };
         self.put(owner, Piece::Item(item), Placing { is_derived: true, ..Placing::default() })
     }
 
@@ -203,12 +193,8 @@ impl<'a> Collector<'a> {
             let kind = child.child("TYPE", VCARD).map_or_else(|| "image/png".to_owned(), Node::text);
             let info = ElementBuilder::new("metadata", AVATAR_METADATA).open("info", AVATAR_METADATA);
             let info = info.attr("bytes", picture.len().to_string()).attr("id", &hash).attr("type", kind);
-            self.derived_item(
-                owner,
-                AVATAR_DATA,
-                &hash,
-                &ElementBuilder::new("data", AVATAR_DATA).text(&base64).build(),
-            )?;
+            let data = ElementBuilder::new("data", AVATAR_DATA).text(&base64).build();
+            self.derived_item(owner, AVATAR_DATA, &hash, &data)?;
             self.derived_item(owner, AVATAR_METADATA, &hash, &info.build())?;
         }
         self.put(owner, Piece::Card(text_of(rest.build().root())), Placing::default())

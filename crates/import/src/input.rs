@@ -27,7 +27,6 @@ pub enum SyntaxError {
 
 pub(crate) type Parsed<T> = Result<T, SyntaxError>;
 
-/// See the module.
 pub(crate) struct Input<R> {
     source: R,
     buffer: Vec<u8>,

@@ -254,12 +254,8 @@ impl Spool {
         let (mut from, mut pieces, mut bytes) = (0, Vec::new(), 0);
         self.each(owner, 0..=rank::FILES - 1, |piece, size| {
             if pieces.len() >= PORTION_PIECES_MAX || bytes >= PORTION_BYTES {
-                let portion = Portion {
-                    source: source.clone(),
-                    from,
-                    pieces: std::mem::take(&mut pieces),
-                    is_last: false,
-                };
+                let full = std::mem::take(&mut pieces);
+                let portion = Portion { source: source.clone(), from, pieces: full, is_last: false };
                 (from, bytes) = (from + portion.pieces.len() as u64, 0);
                 take(portion)?;
             }

@@ -19,7 +19,6 @@ pub trait CertificateSource: fmt::Debug + Send + Sync {
     fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>>;
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Keyring {
     /// The certificates that were given at the start, by the domain of their host.

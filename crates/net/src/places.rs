@@ -5,7 +5,6 @@
 use std::collections::VecDeque;
 use tokio::sync::oneshot;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Places {
     held: usize,

@@ -13,7 +13,6 @@ use stentor_cluster::wire::Source;
 use stentor_engine::{Ask, Command, Event};
 use stentor_entities::{Domains, Host, Hosts};
 
-/// See the module.
 pub(crate) struct Settings {
     hosts: ArcSwap<Hosts>,
     /// The number of changes. It grows after the settings were replaced.

@@ -1,9 +1,8 @@
 //! Handles entities, sessions and waiting events when slots move between members.
 
-use super::Arbiter;
-use super::arbiter_of;
 use super::driver::{Driver, Noted, Report, ToArbiter, ToEntity};
 use super::waiting::Round;
+use super::{Arbiter, arbiter_of};
 use crate::unattended::without_session;
 use crate::wire::Source;
 use std::collections::{BTreeSet, HashMap, HashSet};

@@ -173,12 +173,9 @@ impl Incoming {
     }
 
     fn status(&self, table: u64) -> Status {
-        Status {
-            table,
-            received: self.received,
-            events_max: self.handed_on.events + self.credit.events,
-            bytes_max: self.handed_on.bytes + self.credit.bytes,
-        }
+        let events_max = self.handed_on.events + self.credit.events;
+        let bytes_max = self.handed_on.bytes + self.credit.bytes;
+        Status { table, received: self.received, events_max, bytes_max }
     }
 
     /// True if a status must be sent, even if there is nothing else to write.

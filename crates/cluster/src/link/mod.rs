@@ -352,14 +352,8 @@ impl Link {
 
     fn greet(&mut self) {
         let LinkSettings { cluster, me, name, peer } = self.settings.clone();
-        let hello = Hello {
-            wire: Version::RANGE,
-            cluster,
-            from: me,
-            to: peer,
-            name,
-            received: self.incoming.received_of_peer(),
-        };
+        let received = self.incoming.received_of_peer();
+        let hello = Hello { wire: Version::RANGE, cluster, from: me, to: peer, name, received };
         // The configuration refuses a name that is too long for a greeting. Without a greeting, the peer would wait
         // in vain.
         self.control.extend(hello.encode().ok().map(|frame| frame.bytes().clone()));

@@ -239,12 +239,8 @@ impl Desk {
     /// members. If there is no fit member, it gives them to members that are not known to be silent.
     pub(super) fn fence(&self, silent: &[(MemberId, u64)], is_fit: impl Fn(MemberId) -> bool) -> TableChange {
         let removed: Vec<MemberId> = silent.iter().map(|(member, _)| *member).collect();
-        TableChange {
-            moves: self.give_out(&removed, is_fit),
-            removed,
-            unchanged: silent.to_vec(),
-            ..TableChange::default()
-        }
+        let moves = self.give_out(&removed, is_fit);
+        TableChange { moves, removed, unchanged: silent.to_vec(), ..TableChange::default() }
     }
 
     /// The next owners of slots that belong to removed members or to nobody.
@@ -269,12 +265,8 @@ impl Desk {
 
     /// The `is_fit` members that may be given slots. Members that drain may not.
     pub(super) fn takers(&self, is_fit: impl Fn(MemberId) -> bool) -> Vec<(MemberId, &MemberInfo)> {
-        self.table
-            .members()
-            .iter()
-            .filter(|(id, member)| !member.is_draining && is_fit(**id))
-            .map(|(id, member)| (*id, &member.info))
-            .collect()
+        let fit = self.table.members().iter().filter(|(id, member)| !member.is_draining && is_fit(**id));
+        fit.map(|(id, member)| (*id, &member.info)).collect()
     }
 
     /// Members other than `me` that `me` may fence at this time. It depends on how many live members come before

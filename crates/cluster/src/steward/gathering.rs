@@ -95,11 +95,8 @@ impl Gathering {
 
     /// The newest version for which this member's answer is awaited.
     pub(super) fn waits_for(&self, member: MemberId) -> Option<u64> {
-        self.gained
-            .iter()
-            .rev()
-            .find(|(_, gained)| gained.awaited.contains(member))
-            .map(|(version, _)| *version)
+        let last = self.gained.iter().rev().find(|(_, gained)| gained.awaited.contains(member));
+        last.map(|(version, _)| *version)
     }
 
     /// The times at which the wait for a member may end.

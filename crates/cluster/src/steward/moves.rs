@@ -59,11 +59,8 @@ impl Moves {
         if !is_time && self.moving.values().any(|moving| !moving.is_quiet) {
             return Vec::new();
         }
-        self.moving
-            .iter()
-            .filter(|(_, moving)| moving.is_quiet)
-            .map(|(slot, moving)| (*slot, moving.to))
-            .collect()
+        let quiet = self.moving.iter().filter(|(_, moving)| moving.is_quiet);
+        quiet.map(|(slot, moving)| (*slot, moving.to)).collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -37,11 +37,6 @@ pub(super) fn preferences(default: &str, always: &Term, never: &Term) -> Piece {
 
 /// An archived message. Its id is its time in microseconds.
 pub(super) fn archived(microseconds: u64, xml: String) -> Message {
-    Message {
-        id: Some(microseconds.to_string()),
-        at: microseconds / 1_000,
-        xml,
-        is_archived: true,
-        ..Message::default()
-    }
+    let (id, at) = (Some(microseconds.to_string()), microseconds / 1_000);
+    Message { id, at, xml, is_archived: true, ..Message::default() }
 }

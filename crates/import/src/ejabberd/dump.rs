@@ -100,13 +100,8 @@ fn of_account(table: &str, row: Row<'_>, collector: &Collector<'_>) -> Result {
             if !row.get("type").is("groupchat") {
                 return collector.add_at(owner, position, Piece::Message(message));
             }
-            rooms::message(
-                &owner.to_string(),
-                [&address(row.get("bare_peer")), &row.text("nick")],
-                position,
-                message,
-                collector,
-            )
+            let (author, nick) = (address(row.get("bare_peer")), row.text("nick"));
+            rooms::message(&owner.to_string(), [&author, &nick], position, message, collector)
         }),
         _ => {
             let name = if row.term.at(1).parts().len() == 2 { owner.to_string() } else { table.to_owned() };
@@ -169,13 +164,8 @@ fn of_node(table: &str, row: Row<'_>, nodes: &Nodes<'_>) -> Result {
             let Some(xml) = payload.map_or(Some(String::new()), xml_of) else {
                 return nodes.0.leave_out(text(key.at(0)), &format!("items of nodes: {INVALID}"));
             };
-            nodes.item(
-                &text(key.at(1)),
-                &text(key.at(0)),
-                microseconds(change.at(0)),
-                &address(change.at(1)),
-                xml,
-            )
+            let (at, publisher) = (microseconds(change.at(0)), address(change.at(1)));
+            nodes.item(&text(key.at(1)), &text(key.at(0)), at, &publisher, xml)
         }
     }
 }

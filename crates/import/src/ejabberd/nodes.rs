@@ -9,7 +9,6 @@ use stentor_transfer::{Fields, Item, Owner, Piece};
 /// Options that say how ejabberd works, and not how the node does.
 const TECHNICAL: &[&str] = &["rsm", "sql"];
 
-/// See the module.
 pub(super) struct Nodes<'a>(pub &'a Collector<'a>);
 
 impl Nodes<'_> {
@@ -46,11 +45,9 @@ impl Nodes<'_> {
         let (node, jid) = (String::new, || jid.to_owned());
         if affiliation != "none" {
             let affiliation = affiliation.replace('_', "-");
-            self.defer(
-                number,
-                0,
-                Piece::Affiliation { node: node(), jid: jid(), affiliation, nick: None, reason: None },
-            )?;
+            let piece =
+                Piece::Affiliation { node: node(), jid: jid(), affiliation, nick: None, reason: None };
+            self.defer(number, 0, piece)?;
         }
         if subscriptions.iter().all(|state| *state == "none") {
             return Ok(());

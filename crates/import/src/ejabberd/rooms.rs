@@ -62,16 +62,8 @@ pub(super) fn room(jid: &str, options: &Term, collector: &Collector<'_>) -> Resu
             }
             affiliation => (text(affiliation), None),
         };
-        collector.add(
-            owner,
-            Piece::Affiliation {
-                node: String::new(),
-                jid: address(person.at(0)),
-                affiliation,
-                nick: None,
-                reason,
-            },
-        )?;
+        let (node, jid) = (String::new(), address(person.at(0)));
+        collector.add(owner, Piece::Affiliation { node, jid, affiliation, nick: None, reason })?;
     }
     // Newer versions have the subject in several languages, and its author with the real address.
     let first = |term: &Term, at| if term.parts().is_empty() { text(term) } else { text(term.at(at)) };
@@ -130,9 +122,6 @@ pub(super) fn message(
     let stanza = ElementBuilder::new("message", CLIENT).attr("from", occupant(room, nick));
     let stanza = kept.fold(stanza, |stanza, (name, value)| stanza.attr(name, value));
     let xml = text_of(stored.children().fold(stanza, ElementBuilder::child).build().root());
-    collector.add_at(
-        &owner,
-        position,
-        Piece::Message(Message { xml, author: Some(author.to_owned()), ..message }),
-    )
+    let message = Message { xml, author: Some(author.to_owned()), ..message };
+    collector.add_at(&owner, position, Piece::Message(message))
 }

@@ -116,13 +116,8 @@ fn of_account(table: &str, jid: &str, row: Row<'_>, collector: &Collector<'_>) -
             let contact =
                 Contact::new(row.get("jid"), word(row.get("subscription"), &["both", "to", "from"]));
             let ask = word(row.get("ask"), &["both", "in", "out", "subscribe"]);
-            accounts::contact(
-                owner,
-                Contact { name: Some(text("nick")), ..contact },
-                ask,
-                row.get("askmessage"),
-                collector,
-            )
+            let contact = Contact { name: Some(text("nick")), ..contact };
+            accounts::contact(owner, contact, ask, row.get("askmessage"), collector)
         }
         "rostergroups" => collector.add(
             owner,

@@ -56,7 +56,6 @@ pub(super) fn milliseconds(seconds: f64) -> u64 {
     (seconds * 1_000.0).round() as u64
 }
 
-/// See the module.
 pub(super) struct Stores<'a> {
     pub collector: &'a Collector<'a>,
     /// The data folder that has the uploaded files.
@@ -155,13 +154,8 @@ impl Stores<'_> {
             let Value::Text(salt) = account.get("salt") else { return None };
             let (stored_key, server_key) = (key("stored_key")?, key("server_key")?);
             let iterations = account.get("iteration_count").number()? as u32;
-            Some(Keys {
-                salt: STANDARD.encode(salt),
-                iterations,
-                stored_key,
-                server_key,
-                sasl_prepared: None,
-            })
+            let salt = STANDARD.encode(salt);
+            Some(Keys { salt, iterations, stored_key, server_key, sasl_prepared: None })
         };
         match (account.get("password").text().filter(|it| !it.is_empty()), keys()) {
             (None, Some(keys)) => self.collector.keys(owner, keys),
@@ -256,10 +250,6 @@ fn preferences(value: &Value) -> Piece {
 
 fn registration(push: &Value) -> Piece {
     let text = |name| push.get(name).text().unwrap_or_default().to_owned();
-    Piece::Push {
-        service: text("jid"),
-        node: text("node"),
-        resource: None,
-        options: xml_of(push.get("options"), false),
-    }
+    let options = xml_of(push.get("options"), false);
+    Piece::Push { service: text("jid"), node: text("node"), resource: None, options }
 }

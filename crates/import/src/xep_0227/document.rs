@@ -14,7 +14,6 @@ use stentor_xml::{Element, Node};
 /// The declarations of namespaces around an element: each attribute with its value as it is written.
 pub(super) type Scope = BTreeMap<String, String>;
 
-/// See the module.
 pub(super) struct Document {
     pub path: PathBuf,
     reader: Reader<Take<BufReader<File>>>,

@@ -183,13 +183,8 @@ impl Export<'_> {
                 let at = root.attribute_in(OWN, "published").and_then(xml::milliseconds).unwrap_or(0);
                 let (publisher, xml) =
                     (root.attribute("publisher").map(Into::into), root.children().next().map(text_of));
-                let item = Item {
-                    node: node.clone(),
-                    id: attribute("id"),
-                    at,
-                    publisher,
-                    xml: xml.unwrap_or_default(),
-                };
+                let xml = xml.unwrap_or_default();
+                let item = Item { node: node.clone(), id: attribute("id"), at, publisher, xml };
                 collector.add(owner, Piece::Item(item))
             }
             (_, name, namespace) => {
@@ -253,13 +248,8 @@ fn archived(result: Node<'_>) -> Option<Message> {
     let at = forwarded.child("delay", DELAY).and_then(|delay| xml::milliseconds(delay.attribute("stamp")?));
     let message = forwarded.children().find(|child| child.name() == "message")?.to_element();
     let xml = text_of(message.with_namespace(FORWARD, CLIENT).root());
-    Some(Message {
-        id: result.attribute("id").map(Into::into),
-        at: at.unwrap_or(0),
-        xml,
-        is_archived: true,
-        ..Message::default()
-    })
+    let id = result.attribute("id").map(Into::into);
+    Some(Message { id, at: at.unwrap_or(0), xml, is_archived: true, ..Message::default() })
 }
 
 /// The fields that have a value. Prosody writes those empty that have its default.

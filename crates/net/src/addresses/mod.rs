@@ -205,12 +205,8 @@ impl Unauthenticated {
     pub(crate) fn note_slow(&mut self) {
         if let Place::Held = self.place {
             self.place = Place::Slow;
-            self.addresses
-                .counts()
-                .unauthenticated
-                .get_mut(&self.address)
-                .into_iter()
-                .for_each(Places::note_slow);
+            let mut counts = self.addresses.counts();
+            counts.unauthenticated.get_mut(&self.address).into_iter().for_each(Places::note_slow);
         }
     }
 

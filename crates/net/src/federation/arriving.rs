@@ -11,7 +11,6 @@ use stentor_runtime::{Administration, Incoming, Rarely};
 use stentor_xmpp::Stanza;
 use tokio::time::{Instant, sleep_until};
 
-/// See the module.
 pub(super) struct Arriving {
     administration: Administration,
     incoming: Incoming,

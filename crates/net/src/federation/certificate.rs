@@ -37,15 +37,8 @@ pub(super) fn follow(
     now: UnixTime,
 ) -> Result<bool, String> {
     let certificate = EndEntityCert::try_from(leaf).map_err(words)?;
-    let path = certificate.verify_for_usage(
-        webpki::ALL_VERIFICATION_ALGS,
-        &authorities.roots,
-        others,
-        now,
-        KeyUsage::server_auth(),
-        None,
-        None,
-    );
+    let (algorithms, usage) = (webpki::ALL_VERIFICATION_ALGS, KeyUsage::server_auth());
+    let path = certificate.verify_for_usage(algorithms, &authorities.roots, others, now, usage, None, None);
     path.map(|path| is_constrained(&path)).map_err(words)
 }
 

@@ -7,7 +7,6 @@ use std::sync::{Mutex, PoisonError};
 /// For each file that exists: its inode, its size, and the time of its last change.
 type Stamps = Vec<Option<(u64, u64, i64, i64)>>;
 
-/// See the module.
 pub(super) struct Watched<T> {
     files: Vec<PathBuf>,
     make: Box<dyn Fn() -> T + Send + Sync>,

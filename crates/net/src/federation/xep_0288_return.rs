@@ -10,7 +10,6 @@ use stentor_runtime::SessionMessage;
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 use tokio::sync::mpsc::{Receiver, channel};
 
-/// See the module.
 pub(super) struct Return {
     bound: Bound,
     messages: Receiver<(usize, SessionMessage)>,

@@ -102,11 +102,8 @@ impl ClusterHandle {
         self.inputs.send(Input::Version(answer)).ok()?;
         let table = async {
             let version = answered.await.ok()?;
-            self.tables()
-                .wait_for(|table| table.version() >= version)
-                .await
-                .ok()
-                .map(|table| Arc::clone(&table))
+            let mut tables = self.tables();
+            tables.wait_for(|table| table.version() >= version).await.ok().map(|table| Arc::clone(&table))
         };
         tokio::select! {
             table = table => table,

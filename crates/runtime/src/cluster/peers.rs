@@ -125,11 +125,8 @@ impl Peers for Ways {
     }
 
     fn has_crowded_link(&self) -> bool {
-        self.channels
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .values()
-            .any(|channel| channel.is_crowded())
+        let channels = self.channels.read().unwrap_or_else(PoisonError::into_inner);
+        channels.values().any(|channel| channel.is_crowded())
     }
 
     fn report(&self, report: Report) {

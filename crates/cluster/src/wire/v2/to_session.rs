@@ -149,15 +149,8 @@ pub(super) fn get(reader: &mut Reader<'_>) -> Result<ToSession, WireError> {
             }
             let (again, taken) =
                 (handover::get_copies(reader)?, reader.list(|reader| reader.get().map(LogId))?);
-            ToSession::Resumed(engine::Resumed {
-                attachment,
-                jid,
-                snapshot,
-                handled,
-                acknowledged,
-                again,
-                taken,
-            })
+            let resumed = engine::Resumed { attachment, jid, snapshot, handled, acknowledged, again, taken };
+            ToSession::Resumed(resumed)
         }
         RESUME_FAILED => {
             let ResumeFailed { handled } = reader.get()?;
