@@ -6,10 +6,9 @@ use super::external::External;
 use crate::protocol::{Internal, accounts::State, invitations::Ended};
 use crate::standing::{GENERATION, Generation, Standing};
 use crate::stored;
-use crate::user::Fact;
-use crate::user::User;
 use crate::user::collection::{CLIENTS, STATE};
 use crate::user::iq::{Answer, Reply};
+use crate::user::{Fact, User};
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, FormatLevel, Key, Now, Record};
@@ -80,7 +79,7 @@ impl User {
 pub(super) fn log_out(
     user: &mut User,
     now: Now,
-    error: &StreamError,
+    error: StreamError,
     records: &[Record],
     effects: &mut Effects,
 ) {
@@ -106,14 +105,14 @@ pub(super) fn disable_by(
 ) {
     let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
     let disabled = Disabled { v: 1, since, reason: reason.map(Into::into), by };
-    effects.put(STATE, DISABLED, serde_json::to_vec(&disabled).unwrap_or_default());
+    effects.put(STATE, DISABLED, stored::write(&disabled));
     if user.disabled.replace(Box::new(disabled)).is_none() {
         user.tell(now, Fact::StandingChanged { is_disabled: true }, effects);
     }
     let text =
         reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
     let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
-    log_out(user, now, &error, records, effects);
+    log_out(user, now, error, records, effects);
 }
 
 /// An operator enables the account again. If its name has passed to another person, that person gets it.

@@ -56,7 +56,7 @@ impl External {
     }
 
     pub(super) fn put(self, effects: &mut Effects) {
-        effects.put(STATE, EXTERNAL, serde_json::to_vec(&Self { v: 1, ..self }).unwrap_or_default());
+        effects.put(STATE, EXTERNAL, stored::write(&Self { v: 1, ..self }));
     }
 }
 
@@ -99,7 +99,7 @@ pub(super) fn answer(user: &mut User, request: &Request<'_>, _: &mut Effects) ->
                 // RFC 6120 4.9.3.16
                 let error =
                     StreamError::new(StreamCondition::Reset).with_text("log in again with a new token");
-                user.end_all(now, None, &error, effects);
+                user.end_all(now, None, error, effects);
             }
             Ok(Reply::Done)
         }),
@@ -139,7 +139,7 @@ fn admit(user: &mut User, now: Now, said: Admit, known: Option<External>, effect
     if ends_generation && user.hosts.level >= FormatLevel::V3 {
         return with_all(|user, request, records, effects| {
             let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
-            log_out(user, request.now, &error, &records, effects);
+            log_out(user, request.now, error, &records, effects);
             updated.put(effects);
             admitted(user, request.now, effects)
         });

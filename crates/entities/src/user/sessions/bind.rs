@@ -2,8 +2,7 @@
 
 use super::resource::Resource;
 use crate::standing::Stopped;
-use crate::user::Fact;
-use crate::user::User;
+use crate::user::{Fact, User};
 use core::net::IpAddr;
 use stentor_engine::{Effects, Now, SessionKey, ToSession};
 use stentor_xmpp::{Condition, StanzaError, StreamCondition};
