@@ -66,8 +66,9 @@ impl ServiceNode {
         let is_durable = self.node.config.is_durable();
         // 12.7: a headline is not stored for people who are offline.
         let kind = if is_durable { MessageType::Normal } else { MessageType::Headline };
-        let mut stanza = Stanza::message(kind).with_from(self.address()).with(event);
+        let mut stanza = Stanza::message(kind).with_from(self.address());
         stanza.set_id(Some(&self.next_id(now)));
+        stanza.push(event);
         if is_durable {
             // The node keeps the items, so archives need not.
             stanza.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());

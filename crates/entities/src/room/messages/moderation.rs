@@ -199,8 +199,9 @@ impl Room {
         let retract = about(retract.attr("id", retracted_id));
         let retracted = ElementBuilder::new("retracted", ns::RETRACT).attr("stamp", timestamp(now.unix));
         let retracted = about(retracted.attr("id", &name));
-        let mut stanza = self.empty_message().with(&retract);
+        let mut stanza = self.empty_message();
         stanza.set_id(Some(&name));
+        stanza.push(&retract);
         let before = ElementBuilder::new("apply-to", FASTEN).attr("id", retracted_id);
         let before = before.open("moderated", MODERATE_BEFORE).attr("by", &address);
         let before = before.open("retract", RETRACT_BEFORE).close();
