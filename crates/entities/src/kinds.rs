@@ -10,9 +10,8 @@ use crate::webhooks::{Queue, webhook_of};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
 use std::sync::Arc;
-use stentor_engine::{
-    Attach, Effects, Entity, Epoch, Event, Key, Now, Planted, Query, Retirement, Rows, SessionKey,
-};
+use stentor_engine::{Attach, Effects, Entity, Epoch, Event, Key};
+use stentor_engine::{Now, Planted, Query, Retirement, Rows, SessionKey};
 
 /// An entity of any kind.
 pub struct Resident(Box<dyn Kind>);

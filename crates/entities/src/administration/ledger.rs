@@ -7,9 +7,8 @@ use crate::protocol::Internal;
 use bytes::Bytes;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use stentor_engine::{
-    Append, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query, Reply, Rows,
-};
+use stentor_engine::{Append, Command, Effects, Entity, Epoch, Event, Key};
+use stentor_engine::{LOG, LogId, Now, QUIET, Query, Reply, Rows};
 use stentor_xmpp::Stanza;
 
 /// The content of a [`Ledger`]: the format of its changes, and the records that they write.

@@ -8,10 +8,8 @@ use crate::protocol::Internal;
 use crate::state::Questions;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
-use stentor_engine::{
-    Append, Ask, Collection, Command, Effects, Entity, Epoch, Event, Key, LOG, LogId, Now, QUIET, Query,
-    Reply, Rows, Write,
-};
+use stentor_engine::{Append, Ask, Collection, Command, Effects, Entity, Epoch, Event, Key};
+use stentor_engine::{LOG, LogId, Now, QUIET, Query, Reply, Rows, Write};
 use stentor_xmpp::{BareJid, IqType, Stanza};
 
 /// The address of the registry. No stanza reaches a service with such a localpart.

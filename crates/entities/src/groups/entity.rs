@@ -15,10 +15,8 @@ use crate::stored::ROWS_MAX;
 use crate::{Hosts, erasure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{
-    Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward, ForwardName, Key, LOG, LogId, Now,
-    Outcome, QUIET, Query, Reply, Rows, Write,
-};
+use stentor_engine::{Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward, ForwardName};
+use stentor_engine::{Key, LOG, LogId, Now, Outcome, QUIET, Query, Reply, Rows, Write};
 use stentor_xmpp::Stanza;
 
 /// Updates of all groups that are under way at a time.

@@ -1,10 +1,8 @@
 //! The traffic from one served domain to one remote domain: waiting stanzas, sent stanzas that are not confirmed, and
 //! the state of the connection.
 
-use super::limits::{
-    HOPELESS_FOR, OFFENCES_MAX, PAUSES, PRESENCE_MAX, SHORT_OUTAGE, UNDER_WAY_MAX, WAITING_BYTES_MAX,
-    WAITING_MAX,
-};
+use super::limits::{HOPELESS_FOR, OFFENCES_MAX, PAUSES, PRESENCE_MAX};
+use super::limits::{SHORT_OUTAGE, UNDER_WAY_MAX, WAITING_BYTES_MAX, WAITING_MAX};
 use super::superseded::Later;
 use super::watchers::Watchers;
 use crate::stanza::xep_0334_hints;

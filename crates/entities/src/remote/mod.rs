@@ -50,10 +50,8 @@ use receipts::Rounds;
 use rival::Rivals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{
-    Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, PeerLink, PeerOrder, Planted, Query,
-    Reply, Retirement, Rows, SessionKey, ToSession,
-};
+use stentor_engine::{Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome};
+use stentor_engine::{PeerLink, PeerOrder, Planted, Query, Reply, Retirement, Rows, SessionKey, ToSession};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The only timer. It checks what is due.

@@ -40,17 +40,14 @@ pub use lifecycle::OWN_FIELDS;
 pub use lifecycle::room_defaults;
 use lifecycle::{Config, Subject};
 use messages::{Chore, Errands, Log, Recent, Retraction};
-use occupants::{
-    Asked, Changes, Crowd, Foreign, Hats, Lists, Occupants, Owed, Passing, Renewals, Secret, Unconfirmed,
-};
+use occupants::{Asked, Changes, Crowd, Foreign, Hats, Lists};
+use occupants::{Occupants, Owed, Passing, Renewals, Secret, Unconfirmed};
 use readers::{Domains, Missed, Reads, Untold};
 use rights::{Affiliations, Voices};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use stentor_engine::{
-    Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query,
-    Retirement, Rows,
-};
+use stentor_engine::{Collection, Command, Effects, Entity, Epoch, Event, Forward, Key};
+use stentor_engine::{LogId, Now, Outcome, Planted, Query, Retirement, Rows};
 use stentor_xmpp::{BareJid, Kind, Stanza};
 use timer::Timer;
 

@@ -15,10 +15,8 @@ use crate::protocol::{Internal, operators::Erase, rooms};
 use crate::{Hosts, erasure};
 use requests::Request;
 use std::sync::Arc;
-use stentor_engine::{
-    Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply, Retirement,
-    Rows, Write,
-};
+use stentor_engine::{Command, Effects, Entity, Epoch, Event, Forward, Key, Now};
+use stentor_engine::{Outcome, Planted, Query, Reply, Retirement, Rows, Write};
 use stentor_xmpp::{BareJid, Condition, Stanza};
 
 /// The entity of a host's room service.

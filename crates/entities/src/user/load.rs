@@ -12,9 +12,8 @@ use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, Mark, SEEN, SENT};
 use crate::stored::{self, ROWS_MAX};
 use serde_json::Value;
-use stentor_engine::{
-    Effects, Epoch, Event, FromSession, LOG, LogRow, Now, Query, Record, Reply, Rows, StreamId, ToSession,
-};
+use stentor_engine::{Effects, Epoch, Event, FromSession, LOG, LogRow, Now};
+use stentor_engine::{Query, Record, Reply, Rows, StreamId, ToSession};
 use stentor_xmpp::{Condition, ErrorType, StanzaError, StreamCondition, StreamError};
 
 /// Milliseconds for which the number of handled stanzas is remembered after a stream has ended.

@@ -43,10 +43,8 @@ use rooms::Rooms;
 use sessions::Gathering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stentor_engine::{
-    self as engine, Attach, Collection, Effects, Entity, Epoch, Event, FromSession, Key, Now, Planted, Query,
-    Retirement, Rows, SessionKey, StreamId, ToSession,
-};
+use stentor_engine::{self as engine, Attach, Collection, Effects, Entity, Epoch, Event, FromSession, Key};
+use stentor_engine::{Now, Planted, Query, Retirement, Rows, SessionKey, StreamId, ToSession};
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub(crate) use account::REMOVED;

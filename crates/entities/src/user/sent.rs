@@ -9,9 +9,8 @@ use crate::mail::Mark;
 use crate::mail::entry::Entry;
 use crate::{Responsible, protocol};
 use stentor_engine::{Effects, Event, Key, Now, ToSession};
-use stentor_xmpp::{
-    Condition, IqType, Jid, Kind, PresenceType, Stanza, StanzaError, StreamCondition, StreamError,
-};
+use stentor_xmpp::{Condition, IqType, Jid, Kind, PresenceType};
+use stentor_xmpp::{Stanza, StanzaError, StreamCondition, StreamError};
 
 /// Inbound stanzas that are handled without a confirmation to the session. The session's window is several times as
 /// large.

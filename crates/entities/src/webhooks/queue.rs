@@ -9,10 +9,8 @@ use crate::mail::newest_of_oldest;
 use crate::{Hosts, stored};
 use std::collections::HashMap;
 use std::sync::Arc;
-use stentor_engine::{
-    Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Query,
-    Reply, Retirement, Rows, Write,
-};
+use stentor_engine::{Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward};
+use stentor_engine::{Key, LogId, Now, Outcome, Query, Reply, Retirement, Rows, Write};
 
 /// Sources whose last event is remembered.
 const SOURCES_MAX: usize = 10_000;

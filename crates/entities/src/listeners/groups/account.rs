@@ -7,10 +7,8 @@ use crate::protocol::nodes::Bookmark;
 use crate::protocol::{Internal, json};
 use crate::stored;
 use crate::user::collection::STATE;
-use crate::user::{
-    Account, Answer, Asked, Fact, Gate, Listener, Origin, Recover, Reply, Request, Sharing, Step, after, ask,
-    in_turn,
-};
+use crate::user::{Account, Answer, Asked, Fact, Gate, Listener, Origin, Recover};
+use crate::user::{Reply, Request, Sharing, Step, after, ask, in_turn};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::Rows;

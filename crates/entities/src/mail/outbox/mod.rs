@@ -12,9 +12,8 @@ use super::{Mail, Mark};
 use crate::{Hosts, Responsible, webhooks};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, HashMap};
-use stentor_engine::{
-    Confirm, Effects, Event, Forward, ForwardName, Key, LogId, Now, Outcome, Planted, StreamId,
-};
+use stentor_engine::{Confirm, Effects, Event, Forward, ForwardName, Key};
+use stentor_engine::{LogId, Now, Outcome, Planted, StreamId};
 use stentor_xmpp::{Condition, Jid, Stanza, StanzaError};
 
 /// The token of the timer by which forwards are repeated. The entity hands it to [`Mail::repeat_due`].

@@ -45,10 +45,8 @@ use read::Read;
 use relation::Relations;
 use repeats::Signals;
 use std::sync::Arc;
-use stentor_engine::{
-    Collection, Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome, Planted, Query, Reply,
-    Retirement, Rows, Write,
-};
+use stentor_engine::{Collection, Command, Effects, Entity, Epoch, Event, Forward, Key};
+use stentor_engine::{Now, Outcome, Planted, Query, Reply, Retirement, Rows, Write};
 use stentor_xmpp::{BareJid, Condition, Jid, Kind, Stanza};
 use subscribers::Subscribers;
 

@@ -29,10 +29,8 @@ pub(crate) use people::PEOPLE;
 use requests::Request;
 pub(crate) use requests::names_node;
 use std::sync::Arc;
-use stentor_engine::{
-    Append, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted, Query, Reply,
-    Retirement, Rows, Write,
-};
+use stentor_engine::{Append, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId};
+use stentor_engine::{Now, Outcome, Planted, Query, Reply, Retirement, Rows, Write};
 use stentor_xmpp::{BareJid, Condition, Stanza};
 
 /// What the service reads for its own work.

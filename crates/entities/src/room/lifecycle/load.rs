@@ -5,9 +5,8 @@ use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
 use crate::protocol::{Payload, operators::Special, rooms::Found};
-use crate::room::collection::{
-    AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS, READERS, ROOM, UNCONFIRMED, VOICES,
-};
+use crate::room::collection::{AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS};
+use crate::room::collection::{READERS, ROOM, UNCONFIRMED, VOICES};
 use crate::room::messages::{LOG_READ, Log, Recent};
 use crate::room::occupants::{HATS, Secret};
 use crate::room::readers::{Domains, Reads, Untold};

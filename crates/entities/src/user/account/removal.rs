@@ -9,9 +9,8 @@ use crate::user::messages::Inbox;
 use crate::user::{FEATURES, Fact, User};
 use stentor_engine::{Ask, Effects, Key, LogId, LogRow, Now, Query, Reply, Rows, Write};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{
-    BareJid, Condition, IqType, MessageType, Stanza, StanzaError, StreamCondition, StreamError, ns,
-};
+use stentor_xmpp::{BareJid, Condition, IqType, MessageType, Stanza};
+use stentor_xmpp::{StanzaError, StreamCondition, StreamError, ns};
 
 /// The last step of a request, which runs once no message waits.
 type Finish = Box<dyn FnOnce(&mut User, &Request<'_>, &mut Effects) + Send>;

@@ -7,9 +7,8 @@
 use super::invitation_records::{self as records, Invitation, List, PORTION};
 use super::removed_names;
 use crate::protocol::Internal;
-use crate::protocol::invitations::{
-    AboutInvitation as About, Claim, Invite, Make, Release, Revoke, Show, Shown, Use,
-};
+use crate::protocol::invitations::{AboutInvitation as About, Claim, Invite, Make, Release};
+use crate::protocol::invitations::{Revoke, Show, Shown, Use};
 use crate::user::User;
 use crate::user::feature::{Asked, Feature};
 use crate::user::iq::{Answer, Reply, Request, in_turn, with};

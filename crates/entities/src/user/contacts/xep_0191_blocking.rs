@@ -21,9 +21,8 @@ use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key};
 use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{
-    BareJid, Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, Unacknowledged, ns,
-};
+use stentor_xmpp::{BareJid, Condition, IqType, Jid, Kind, MessageType};
+use stentor_xmpp::{PresenceType, Stanza, StanzaError, Unacknowledged, ns};
 
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::BLOCKING],

@@ -9,9 +9,8 @@ use crate::user::messages::Stranded;
 use crate::user::timer::Timer;
 use crate::user::{Fact, User};
 use core::net::IpAddr;
-use stentor_engine::{
-    Effects, FromSession, MemberId, Now, Planted, Resumed, SessionKey, StreamId, ToSession,
-};
+use stentor_engine::{Effects, FromSession, MemberId, Now, Planted};
+use stentor_engine::{Resumed, SessionKey, StreamId, ToSession};
 use stentor_xmpp::{Condition, Counter, Stanza, StreamCondition, StreamError, Unacknowledged};
 
 /// For a connected client, the limits of unacknowledged stanzas are this many times higher. The occupants of a big

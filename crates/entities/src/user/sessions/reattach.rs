@@ -15,9 +15,8 @@ use crate::user::timer::Timer;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::limits::{ATTACH_TIME_MAX, ENTITY_EVENTS_MAX};
-use stentor_engine::{
-    Attach, Effects, Event, Expected, FromSession, LogId, Now, OutboundCopy, SessionKey, TakenOver, ToSession,
-};
+use stentor_engine::{Attach, Effects, Event, Expected, FromSession, LogId};
+use stentor_engine::{Now, OutboundCopy, SessionKey, TakenOver, ToSession};
 use stentor_xmpp::{Counter, Stanza, StreamCondition, StreamError, Unacknowledged};
 
 /// Sessions that were asked to attach, and have not. A session that drops out of this list is asked again with its
