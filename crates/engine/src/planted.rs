@@ -3,7 +3,7 @@
 
 /// Which bugs are on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Planted(u8);
+pub struct Planted(u16);
 
 impl Planted {
     /// Effects leave before the writes on which they depend are on disk.
@@ -22,6 +22,14 @@ impl Planted {
     pub const FORWARD_WITHOUT_PREDECESSOR: Self = Self(64);
     /// Effects leave after the lease has expired.
     pub const SERVE_AFTER_THE_LEASE: Self = Self(128);
+    /// A webhook's queue accepts an event although the one before it is missing.
+    pub const QUEUE_AFTER_A_GAP: Self = Self(256);
+    /// A push registration that is disabled stays in the store.
+    pub const DISABLE_PUSH_IN_MEMORY: Self = Self(512);
+    /// An account that has left a group keeps its members as contacts.
+    pub const KEEP_CONTACTS_OF_A_GROUP: Self = Self(1024);
+    /// Events for webhooks do not wait for their format level.
+    pub const IGNORE_THE_LEVEL: Self = Self(2048);
 
     /// True if `bug` is on.
     pub fn is_on(self, bug: Self) -> bool {

@@ -10,8 +10,8 @@ use crate::{Hosts, stored};
 use std::collections::HashMap;
 use std::sync::Arc;
 use stentor_engine::{
-    Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Query,
-    Reply, Retirement, Rows, Write,
+    Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward, Key, LogId, Now, Outcome, Planted,
+    Query, Reply, Retirement, Rows, Write,
 };
 
 /// Sources whose last event is remembered.
@@ -69,7 +69,8 @@ impl Queue {
     fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
         let Forward { name, previous, stanza } = forward;
         let last = self.sources.get(&name.sender).copied().unwrap_or_default();
-        let outcome = if previous > Some(last) { Outcome::Gap } else { Outcome::Accepted };
+        let has_gap = previous > Some(last) && !self.hosts.planted.is_on(Planted::QUEUE_AFTER_A_GAP);
+        let outcome = if has_gap { Outcome::Gap } else { Outcome::Accepted };
         if outcome == Outcome::Accepted && name.id > last {
             if self.sources.len() >= SOURCES_MAX {
                 let oldest = newest_of_oldest(self.sources.values().map(|id| id.0).collect());

@@ -3,7 +3,7 @@
 use super::Kind;
 use crate::Hosts;
 use std::collections::BTreeSet;
-use stentor_engine::{FormatLevel, Key};
+use stentor_engine::{FormatLevel, Key, Planted};
 use stentor_xmpp::BareJid;
 
 /// The queues of one webhook. Another number would reorder the events that wait, so it never changes.
@@ -53,7 +53,7 @@ impl Hosts {
     /// The webhooks that get events of this kind from a source at this domain.
     pub(crate) fn webhooks_for(&self, kind: Kind, domain: &str) -> impl Iterator<Item = &Webhook> {
         self.webhooks.iter().filter(move |webhook| {
-            self.level >= FormatLevel::V2
+            (self.level >= FormatLevel::V2 || self.planted.is_on(Planted::IGNORE_THE_LEVEL))
                 && webhook.kinds.contains(&kind)
                 && (webhook.domains.is_empty() || webhook.domains.contains(self.host_of_source(domain)))
         })

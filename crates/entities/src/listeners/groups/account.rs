@@ -13,7 +13,7 @@ use crate::user::{
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::Rows;
+use stentor_engine::{Planted, Rows};
 use stentor_xmpp::{Kind, Stanza};
 
 /// The name of the record of [`Joined`], in the collection `state`.
@@ -125,7 +125,10 @@ impl Member<'_> {
 
     fn apply(&mut self, update: Update) {
         let label = update.membership.as_ref().map_or("", |membership| &membership.name);
-        let missing = self.share_contacts(Sharing { id: &update.id, label, contacts: &update.contacts });
+        let keeps =
+            update.membership.is_none() && self.hosts().planted.is_on(Planted::KEEP_CONTACTS_OF_A_GROUP);
+        let sharing = Sharing { id: &update.id, label, contacts: &update.contacts };
+        let missing = if keeps { 0 } else { self.share_contacts(sharing) };
         (self.v, self.version) = (1, update.version);
         match &update.membership {
             Some(membership) => self.groups.insert(update.id.clone(), membership.clone()),

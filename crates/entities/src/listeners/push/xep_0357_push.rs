@@ -16,7 +16,7 @@ use crate::user::Resource;
 use crate::user::collection::STATE;
 use crate::user::{Answer, Feature, Reply, Request};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Now, Record};
+use stentor_engine::{Now, Planted, Record};
 use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
@@ -166,7 +166,9 @@ pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer 
         }),
         _ => return Err(Condition::BadRequest.into()),
     }
-    account.record_pushes();
+    if payload.name() == "enable" || !account.hosts().planted.is_on(Planted::DISABLE_PUSH_IN_MEMORY) {
+        account.record_pushes();
+    }
     Ok(Reply::Done)
 }
 
