@@ -22,7 +22,7 @@ use stentor_entities::Hosts;
 #[derive(Debug)]
 pub(crate) struct Arbiter {
     state: ArbiterState,
-    hosts: Arc<Hosts>,
+    pub hosts: Arc<Hosts>,
     questions: Arc<Questions>,
     entities: BTreeMap<Key, Actor>,
     sessions: BTreeMap<u64, Session>,

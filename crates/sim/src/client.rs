@@ -3,6 +3,7 @@
 
 mod abroad;
 mod device;
+mod phone;
 mod presence;
 mod told;
 mod visit;
@@ -101,6 +102,8 @@ pub(crate) struct Client {
     /// The available contacts at the other cluster.
     abroad: BTreeSet<Box<str>>,
     visit: Option<visit::Visit>,
+    /// `None` if it is no phone.
+    phone: Option<phone::Step>,
 }
 
 /// The address of an account.
@@ -123,6 +126,7 @@ impl Client {
             returns: *random.pick(&[900, 300, 50]).unwrap_or(&900),
             resource: random.chance(700).then(|| format!("r{index}").into()),
         };
+        let is_phone = stage.listeners.is_some() && manages && index.is_multiple_of(3);
         Self {
             index,
             account,
@@ -150,6 +154,7 @@ impl Client {
             roster: BTreeMap::new(),
             abroad: BTreeSet::new(),
             visit: None,
+            phone: is_phone.then_some(phone::Step::Asks("enable")),
         }
     }
 
@@ -283,6 +288,9 @@ impl Client {
         if stage.devices.is_some() && stage.plan.has_room_for_nodes() && stage.random.chance(100) {
             return self.use_node(stage);
         }
+        if matches!(self.phone, Some(phone::Step::Asks(_))) && stage.random.chance(200) {
+            return self.ask_for_push(stage);
+        }
         match stage.random.below(100) {
             0..60 => {
                 let count = if stage.random.chance(stage.plan.burst) { 350 } else { 1 };
@@ -315,6 +323,9 @@ impl Client {
     }
 
     fn connect(&mut self, stage: &mut Stage) {
+        if self.is_asleep(stage) {
+            return;
+        }
         let Some(place) = stage.random.pick(&stage.serving).copied() else { return };
         self.place = place;
         stage.connections += 1;
@@ -388,6 +399,7 @@ impl Client {
         stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());
         stanza.push(&ElementBuilder::new("origin-id", ns::STANZA_IDS).attr("id", id.to_string()).build());
         stanza.set_to(Some(to.clone()));
+        stage.note_for_listeners(id, self.account, &to);
         stage.history.send(id, self.streams, account(self.account), to, awaited);
         self.send(Some(id), stanza, stage);
     }

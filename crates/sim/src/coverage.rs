@@ -15,6 +15,8 @@ pub enum Of {
     Two,
     /// Runs with devices.
     Devices,
+    /// Runs with a webhook, push and groups.
+    Listeners,
 }
 
 macro_rules! coverage {
@@ -120,6 +122,15 @@ coverage! {
     newer: Several "hints of a newer table",
     carbons: Devices "carbons received",
     notifications: Devices "notifications of a node received",
+    events: Listeners "events that a webhook got",
+    events_again: Listeners "events that it got again",
+    phones_woken: Listeners "phones that were woken",
+    phones_disabled: Listeners "phones that had disabled push, and slept through a message",
+    shares: Listeners "contacts by a group in the end",
+    shares_lost: Listeners "contacts by a group that a client lost",
+    raises: Listeners "format levels raised amid faults",
+    raises_refused: Listeners "format levels not raised for an old member",
+    too_old: Listeners "old members that joined after the level was raised",
     abroad: Two "messages between clusters acknowledged",
     abroad_again: Two "messages between clusters that were sent again",
     abroad_errors: Two "errors on the wire between clusters",
@@ -133,7 +144,7 @@ impl Coverage {
     /// Events that should have occurred, but did not.
     pub fn missing(&self, members: usize) -> Vec<&'static str> {
         let other = if members == 1 { Of::Several } else { Of::One };
-        let is_due = |of| of != other && of != Of::Two && of != Of::Devices;
+        let is_due = |of| of != other && !matches!(of, Of::Two | Of::Devices | Of::Listeners);
         let missing = self.counts().into_iter().filter(|(of, _, count)| is_due(*of) && *count == 0);
         missing.map(|(_, name, _)| name).collect()
     }

@@ -158,6 +158,16 @@ impl History {
         self.messages.get(&id).is_some_and(|message| message.is_refused && message.is_doubtful)
     }
 
+    /// True if a client has received this message.
+    pub(crate) fn is_delivered(&self, id: Id) -> bool {
+        self.messages.get(&id).is_some_and(|message| !message.received.is_empty())
+    }
+
+    /// The stream on which the server got this message. `None` if it may have got it twice.
+    pub(crate) fn only_stream(&self, id: Id) -> Option<u64> {
+        self.messages.get(&id).filter(|message| !message.is_doubtful).map(|message| message.stream)
+    }
+
     /// The server has acknowledged a message.
     pub(crate) fn acknowledge(&mut self, id: Id) {
         self.message(id).is_acknowledged = true;

@@ -13,6 +13,8 @@
 //! end, each acknowledged message must have arrived at the other cluster or have returned an error, and both clusters
 //! must agree on who is available.
 //!
+//! Accounts can also have a webhook, push and groups, and the format level can rise while the members run.
+//!
 //! A [`crowd`] is another kind of run. It has no faults, and shows how much memory many users need.
 
 mod abroad;
@@ -23,6 +25,7 @@ mod crowd;
 mod devices;
 mod faults;
 mod history;
+mod listeners;
 mod mail;
 mod member;
 mod network;
@@ -34,6 +37,7 @@ mod random;
 mod session;
 mod shared_store;
 mod stage;
+mod upgrade;
 mod wire;
 mod world;
 

@@ -5,12 +5,15 @@
 use crate::abroad;
 use crate::arbiter::{Arbiter, Questioner, Questions, Turn};
 use crate::crowd::Holds;
+use crate::listeners::webhook;
 use crate::session::Session;
 use crate::stage::{FromClient, InMember, Stage, ToStore};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{ArbiterState, Driver, Report, ToMember};
-use stentor_engine::{Batch, Command, CommitError, Event, Key, Lanes, MemberId, Planted, Settled, Table};
+use stentor_engine::{
+    Batch, Command, CommitError, Event, FormatLevel, Key, Lanes, MemberId, Planted, Settled, Table,
+};
 use stentor_entities::{Archive, Dispatch, Host, Hosts, Incoming, Profile, UserLimits};
 use stentor_store::LaneId;
 
@@ -71,10 +74,14 @@ impl Member {
             outbox_max: stage.plan.outbox_max,
             errors_max: stage.plan.errors_max,
             resume_seconds: stage.plan.resume_seconds,
+            // The stream of a phone has to end within the run.
+            push_resume_seconds: 2 * stage.plan.resume_seconds,
             ..UserLimits::default()
         };
         let mut hosts = Hosts::new(vec![host], limits, "0", stage.time().unix);
         hosts.planted = planted;
+        hosts.level = stage.level();
+        hosts.webhooks = stage.listeners.iter().map(|_| webhook()).collect();
         hosts.is_clustered = stage.is_shared();
         hosts.federation = stage.abroad.as_ref().map(|_| abroad::settings());
         let hosts = Arc::new(hosts);
@@ -198,6 +205,17 @@ impl Member {
         if let Some(arbiter) = self.arbiters.get_mut(usize::from(from)) {
             Turn { arbiter, stage, out }.not_sent(item);
         }
+    }
+
+    /// The format level in force.
+    pub(crate) fn level(&self) -> FormatLevel {
+        self.hosts.level
+    }
+
+    /// Puts a level in force. Every later event is handled with it.
+    pub(crate) fn set_level(&mut self, level: FormatLevel) {
+        Arc::make_mut(&mut self.hosts).level = level;
+        self.arbiters.iter_mut().for_each(|arbiter| arbiter.hosts = Arc::clone(&self.hosts));
     }
 
     /// The open questions, which the member's arbiters share.

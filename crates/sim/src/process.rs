@@ -5,6 +5,7 @@ mod gossip;
 mod links;
 
 use crate::crowd::Holds;
+use crate::listeners::groups_key;
 use crate::member::{Died, Member, Outgoing, Parcel};
 use crate::queue::End;
 use crate::stage::{Clock, InMember, Place, Stage, ToProcess, ToStore};
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use stentor_cluster::arbiter::{HandOvers, Report, Round, ToArbiter, ToMember, by_arbiter, open, rerouted};
 use stentor_cluster::wire::Carried;
 use stentor_cluster::{Action, Ending, Gossip, Hint, PeerMessage, Steward};
-use stentor_engine::{Ask, Command, Event, MemberId, MemberInfo, Planted, Slot, Table};
+use stentor_engine::{Ask, Command, Event, FormatLevel, MemberId, MemberInfo, Planted, Slot, Table};
 
 /// A simulated process.
 #[derive(Debug)]
@@ -66,12 +67,13 @@ impl Process {
         stage.clock = stage.boot();
         stage.network.alive.insert(place.at, place.incarnation);
         let is_shared = stage.is_shared();
+        let info = MemberInfo { levels: stage.choose_program(), ..info(place.at) };
         let mut process = Self {
             place,
             clock: stage.clock,
             paused: None,
             planted,
-            steward: is_shared.then(|| Steward::new(info(place.at)).planted(planted)),
+            steward: is_shared.then(|| Steward::new(info).planted(planted)),
             id: None,
             member: None,
             links: Links::default(),
@@ -87,10 +89,10 @@ impl Process {
             let me = MemberId(u64::from(place.incarnation));
             let table = Arc::new(Table::alone(me));
             process.member = Some(Member::start(me, &table, stage, planted));
-            if stage.devices.is_some() {
-                // A server loads its senders when it starts. Clients load the users, but may never ask the node.
-                let settle = Event::Command(Ask(0), Command::Settle);
-                stage.about(place, 0, InMember::Event(crate::client::node(), settle));
+            // A server loads its senders when it starts. Clients load the users, but may never ask these.
+            let node = stage.devices.is_some().then(crate::client::node);
+            for key in node.into_iter().chain(stage.listeners.is_some().then(groups_key)) {
+                stage.about(place, 0, InMember::Event(key, Event::Command(Ask(0), Command::Settle)));
             }
         }
         process
@@ -99,6 +101,13 @@ impl Process {
     /// The member in it.
     pub(crate) fn member(&self) -> Option<&Member> {
         self.member.as_ref()
+    }
+
+    /// Puts the store's level in force, if the process has read a higher one.
+    pub(crate) fn follow_level(&mut self, level: FormatLevel) {
+        if let Some(member) = self.member.as_mut().filter(|member| member.level() < level) {
+            member.set_level(level);
+        }
     }
 
     /// Its data, divided into users, sessions and the rest.
@@ -242,6 +251,11 @@ impl Process {
             }
             match action {
                 Action::Ask(request) => stage.ask_store(ToStore::Ask(request)),
+                // A process reads the level again after it has joined.
+                Action::Joined(_) if stage.is_old(self.place) && stage.level() == FormatLevel::NEWEST => {
+                    stage.coverage.too_old += 1;
+                    return Err(Died);
+                }
                 Action::Joined(id) => {
                     self.id = Some(id);
                     self.links.me = Some(id);
@@ -304,6 +318,7 @@ impl Process {
     fn install(&mut self, now: u64, table: Arc<Table>, stage: &mut Stage) {
         let Some(me) = self.id else { return };
         self.version = table.version();
+        self.follow_level(stage.level());
         self.links.install(self.version);
         self.gossip(now, stage, |gossip, now, _| gossip.table(&table, now));
         if self.member.is_none() {

@@ -154,6 +154,10 @@ pub(crate) struct Stage {
     pub ended: Option<(Key, Attachment, EndReason)>,
     /// Set if clients use carbons and a node.
     pub devices: Option<crate::devices::Devices>,
+    /// Set if accounts have a webhook, push and groups.
+    pub listeners: Option<crate::listeners::Listeners>,
+    /// Set if the store begins at a lower format level.
+    pub upgrade: Option<crate::upgrade::Upgrade>,
     /// Processes that serve clients.
     pub serving: Vec<Place>,
     /// The process of every member that has ever joined.
@@ -190,6 +194,8 @@ impl Stage {
             faults: Faults::default(),
             abroad: None,
             devices: None,
+            listeners: None,
+            upgrade: None,
             here: Place { at: 0, incarnation: 0 },
             clock: Clock { boot: 0, rate: 1_000, unix: BEGIN },
             may_release: true,
@@ -338,7 +344,8 @@ impl Id {
         Self::after(" id='f:", bytes)
     }
 
-    fn after(mark: &str, bytes: &[u8]) -> Option<Self> {
+    /// Finds the id behind the first `mark`.
+    pub(crate) fn after(mark: &str, bytes: &[u8]) -> Option<Self> {
         let (_, body) = std::str::from_utf8(bytes).ok()?.split_once(mark)?;
         let mut parts = body.split(':');
         let client = parts.next()?.parse().ok()?;

@@ -2,6 +2,7 @@
 
 mod fate;
 mod federation;
+mod operator;
 mod questions;
 
 use crate::abroad::Abroad;
@@ -29,6 +30,10 @@ pub struct Options {
     pub is_federated: bool,
     /// True if clients use carbons, and publish and subscribe at a durable node.
     pub has_devices: bool,
+    /// True if accounts have a webhook, push and groups.
+    pub has_listeners: bool,
+    /// True if they have these, and the format level rises once no member runs the previous program.
+    pub has_upgrade: bool,
     /// Bugs that a test switches on.
     pub planted: Planted,
     /// True to print each event to standard error.
@@ -44,6 +49,8 @@ impl Default for Options {
             is_calm: false,
             is_federated: false,
             has_devices: false,
+            has_listeners: false,
+            has_upgrade: false,
             planted: Planted::default(),
             traces: false,
             has_digest: false,
@@ -66,13 +73,16 @@ pub struct Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, options: Options { members, is_calm, is_federated, has_devices, .. }, at, what } =
-            self;
-        let calm = if *is_calm { " --calm" } else { "" };
-        let federated = if *is_federated { " --federated" } else { "" };
-        let devices = if *has_devices { " --devices" } else { "" };
-        let again =
-            format!("./scripts/sim --members {members} --seed {seed}{calm}{federated}{devices} --trace");
+        let Self { seed, options: options @ Options { members, .. }, at, what } = self;
+        let flags = [
+            (options.is_calm, " --calm"),
+            (options.is_federated, " --federated"),
+            (options.has_devices, " --devices"),
+            (options.has_listeners, " --listeners"),
+            (options.has_upgrade, " --upgrade"),
+        ];
+        let flags: String = flags.into_iter().filter_map(|(is_on, flag)| is_on.then_some(flag)).collect();
+        let again = format!("./scripts/sim --members {members} --seed {seed}{flags} --trace");
         write!(f, "seed {seed} with {members} members, after {at} ms: {what}\nagain: {again}")
     }
 }
@@ -118,6 +128,10 @@ impl World {
         stage.trace(|| format!("{:?}", stage.plan));
         stage.abroad = options.is_federated.then(Abroad::default);
         stage.devices = options.has_devices.then(Devices::default);
+        // A server that stores no messages promises nothing to listeners.
+        let has_listeners = (options.has_listeners || options.has_upgrade) && stage.plan.keeps;
+        stage.listeners = has_listeners.then(Default::default);
+        stage.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
         stage.disk.plant(options.planted);
         stage.plan.link_limits.planted = options.planted;
         let (length, set_up) = (stage.plan.length, stage.plan.set_up());
@@ -301,6 +315,10 @@ impl World {
         }
         if let Some(missing) = stage.devices.as_ref().and_then(Devices::missing) {
             stage.history.violate(missing);
+        }
+        stage.check_listeners();
+        if stage.upgrade.as_ref().is_some_and(|upgrade| upgrade.is_raised && !upgrade.is_finished) {
+            stage.history.violate("a member does not follow the store's level".to_owned());
         }
         let may_lose_unmanaged = stage.coverage.taken_over > 0;
         stage.history.conclude(may_lose, |client, period| {

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use stentor_cluster::arbiter::{Driver, Timer};
 use stentor_engine::limits::{ATTACH_TIME_MAX, ENTITY_EVENTS_MAX};
 use stentor_engine::{
-    Epoch, Event, FromSession, Gate, Keeper, Key, Mail, Next, Output, Sent, SessionKey, ToSession, Trouble,
+    Epoch, Event, FormatLevel, FromSession, Gate, Keeper, Key, Mail, Next, Output, Sent, SessionKey,
+    ToSession, Trouble,
 };
 use stentor_entities::Resident;
 
@@ -16,6 +17,8 @@ use stentor_entities::Resident;
 pub(super) struct Actor {
     number: u64,
     pub keeper: Keeper<Resident>,
+    /// The format level in the entity's settings.
+    level: FormatLevel,
     /// When the entity was last loaded again, and the sessions that should have attached to it since then and have
     /// not. The time is from the clock of the process, which its timers also use.
     expected: (u64, BTreeSet<SessionKey>),
@@ -46,7 +49,8 @@ impl Turn<'_> {
         let mut keeper = Keeper::new(key.clone(), epoch, Arc::new(Gate::new(ENTITY_EVENTS_MAX)));
         let mut outputs = Vec::new();
         keeper.load(&self.arbiter.hosts, &mut outputs);
-        let actor = Actor { number: self.arbiter.actors, keeper, expected: (0, BTreeSet::new()) };
+        let level = self.arbiter.hosts.level;
+        let actor = Actor { number: self.arbiter.actors, keeper, level, expected: (0, BTreeSet::new()) };
         self.arbiter.entities.insert(key.clone(), actor);
         self.decide().carry_out(key, epoch, outputs);
     }
@@ -64,7 +68,15 @@ impl Turn<'_> {
         {
             self.stage.taken_for_gone(key);
         }
+        if let Mail::Event(Event::Session(session, FromSession::Detached { .. }), _) = &mail
+            && let Some(listeners) = &mut self.stage.listeners
+        {
+            listeners.push.note_detached(session.serial);
+        }
         let mut outputs = Vec::new();
+        if std::mem::replace(&mut actor.level, hosts.level) != hosts.level {
+            actor.keeper.take(Mail::Reconfigure, || now, || Arc::clone(&hosts), &mut outputs);
+        }
         match actor.keeper.take(mail, || now, || Arc::clone(&hosts), &mut outputs) {
             None => {}
             Some(Trouble::Refused(_)) => {

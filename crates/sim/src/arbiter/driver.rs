@@ -3,6 +3,7 @@
 use super::Turn;
 use crate::abroad::{Home, ToWire};
 use crate::client::{account, node, room};
+use crate::listeners::groups_key;
 use crate::mail::Asked;
 use crate::member::Parcel;
 use crate::queue::End;
@@ -149,6 +150,7 @@ impl Driver for Turn<'_> {
     }
 
     fn write(&mut self, set: WriteSet) {
+        self.stage.check_level_of_write(&set);
         self.stage.send(self.end(), End::Store, InMember::Set(set));
     }
 
@@ -189,6 +191,7 @@ impl Driver for Turn<'_> {
         // A simulation with a crowd has no accounts to check here, and no room.
         let all = users.chain((self.stage.plan.accounts > 0).then(|| Key::Room(room())));
         let all = all.chain(self.stage.devices.is_some().then(node));
+        let all = all.chain(self.stage.listeners.is_some().then(groups_key));
         let concerned: Vec<Key> = all.filter(|key| slots.contains(&key.slot())).collect();
         for user in concerned {
             let settle = Event::Command(Ask(0), Command::Settle);
@@ -220,6 +223,10 @@ impl Driver for Turn<'_> {
         if let Sent::Event(key, event) = sent {
             stage.trace(|| format!("{} -> {}: {event:?}", owner.jid(), key.jid()));
             stage.history.sent(key, event, &mut stage.coverage);
+            stage.check_level_of_event(key);
+            if let Event::Relay(stanza) = event {
+                stage.note_notification(stanza);
+            }
         }
     }
 }

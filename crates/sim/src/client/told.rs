@@ -242,9 +242,13 @@ impl Client {
 
     fn iq(&mut self, stanza: &Stanza, stage: &mut Stage) {
         self.node_answers(stanza, stage);
+        self.push_answers(stanza, stage);
         if let Some(query) = stanza.child("query", ns::ROSTER) {
             if stanza.iq_type() == IqType::Result {
                 self.roster.clear();
+                if let Some(listeners) = &mut stage.listeners {
+                    listeners.groups.note_roster(self.index, self.account, &query, &mut stage.coverage);
+                }
             }
             for item in query.children() {
                 let Some(jid) = item.attribute("jid") else { continue };

@@ -100,7 +100,8 @@ impl World {
         if stage.serving.len() < least || stage.draining.is_some() {
             return;
         }
-        let Some(place) = stage.random.pick(&stage.serving).copied() else { return };
+        let old = stage.serving.iter().copied().find(|place| stage.is_old(*place));
+        let Some(place) = old.or_else(|| stage.random.pick(&stage.serving).copied()) else { return };
         stage.draining = Some(place);
         stage.coverage.drains += 1;
         stage.coverage.drains_amid += u64::from(stage.faults.is_any());

@@ -22,6 +22,7 @@ impl World {
         if let Some(place) = stage.random.pick(&stage.serving).copied() {
             let user = Key::User(account(stage.random.below(stage.plan.accounts)));
             stage.about(place, 0, InMember::Question(user));
+            self.operate(place);
         }
     }
 

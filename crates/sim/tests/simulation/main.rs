@@ -3,6 +3,7 @@
 mod devices;
 mod digests;
 mod federated;
+mod listeners;
 mod members;
 mod planted;
 mod release;

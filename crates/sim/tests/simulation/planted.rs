@@ -7,16 +7,24 @@ const SEEDS: u64 = 200;
 
 /// Runs seeds with this bug until a failure contains the expected text.
 fn check(members: usize, planted: Planted, expected: &str) {
-    let options = Options { members, planted, ..Options::default() };
+    check_with(Options { members, planted, ..Options::default() }, expected);
+}
+
+/// The same for a single server with a webhook, push and groups.
+fn check_listeners(planted: Planted, expected: &str) {
+    check_with(Options { has_listeners: true, planted, ..Options::default() }, expected);
+}
+
+fn check_with(options: Options, expected: &str) {
     let mut failures = Vec::new();
     for seed in 0..SEEDS {
         let Err(failure) = run(seed, options) else { continue };
         if failure.what.contains(expected) {
-            return;
+            return println!("{failure}");
         }
         failures.push(failure);
     }
-    panic!("{planted:?} was not caught for {expected:?}: {failures:?}");
+    panic!("{options:?} was not caught for {expected:?}: {failures:?}");
 }
 
 #[test]
@@ -57,4 +65,28 @@ fn forward_without_predecessor_is_caught() {
 #[test]
 fn service_after_the_lease_is_caught() {
     check(3, Planted::SERVE_AFTER_THE_LEASE, "serves");
+}
+
+#[test]
+fn event_lost_in_a_gap_is_caught() {
+    check_listeners(Planted::QUEUE_AFTER_A_GAP, "the webhook lacks");
+}
+
+#[test]
+fn push_after_disabling_is_caught() {
+    check_listeners(Planted::DISABLE_PUSH_IN_MEMORY, "after it had disabled push");
+}
+
+#[test]
+fn contact_kept_after_leaving_is_caught() {
+    check_listeners(Planted::KEEP_CONTACTS_OF_A_GROUP, "by its groups");
+}
+
+#[test]
+fn write_before_its_level_is_caught() {
+    let planted = Planted::IGNORE_THE_LEVEL;
+    check_with(
+        Options { members: 3, has_upgrade: true, planted, ..Options::default() },
+        "before the level allowed it",
+    );
 }

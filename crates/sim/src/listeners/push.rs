@@ -1,0 +1,88 @@
+//! Phones and their push service (XEP-0357). The service has no account, so it refuses each notification. A phone that
+//! sleeps through a message must still be notified after the faults have ended. One that has disabled push gets nothing.
+//!
+//! Not checked: messages that come while the phone still seems connected. Its account waits for an acknowledgement
+//! only in memory, so nobody is woken if the account is lost in those seconds.
+
+use crate::client::account;
+use crate::coverage::Coverage;
+use crate::history::History;
+use crate::stage::{Id, Stage};
+use std::collections::BTreeMap;
+use stentor_xmpp::{Jid, Stanza, ns};
+
+/// The address of the push service.
+pub(crate) const SERVICE: &str = "push@example.org";
+
+/// A phone that sleeps. The name of its node is the number of its client.
+#[derive(Debug, Default)]
+struct Phone {
+    account: u64,
+    is_enabled: bool,
+    /// Its last connection, until its account knows that this has ended.
+    connection: Option<u64>,
+    /// The messages that others have sent to its account meanwhile.
+    messages: Vec<Id>,
+    /// True if the service got a notification with a text after the faults.
+    is_notified: bool,
+}
+
+/// The phones that sleep, by the numbers of their clients.
+#[derive(Debug, Default)]
+pub(crate) struct Push(BTreeMap<usize, Phone>);
+
+impl Push {
+    /// A client has the answer to its last request, and goes to sleep.
+    pub(crate) fn note_asleep(
+        &mut self,
+        client: usize,
+        account: u64,
+        connection: Option<u64>,
+        is_enabled: bool,
+    ) {
+        self.0.insert(client, Phone { account, connection, is_enabled, ..Phone::default() });
+    }
+
+    /// An account learns that this connection has ended.
+    pub(crate) fn note_detached(&mut self, connection: u64) {
+        for phone in self.0.values_mut() {
+            phone.connection.take_if(|own| *own == connection);
+        }
+    }
+
+    pub(super) fn note_message(&mut self, id: Id, from: u64, to: &Jid) {
+        let is_meant = |phone: &&mut Phone| {
+            phone.connection.is_none() && phone.account != from && account(phone.account).to_jid() == *to
+        };
+        self.0.values_mut().filter(is_meant).for_each(|phone| phone.messages.push(id));
+    }
+
+    pub(super) fn check(&self, history: &History, coverage: &mut Coverage) -> Result<(), String> {
+        for (client, phone) in &self.0 {
+            let Some(id) = phone.messages.iter().find(|id| history.is_delivered(**id)) else { continue };
+            match (phone.is_enabled, phone.is_notified) {
+                (true, true) => coverage.phones_woken += 1,
+                (true, false) => {
+                    return Err(format!("client {client} slept through {id}, and was not woken"));
+                }
+                (false, _) => coverage.phones_disabled += 1,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Stage {
+    /// An entity has sent this stanza, which may be a notification.
+    pub(crate) fn note_notification(&mut self, stanza: &Stanza) {
+        let Some(listeners) = &mut self.listeners else { return };
+        let Some(pubsub) = stanza.child("pubsub", ns::PUBSUB).filter(|_| !stanza.is_error()) else { return };
+        let Some(publish) = pubsub.child("publish", ns::PUBSUB) else { return };
+        let Some(client) = publish.attribute("node").and_then(|node| node.parse().ok()) else { return };
+        let Some(phone) = listeners.push.0.get_mut(&client) else { return };
+        phone.is_notified |= self.is_ending && String::from_utf8_lossy(&stanza.to_bytes()).contains("New ");
+        if !phone.is_enabled {
+            self.history.violate(format!("client {client} was woken after it had disabled push"));
+        }
+    }
+}
