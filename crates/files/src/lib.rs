@@ -3,11 +3,15 @@
 //! A file gives the same result whichever program saved it: with a byte-order mark, in UTF-16, with the line ends of
 //! Windows or with none. A file that cannot be read gives an error with the reason. An error never quotes a file,
 //! which may hold a secret.
+//!
+//! Whoever creates a file or a folder syncs its name with the functions here.
 
+mod durable;
 mod pem;
 mod secret;
 mod text;
 
+pub use durable::{create_folder, sync_folder, sync_name, sync_tree};
 pub use pem::{PemError, certificates, private_key, revocation_lists};
 pub use secret::{SecretLine, secret_line, unquoted};
 pub use text::{FileText, TextReader, read};

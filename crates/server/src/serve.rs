@@ -1,7 +1,6 @@
 //! `stentor serve`: the server from its start to its end.
 
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -280,8 +279,8 @@ where
 
 /// Creates the data folder. Only the server may enter it, since it contains the accounts' credentials.
 fn create_data(path: &Path) -> Result<(), ServeError> {
-    let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    created.map_err(|source| ServeError::Data { path: path.to_owned(), source })
+    stentor_files::create_folder(path, 0o700)
+        .map_err(|source| ServeError::Data { path: path.to_owned(), source })
 }
 
 /// The signals that the server obeys.

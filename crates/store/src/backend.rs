@@ -152,6 +152,15 @@ pub trait Reader: Send {
     /// The engine failed, or a row is damaged. The rows are then incomplete.
     fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault>;
 
+    /// Reads all files of an embedded engine, and removes their damaged blocks. Returns a sentence for each loss, also
+    /// for earlier ones that the operator has not dismissed.
+    ///
+    /// # Errors
+    /// A file cannot be read or replaced.
+    fn repair(&self) -> Result<Vec<String>, Fault> {
+        Ok(Vec::new())
+    }
+
     /// A page of a list: at most `limit` owners after `after`. If there are fewer, the list is complete. No other
     /// owner is read.
     ///

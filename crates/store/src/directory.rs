@@ -2,15 +2,16 @@
 
 use crate::backend::Fault;
 use crate::format::{Format, LevelError, Numbering};
-use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
+use std::fs::{self, File, Permissions, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use stentor_engine::FormatLevel;
+use stentor_files::{create_folder, sync_folder};
 
 /// Only the server's user has access, because the directory contains messages and password hashes.
-const MODE: u32 = 0o700;
+pub(crate) const MODE: u32 = 0o700;
 const MARKER: &str = "store.json";
 const LOCK: &str = "lock";
 const FILES: &str = "rows";
@@ -81,7 +82,7 @@ impl Directory {
     /// Creates the directory if it does not exist, and locks it.
     pub(crate) fn open(path: &Path, engine: &'static str) -> Result<Self, DirectoryError> {
         let failed = |error| DirectoryError::Io { path: path.to_owned(), error };
-        DirBuilder::new().recursive(true).mode(MODE).create(path).map_err(failed)?;
+        create_folder(path, MODE).map_err(failed)?;
         fs::set_permissions(path, Permissions::from_mode(MODE)).map_err(failed)?;
         let lock = File::create(path.join(LOCK)).map_err(failed)?;
         match lock.try_lock() {
@@ -99,6 +100,15 @@ impl Directory {
     /// The folder for the engine's files.
     pub(crate) fn files(&self) -> PathBuf {
         self.marker.directory.join(FILES)
+    }
+
+    /// Empties the folder for the engine's files. A first start that was cut off can leave some that the engine refuses.
+    pub(crate) fn clear(&self) -> io::Result<()> {
+        let files = self.files();
+        if files.exists() {
+            fs::remove_dir_all(&files)?;
+        }
+        create_folder(&files, MODE)
     }
 
     pub(crate) fn format(&self) -> Arc<dyn Format> {
@@ -150,9 +160,7 @@ impl MarkerFile {
         file.write_all(b"\n")?;
         file.sync_all()?;
         fs::rename(&draft, self.directory.join(MARKER))?;
-        DirBuilder::new().recursive(true).mode(MODE).create(self.directory.join(FILES))?;
-        sync_directory(&self.directory)?;
-        self.directory.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync_directory)
+        sync_folder(&self.directory)
     }
 }
 
@@ -177,9 +185,4 @@ impl Drop for Directory {
             tracing::warn!(%error, "could not unlock the store's directory");
         }
     }
-}
-
-/// Makes sure that the names of the directory's files are on disk.
-pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }

@@ -33,14 +33,15 @@
 //! - After a failure, nothing is committed or answered until the store is closed and opened again
 //!   ([`Store::failure`]). After a [`stentor_engine::CommitError::Store`], check for a failure, and end the process
 //!   if there is one.
-//! - Only [`Store::open`], [`Store::close`], [`Store::export`] and [`import`] block the calling thread. Do not call
-//!   them on an arbiter.
+//! - Only [`Store::open`], [`Store::close`], [`Store::export`], the checks and [`import`] block the calling thread.
+//!   Do not call them on an arbiter.
 //! - A [`Question`] sees everything that was reported as committed before. Answers are only shortened by the query's
 //!   own `limit`. If there are fewer rows, there are no more.
 //!
 //! `ordered/layout.rs` describes the layout of rows. An [`export`](Store::export) does not depend on it.
 
 mod backend;
+mod check;
 mod directory;
 mod export;
 mod export_format;

@@ -1,7 +1,7 @@
 //! Restore: creates a store from an export. The two can have different engines.
 
 use crate::backend::{Backend, Fault};
-use crate::directory::{Directory, DirectoryError, sync_directory};
+use crate::directory::{Directory, DirectoryError};
 use crate::export_format::{End, Line, Secret, VERSION_MAX, VERSIONS};
 use crate::format::LevelError;
 use crate::limits::EXPORT_LINE_BYTES_MAX;
@@ -128,8 +128,7 @@ fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Imp
     let summary = restore(&mut *backend, from)?;
     drop(backend);
     fs::rename(draft, &config.directory)?;
-    let parent = config.directory.parent().filter(|parent| !parent.as_os_str().is_empty());
-    sync_directory(parent.unwrap_or(Path::new(".")))?;
+    stentor_files::sync_name(&config.directory)?;
     Ok(summary)
 }
 

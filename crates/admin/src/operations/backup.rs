@@ -3,7 +3,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -101,7 +101,7 @@ pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, Contro
         }
         _ => failed(ControlErrorKind::Refused, &error),
     })?;
-    match export(store, &mut file) {
+    match export(store, &mut file, &path) {
         Ok((rows, bytes)) => Ok(BackupReport { path, rows, bytes }),
         Err(error) => {
             // No restore accepts the file without its last line, but it would still be in the way.
@@ -111,9 +111,10 @@ pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, Contro
     }
 }
 
-fn export(store: &Store, file: &mut File) -> Result<(u64, u64), stentor_store::ExportError> {
+fn export(store: &Store, file: &mut File, path: &Path) -> Result<(u64, u64), stentor_store::ExportError> {
     let summary = store.export(&mut Synced { file, unsynced: 0 })?;
     file.sync_all()?;
+    stentor_files::sync_name(path)?;
     Ok((summary.rows, file.metadata()?.len()))
 }
 

@@ -34,6 +34,7 @@ pub mod sending;
 pub mod server;
 pub mod sessions;
 pub mod space;
+pub mod store;
 pub mod tokens;
 pub mod trace;
 pub mod transfer;
@@ -141,6 +142,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<transfer::Export>(),
     Entry::of::<backup::Backup>(),
     Entry::of::<backup::Stream>(),
+    Entry::of::<store::Check>(),
     Entry::of::<server::Status>(),
     Entry::of::<overview::Show>(),
     Entry::of::<console::Link>(),

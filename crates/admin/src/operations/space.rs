@@ -107,7 +107,7 @@ pub struct SpaceEntry {
     pub jid: String,
     /// The number of its messages, or of its files.
     pub count: u64,
-    /// The size of its data, before the store compresses it.
+    /// The size of its data, without what the store adds or saves.
     pub bytes: u64,
 }
 

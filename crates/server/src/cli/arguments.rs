@@ -35,12 +35,13 @@ pub(super) fn program() -> clap::Command {
 }
 
 /// The commands at the end of the help.
-const LAST: [&str; 12] = [
+const LAST: [&str; 13] = [
     "cluster",
     "import",
     "export",
     "backup",
     "restore",
+    "store",
     "status",
     "reload",
     "stop",
@@ -126,6 +127,9 @@ pub enum Command {
         #[arg(value_name = "FILE")]
         path: PathBuf,
     },
+    /// Check the store for damage
+    #[command(subcommand)]
+    Store(StoreCommand),
     /// Print the configuration of a reverse proxy for the public HTTP port
     ///
     /// The server's own configuration must name the proxy: `proxies` under `[web]`.
@@ -165,6 +169,15 @@ pub struct InitArguments {
 pub enum CheckCommand {
     /// Connect to the database, and check that it allows the connections that all members need
     Database,
+}
+
+/// `stentor store`
+#[derive(Debug, Subcommand)]
+pub enum StoreCommand {
+    /// Read the whole store, set damaged blocks aside, and name what is lost
+    ///
+    /// The server may be running. The command fails if there is damage, or if the store's folder `damaged` lists any.
+    Check,
 }
 
 /// `stentor cluster`

@@ -5,28 +5,35 @@ use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use stentor_admin::cli::{Failure, FailureKind, Output, Terminal};
+use stentor_admin::cli::{Failure, FailureKind, Output};
 use stentor_admin::operations::backup::{Backup, Stream, write_backup};
+use stentor_admin::operations::store::{Check, CheckReport};
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_store::Store;
 
+use super::ConfigSource;
 use super::progress::{Counted, Progress};
-use super::{ConfigSource, restore};
+use super::store::{Origin, by_store, origin};
 
 /// Writes a backup to `path`, which must not exist. `-` is the standard output.
 pub(super) fn run(source: &ConfigSource, path: &Path, output: &Output) -> Result<(), Failure> {
-    let origin = origin(source, output)?;
+    let mut origin = origin(source, output)?;
+    if let Origin::Server(terminal) = &mut origin {
+        warn_of_damage(output, |check| terminal.call(check));
+    }
     if path == Path::new("-") {
         let count = AtomicU64::new(0);
-        return with_progress(output, &|| count.load(Ordering::Relaxed), || print(origin, &count));
+        return with_progress(output, &|| count.load(Ordering::Relaxed), || print(origin, &count, output));
     }
     // The server may run in another folder, so the path must be absolute.
     let backup = Backup { path: std::path::absolute(path)? };
     let size = || backup.path.metadata().map_or(0, |file| file.len());
     let report = with_progress(output, &size, || match origin {
         Origin::Server(mut terminal) => terminal.call(&backup),
-        Origin::Store(config) => by_store(&config, |store| Ok(write_backup(store, backup.path.clone())?)),
+        Origin::Store(config) => {
+            by_checked_store(&config, output, |store| Ok(write_backup(store, backup.path.clone())?))
+        }
     })?;
     output.print(&report, |report| backup.lines(report))
 }
@@ -37,25 +44,28 @@ fn with_progress<T>(output: &Output, bytes: &(dyn Fn() -> u64 + Sync), work: imp
     if io::stderr().is_terminal() { progress.show(output, work) } else { work() }
 }
 
-/// Who reads the data.
-enum Origin {
-    Server(Terminal),
-    Store(Box<Config>),
-}
-
-fn origin(source: &ConfigSource, output: &Output) -> Result<Origin, Failure> {
-    let terminal = Terminal::new(source.socket(output)?, *output);
-    match terminal.connect() {
-        Err(failure) if failure.kind == FailureKind::NotRunning => {
-            let config = source.read()?.config;
-            if has_store(&config) { Ok(Origin::Store(Box::new(config))) } else { Err(failure) }
-        }
-        connected => connected.map(|_| Origin::Server(terminal)),
+/// Has damaged blocks set aside, so that the backup can read all others, and warns of each loss. If that fails, the backup
+/// is still tried: the server may be of a version without this check.
+fn warn_of_damage(output: &Output, check: impl FnOnce(&Check) -> Result<CheckReport, Failure>) {
+    for damage in check(&Check { files_only: true }).into_iter().flat_map(|report| report.damage) {
+        output.warning(&damage, None);
     }
 }
 
+/// Opens the store for a backup.
+fn by_checked_store<T>(
+    config: &Config,
+    output: &Output,
+    write: impl FnOnce(&Store) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    by_store(config, |store| {
+        warn_of_damage(output, |check| Ok(check.run_on(store)?));
+        write(store)
+    })
+}
+
 /// Writes a backup to the standard output. It is a failure if the reader does not take all of it.
-fn print(origin: Origin, count: &AtomicU64) -> Result<(), Failure> {
+fn print(origin: Origin, count: &AtomicU64, output: &Output) -> Result<(), Failure> {
     let mut out = Counted(io::stdout().lock(), count);
     if out.0.is_terminal() {
         let message =
@@ -65,9 +75,9 @@ fn print(origin: Origin, count: &AtomicU64) -> Result<(), Failure> {
     let incomplete =
         |why: &dyn Display| Failure::new(ControlErrorKind::Fault, format!("the backup is incomplete: {why}"));
     match origin {
-        Origin::Store(config) => {
-            by_store(&config, |store| store.export(&mut out).map(drop).map_err(|error| incomplete(&error)))
-        }
+        Origin::Store(config) => by_checked_store(&config, output, |store| {
+            store.export(&mut out).map(drop).map_err(|error| incomplete(&error))
+        }),
         Origin::Server(terminal) => {
             let mut client = terminal.connect()?;
             client.ask(&Stream::ABOUT, serde_json::json!({}), &|_| {})?;
@@ -87,22 +97,6 @@ fn copy(from: impl BufRead, to: impl Write) -> io::Result<()> {
     }
     to.flush()?;
     if is_whole { Ok(()) } else { Err(io::Error::other("the server ended it; its log says why")) }
-}
-
-/// True if the store exists. If an embedded store does not exist, opening it would create it.
-fn has_store(config: &Config) -> bool {
-    config.store.embedded().is_none() || config.store.path.exists()
-}
-
-fn by_store<T>(config: &Config, write: impl FnOnce(&Store) -> Result<T, Failure>) -> Result<T, Failure> {
-    let store = restore::open_to_read(config)?;
-    let written = write(&store);
-    store.close();
-    if config.store.embedded().is_some() {
-        // If root has opened the store, there may be new files that the server's user cannot open.
-        restore::give_to_owner(&config.store.path, &config.data)?;
-    }
-    written
 }
 
 #[cfg(test)]

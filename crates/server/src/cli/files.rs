@@ -1,8 +1,8 @@
 //! Files that commands write. They overwrite no file unless a flag says so, and only the owner can read secrets.
 
-use std::fs::{DirBuilder, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -38,11 +38,12 @@ pub(super) fn failure(path: &Path, error: &std::io::Error) -> Failure {
 
 /// Creates a folder that only its owner may enter. An existing one is not changed.
 pub(super) fn create_private_folder(path: &Path) -> Result<(), Failure> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| failure(path, &error))
+    stentor_files::create_folder(path, 0o700).map_err(|error| failure(path, &error))
 }
 
-/// Writes a new file.
+/// Writes a new file. It is on disk when this returns.
 pub(super) fn write(path: &Path, mode: u32, bytes: &[u8]) -> Result<(), Failure> {
     let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    file.and_then(|mut file| file.write_all(bytes)).map_err(|error| failure(path, &error))
+    let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
+    written.and_then(|()| stentor_files::sync_name(path)).map_err(|error| failure(path, &error))
 }

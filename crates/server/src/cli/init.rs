@@ -1,6 +1,5 @@
 //! `stentor init`: a configuration, a data folder and self-signed certificates.
 
-use std::fs::DirBuilder;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -40,7 +39,7 @@ pub(super) fn run(arguments: &InitArguments, config: Option<&Path>, output: &Out
         .flat_map(|domain| ["crt", "key"].map(|ending| certificate_file(folder, domain, ending)))
         .collect();
     refuse_existing(std::iter::once(&config).chain(&certificates), "name another folder with --folder")?;
-    DirBuilder::new().recursive(true).create(folder).map_err(|error| failure(folder, &error))?;
+    stentor_files::create_folder(folder, 0o777).map_err(|error| failure(folder, &error))?;
     write(&config, 0o644, configuration(&domains).as_bytes())?;
     for private in [folder.join("data"), folder.join("certificates")] {
         create_private_folder(&private)?;

@@ -11,6 +11,7 @@ mod progress;
 mod proxy;
 mod restore;
 mod source;
+mod store;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -29,7 +30,7 @@ pub use source::ConfigSource;
 
 use crate::wiring::{self, ServeError};
 use crate::{process, serve};
-use arguments::{CheckCommand, ClusterCommand, Options, program};
+use arguments::{CheckCommand, ClusterCommand, Options, StoreCommand, program};
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
@@ -82,6 +83,7 @@ fn run(options: &Options, matches: &ArgMatches, output: &Output) -> Result<(), F
         Command::Cluster(command) => run_cluster(command, output),
         Command::Backup { path } => backup::run(&source, &path, output),
         Command::Restore { path } => restore::run(&source.read()?.config, &path, output),
+        Command::Store(StoreCommand::Check) => store::check(&source, output),
         Command::Import(import) => {
             transfer::import(&import, &mut Terminal::new(source.socket(output)?, *output))
         }

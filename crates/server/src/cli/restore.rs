@@ -43,7 +43,7 @@ pub(super) fn run(config: &Config, path: &Path, output: &Output) -> Result<(), F
     let (place, imported) = match config.store.embedded() {
         Some(store) => {
             if let Some(parent) = config.store.path.parent() {
-                std::fs::create_dir_all(parent)?;
+                stentor_files::create_folder(parent, 0o777)?;
             }
             let imported = progress.show(output, || stentor_store::import(&store, input));
             give_to_owner(&config.store.path, &config.data)?;

@@ -33,8 +33,9 @@ pub(crate) fn replace_secret(data: &Path, secret: Secret) -> Result<PathBuf, Unu
     let is_same = kept_secret(&path).ok().flatten().is_some_and(|kept| kept.ct_eq(&secret.0).into());
     if !is_same {
         let moved = if path.exists() { fs::rename(&path, path.with_extension("old")) } else { Ok(()) };
-        let written =
-            moved.and_then(|()| fs::create_dir_all(data)).and_then(|()| write_secret(&path, &secret.0));
+        let written = moved
+            .and_then(|()| stentor_files::create_folder(data, 0o777))
+            .and_then(|()| write_secret(&path, &secret.0));
         written.map_err(|error| unusable(&path, error))?;
     }
     Ok(path)
@@ -88,7 +89,8 @@ fn write_secret(path: &Path, secret: &[u8; 32]) -> io::Result<()> {
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
     file.write_all(secret)?;
     file.sync_all()?;
-    fs::rename(draft, path)
+    fs::rename(draft, path)?;
+    stentor_files::sync_name(path)
 }
 
 #[cfg(test)]

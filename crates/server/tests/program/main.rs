@@ -11,6 +11,7 @@ mod columns;
 mod console;
 mod delegation;
 mod descriptors;
+mod disks;
 mod domains;
 mod fuzz;
 mod groups;

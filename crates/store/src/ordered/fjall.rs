@@ -2,55 +2,159 @@
 //! snapshots. After a failed sync, fjall refuses all further writes. `journal.rs` repairs the journal after a power
 //! failure.
 //!
+//! A damaged block fails each read of it, and ends fjall's worker at the next merge. Then the database is closed,
+//! `salvage.rs` removes the block, and the database is opened again.
+//!
 //! fjall's worker has a queue of 1,000 requests. While the memtable is above its limit, each commit adds a request to
 //! seal it. The worker itself writes to the queue after sealing, and waits for room there for good. So the store seals
 //! the memtable itself, before fjall asks, and the queue never fills. A second worker would only make the deadlock
 //! rarer.
 
-use super::{Changes, Order, Span, Table, View, journal};
+use super::{Changes, Order, Span, Table, View, journal, quarantine, salvage};
 use crate::backend::Fault;
 use crate::directory::Directory;
 use byteview::ByteView;
-use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
+use fjall::{
+    AbstractTree, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode, Readable, Snapshot,
+};
+use std::cell::Cell;
+use std::io::ErrorKind;
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 /// The size at which the memtable is sealed. fjall's own limit is 64 MiB.
 const MEMTABLE_BYTES_MAX: u64 = 63 << 20;
-/// With this many sealed memtables that are not flushed, fjall pauses commits.
-const SEALED_MAX: usize = 4;
+/// The most sealed memtables that are not flushed. With one more, fjall's commits wait, even if its worker has ended.
+const SEALED_MAX: usize = 3;
+/// The pause until a commit looks again whether the worker has flushed one.
+const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 
 /// A handle to the open database.
 #[derive(Clone)]
-pub(crate) struct Fjall {
-    database: Database,
-    rows: Keyspace,
+pub(crate) struct Fjall(Arc<Shared>);
+
+struct Shared {
+    /// The error is that of opening the database again after a repair.
+    opened: RwLock<Result<Opened, Fault>>,
+    repairing: Mutex<()>,
+    cache_bytes: u64,
     /// Must be the last field: fields are dropped in this order, so the directory is unlocked after the engine is
     /// closed.
-    _directory: Arc<Directory>,
+    directory: Directory,
+}
+
+/// The database, from one opening to the next repair.
+struct Opened {
+    database: Database,
+    rows: Keyspace,
+    /// A repair reads the whole store. So all reads that meet damage share one, even if it fails.
+    repair: Arc<Once>,
 }
 
 impl Fjall {
     /// Opens or creates the database in the directory's folder for engine files.
     pub(crate) fn open(directory: Directory, cache_bytes: u64) -> Result<Self, Fault> {
-        journal::renew(&directory.files())?;
-        let database =
-            Database::builder(directory.files()).cache_size(cache_bytes).worker_threads(1).open()?;
-        Self::over(database, directory)
+        let opened = RwLock::new(Ok(Opened::new(&directory, cache_bytes)?));
+        Ok(Self(Arc::new(Shared { opened, repairing: Mutex::default(), cache_bytes, directory })))
     }
 
-    fn over(database: Database, directory: Directory) -> Result<Self, Fault> {
+    fn opened(&self) -> RwLockReadGuard<'_, Result<Opened, Fault>> {
+        self.0.opened.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reads all tables. If one is damaged, reads and commits wait until it is replaced. The caller must have no view.
+    fn repair_tables(&self) -> Result<(), Fault> {
+        let Shared { opened, repairing, cache_bytes, directory } = &*self.0;
+        let _turn = repairing.lock().unwrap_or_else(PoisonError::into_inner);
+        // The version keeps its files, also those that a merge replaces.
+        let version = self.opened().as_ref()?.rows.tree.current_version();
+        let mut damaged = Vec::new();
+        for table in version.iter_tables() {
+            damaged.extend(salvage::is_damaged(&table.path)?.then(|| table.path.to_path_buf()));
+        }
+        drop(version);
+        if damaged.is_empty() {
+            return Ok(());
+        }
+        let mut opened = opened.write().unwrap_or_else(PoisonError::into_inner);
+        *opened = Err(Fault::Engine("a repair was interrupted".to_owned()));
+        let rewritten = damaged.iter().try_for_each(|path| salvage::rewrite(&directory.files(), path));
+        *opened = Opened::new(directory, *cache_bytes);
+        if let (Err(_), Ok(opened)) = (&rewritten, &*opened) {
+            opened.repair.call_once(|| {});
+        }
+        opened.as_ref()?;
+        rewritten
+    }
+}
+
+impl Opened {
+    fn new(directory: &Directory, cache_bytes: u64) -> Result<Self, Fault> {
+        let files = directory.files();
+        if !journal::renew(&files)? && salvage::tables(&files)?.is_empty() {
+            directory.clear()?;
+        }
+        let open = || Database::builder(&files).cache_size(cache_bytes).worker_threads(1).open();
+        let database = match open() {
+            // fjall reads the index and the metadata of each table at once.
+            Err(fjall::Error::Storage(_)) => {
+                for path in salvage::tables(&files)? {
+                    if salvage::is_damaged(&path)? {
+                        salvage::rewrite(&files, &path)?;
+                    }
+                }
+                open()
+            }
+            opened => opened,
+        };
+        let opened = Self::over(database?)?;
+        // fjall does not sync the name of a new keyspace.
+        stentor_files::sync_tree(&files)?;
+        Ok(opened)
+    }
+
+    fn over(database: Database) -> Result<Self, Fault> {
         let rows = database.keyspace("rows", KeyspaceCreateOptions::default)?;
-        Ok(Self { database, rows, _directory: Arc::new(directory) })
+        Ok(Self { database, rows, repair: Arc::new(Once::new()) })
     }
 
     /// Passes a full memtable to the worker, which flushes it.
-    fn seal_if_full(&self) -> Result<(), Fault> {
-        let is_full = self.rows.tree.active_memtable().size() > MEMTABLE_BYTES_MAX;
-        if is_full && self.rows.rotate_memtable()? && self.rows.sealed_memtable_count() >= SEALED_MAX {
+    fn seal_if_full(&self) -> fjall::Result<()> {
+        if self.rows.tree.active_memtable().size() <= MEMTABLE_BYTES_MAX {
+            return Ok(());
+        }
+        if self.rows.sealed_memtable_count() >= SEALED_MAX {
             tracing::warn!("the disk is too slow for the store; writes wait until it has caught up");
         }
-        Ok(())
+        while self.rows.sealed_memtable_count() >= SEALED_MAX {
+            // This fails once the worker has ended.
+            self.database.persist(PersistMode::Buffer)?;
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the writer's thread is there to wait for the disk"
+            )]
+            std::thread::sleep(FLUSH_PAUSE);
+        }
+        self.rows.rotate_memtable().map(drop)
+    }
+
+    fn commit(&self, changes: &Changes) -> fjall::Result<()> {
+        self.seal_if_full()?;
+        let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
+        // The memtable keeps all rows of a batch equally long. In one allocation, they need no header each.
+        let (all, mut end) = (joined(changes), 0);
+        let mut next = |part: &[u8]| {
+            end += part.len();
+            all.slice(end - part.len()..end)
+        };
+        for (key, value) in changes {
+            match value {
+                Some(value) => batch.insert(&self.rows, next(key), next(value)),
+                None => batch.remove(&self.rows, next(key)),
+            }
+        }
+        batch.commit()
     }
 }
 
@@ -58,25 +162,37 @@ impl Table for Fjall {
     type View<'a> = FjallView<'a>;
 
     fn view(&self) -> FjallView<'_> {
-        FjallView { snapshot: self.database.snapshot(), rows: &self.rows }
+        let opened = self.opened();
+        let snapshot = opened.as_ref().map(|opened| opened.database.snapshot()).map_err(Fault::from);
+        FjallView { snapshot, repair: Cell::new(None), opened }
+    }
+
+    fn read<R>(&self, mut work: impl FnMut(&FjallView<'_>) -> R) -> R {
+        let view = self.view();
+        let result = work(&view);
+        let Some(repair) = view.repair.take() else { return result };
+        drop(view);
+        repair.call_once(|| {
+            if let Err(fault) = self.repair_tables() {
+                tracing::error!(%fault, "could not repair the store");
+            }
+        });
+        work(&self.view())
+    }
+
+    fn repair(&self) -> Result<Vec<String>, Fault> {
+        self.repair_tables()?;
+        Ok(quarantine::losses(&self.0.directory.files())?)
     }
 
     fn apply(&self, changes: Changes) -> Result<(), Fault> {
-        self.seal_if_full()?;
-        let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
-        // The memtable keeps all rows of a batch equally long. In one allocation, they need no header each.
-        let (all, mut end) = (joined(&changes), 0);
-        let mut next = |part: &[u8]| {
-            end += part.len();
-            all.slice(end - part.len()..end)
-        };
-        for (key, value) in &changes {
-            match value {
-                Some(value) => batch.insert(&self.rows, next(key), next(value)),
-                None => batch.remove(&self.rows, next(key)),
-            }
+        let committed = self.opened().as_ref()?.commit(&changes);
+        // The worker has ended. If damage was not the cause, the second attempt fails too.
+        if let Err(fjall::Error::Poisoned) = committed {
+            self.repair_tables()?;
+            return Ok(self.opened().as_ref()?.commit(&changes)?);
         }
-        Ok(batch.commit()?)
+        Ok(committed?)
     }
 }
 
@@ -92,22 +208,39 @@ fn joined(changes: &Changes) -> ByteView {
     all.freeze()
 }
 
-/// A snapshot of all rows.
+/// A snapshot of all rows. The database stays open while this exists.
 pub(crate) struct FjallView<'a> {
-    snapshot: Snapshot,
-    rows: &'a Keyspace,
+    snapshot: Result<Snapshot, Fault>,
+    /// The repair that is due, once a read has met damage.
+    repair: Cell<Option<Arc<Once>>>,
+    opened: RwLockReadGuard<'a, Result<Opened, Fault>>,
+}
+
+impl FjallView<'_> {
+    /// Notes a failed read.
+    fn failed(&self, error: fjall::Error) -> Fault {
+        let is_damage = match &error {
+            fjall::Error::Storage(LsmError::Io(error)) => error.kind() == ErrorKind::UnexpectedEof,
+            error => matches!(error, fjall::Error::Storage(_)),
+        };
+        if let (true, Ok(opened)) = (is_damage, &*self.opened) {
+            self.repair.set(Some(Arc::clone(&opened.repair)));
+        }
+        error.into()
+    }
 }
 
 impl View for FjallView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        Ok(self.snapshot.get(self.rows, key)?.map(|value| value.to_vec()))
+        let value = self.snapshot.as_ref()?.get(&self.opened.as_ref()?.rows, key);
+        Ok(value.map_err(|error| self.failed(error))?.map(|value| value.to_vec()))
     }
 
     fn scan(&self, span: Span<'_>, order: Order, visit: &mut super::Visit<'_>) -> Result<(), Fault> {
-        let mut range = self.snapshot.range::<&[u8], _>(self.rows, span);
+        let mut range = self.snapshot.as_ref()?.range::<&[u8], _>(&self.opened.as_ref()?.rows, span);
         let mut next = || if order == Order::Up { range.next() } else { range.next_back() };
         while let Some(guard) = next() {
-            let (key, value) = guard.into_inner()?;
+            let (key, value) = guard.into_inner().map_err(|error| self.failed(error))?;
             if let ControlFlow::Break(()) = visit(&key, &value)? {
                 break;
             }
@@ -122,22 +255,11 @@ impl From<fjall::Error> for Fault {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A database without workers stands for one whose worker is busy.
-    #[test]
-    fn full_memtable_is_sealed_without_the_worker() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = Directory::open(folder.path(), "fjall").unwrap();
-        let database = Database::builder(directory.files()).worker_threads_unchecked(0).open().unwrap();
-        let table = Fjall::over(database, directory).unwrap();
-        for key in 0..10 {
-            table.apply(Changes::from([(vec![key], Some(vec![key; 8 << 20]))])).unwrap();
-        }
-        assert_eq!(table.rows.sealed_memtable_count(), 1);
-        assert!(table.rows.tree.active_memtable().size() < MEMTABLE_BYTES_MAX);
-        assert_eq!(table.view().get(&[0]).unwrap().map(|value| value.len()), Some(8 << 20));
+impl From<&Self> for Fault {
+    fn from(fault: &Self) -> Self {
+        fault.clone()
     }
 }
+
+#[cfg(test)]
+mod tests;

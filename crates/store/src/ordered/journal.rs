@@ -1,5 +1,4 @@
-//! Checks fjall's newest journal before fjall opens it. A power failure can leave two problems that fjall does not
-//! handle:
+//! Checks fjall's journals before fjall opens them. A power failure can leave two problems that fjall does not handle:
 //!
 //! - Any sector of the last batch may be missing, because it was not synced. fjall drops a batch that ends too early,
 //!   but refuses a journal whose last batch has a gap. The batch with the gap was never acknowledged, so it is
@@ -8,11 +7,9 @@
 //!   power failure, which then leaves a gap in the middle. So everything that can be read is copied to another file,
 //!   and the journal continues there.
 //!
-//! If complete batches follow a gap, the cause was no power failure, and fjall would drop them. In that case the
-//! store is not opened.
+//! Any other gap is damage, and fjall would drop the batches behind it. They are kept here, and the loss is noted.
 
-use crate::backend::Fault;
-use crate::directory::sync_directory;
+use super::quarantine;
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -30,52 +27,58 @@ const ITEM_HEAD: usize = 2 + 8 + 2 + 4 + 4;
 /// Bytes that are copied in one go.
 const PORTION: usize = 64 * 1024;
 
-/// Repairs the newest journal.
+/// Repairs the journals. Returns false if nothing was ever written to them.
 ///
 /// # Errors
-/// There is a gap in the middle, and nothing was changed. Or the files cannot be read.
-pub(super) fn renew(files: &Path) -> Result<(), Fault> {
-    let Some(path) = newest(files)? else { return Ok(()) };
-    let mut file = File::open(&path)?;
+/// The files cannot be read or replaced.
+pub(super) fn renew(files: &Path) -> io::Result<bool> {
+    let (journals, mut is_used) = (journals(files)?, false);
+    for path in &journals {
+        is_used |= renew_one(files, path, Some(path) == journals.last())?;
+    }
+    Ok(is_used)
+}
+
+/// fjall writes only to the newest journal.
+fn renew_one(files: &Path, path: &Path, is_newest: bool) -> io::Result<bool> {
+    let mut file = File::open(path)?;
     let end = whole(&file)?;
     let rest = after(&mut file, end)?;
-    if let Some(at) = next_whole(&rest) {
-        return Err(Fault::Engine(format!(
-            "{} is damaged at byte {end}, and has whole commits again from byte {} on: restore a backup; or, to go on without \
-             these commits, cut the file off there (truncate --size {end})",
-            path.display(),
-            end + at as u64
-        )));
-    }
-    if !rest.is_empty() {
+    let later = whole_batches(&rest);
+    if !later.is_empty() || (!is_newest && !rest.is_empty()) {
+        let bytes = rest.len() - later.len();
+        quarantine::keep(files, path, &format!("commits of {bytes} bytes are lost, from byte {end} on"))?;
+    } else if !rest.is_empty() {
         tracing::warn!(
             bytes = rest.len(),
             "dropped a commit that was unfinished when the system stopped (it had not been acknowledged)"
         );
     }
-    match copy(&mut file, end, &path) {
-        // Without room for a copy, the old file stays in use.
-        Err(error) if is_full(&error) && rest.is_empty() => Ok(()),
-        copied => Ok(copied?),
+    if is_newest || !rest.is_empty() {
+        file.rewind()?;
+        match replace(path, file.take(end).chain(&*later)) {
+            // Without room for a copy, the old file stays in use.
+            Err(error) if is_full(&error) && rest.is_empty() => {}
+            replaced => replaced?,
+        }
     }
+    Ok(end > 0 || !rest.is_empty())
 }
 
-/// The newest journal: the one with the highest number, to which fjall writes.
-fn newest(files: &Path) -> io::Result<Option<PathBuf>> {
-    let mut newest: Option<(u64, PathBuf)> = None;
+/// The journals, oldest first.
+fn journals(files: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut journals: Vec<(u64, PathBuf)> = Vec::new();
     let found = match fs::read_dir(files) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         found => found?,
     };
     for file in found {
         let path = file?.path();
         let name = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.strip_suffix(".jnl"));
-        let Some(number) = name.and_then(|name| name.parse().ok()) else { continue };
-        if newest.as_ref().is_none_or(|(greatest, _)| number > *greatest) {
-            newest = Some((number, path));
-        }
+        journals.extend(name.and_then(|name| name.parse().ok()).map(|number| (number, path)));
     }
-    Ok(newest.map(|(_, path)| path))
+    journals.sort();
+    Ok(journals.into_iter().map(|(_, path)| path).collect())
 }
 
 /// The end of the last complete batch, counted from the beginning without a gap.
@@ -106,14 +109,18 @@ fn after(file: &mut File, end: u64) -> io::Result<Vec<u8>> {
     Ok(rest)
 }
 
-/// The beginning of the next complete batch. Each batch has a checksum of 64 bits, so other bytes are not mistaken
-/// for one.
-fn next_whole(rest: &[u8]) -> Option<usize> {
-    let begins = |at: &usize| {
-        let from = rest.get(*at..).unwrap_or_default();
-        from.first() == Some(&START) && matches!(batch(&mut &*from), Ok(Some(_)))
-    };
-    (0..rest.len()).find(begins)
+/// The complete batches among these bytes. Each batch has a checksum of 64 bits, so other bytes are not mistaken for
+/// one.
+fn whole_batches(mut rest: &[u8]) -> Vec<u8> {
+    let mut batches = Vec::new();
+    while let Some((first, others)) = rest.split_first() {
+        let length = if *first == START { batch(&mut &*rest).ok().flatten() } else { None };
+        let (found, behind) =
+            length.and_then(|it| rest.split_at_checked(it as usize)).unwrap_or((&[], others));
+        batches.extend_from_slice(found);
+        rest = behind;
+    }
+    batches
 }
 
 /// The length of a batch. `None` if it is incomplete or damaged.
@@ -165,25 +172,23 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Copies the journal. Removes the copy if this fails: on a nearly full disk, it would take the space that the next
+/// Replaces a journal. Removes the copy if this fails: on a nearly full disk, it would take the space that the next
 /// commits need.
-fn copy(file: &mut File, end: u64, path: &Path) -> io::Result<()> {
+fn replace(path: &Path, content: impl Read) -> io::Result<()> {
     let draft = path.with_extension("new");
-    if let Err(error) = write_copy(file, end, &draft).and_then(|()| fs::rename(&draft, path)) {
+    if let Err(error) = write_copy(content, &draft).and_then(|()| fs::rename(&draft, path)) {
         // The reason of the failure matters more than that of this one.
         let _ = fs::remove_file(&draft);
         return Err(error);
     }
-    path.parent().map_or(Ok(()), sync_directory)
+    stentor_files::sync_name(path)
 }
 
 /// Copies the bytes themselves. The system's copy functions may share the blocks of the old file, including damaged
 /// ones.
-fn write_copy(file: &mut File, end: u64, draft: &Path) -> io::Result<()> {
+fn write_copy(mut from: impl Read, draft: &Path) -> io::Result<()> {
     let mut to = File::create(draft)?;
-    file.seek(SeekFrom::Start(0))?;
     let mut portion = vec![0; PORTION];
-    let mut from = file.take(end);
     loop {
         let count = from.read(&mut portion)?;
         let Some(bytes) = portion.get(..count).filter(|bytes| !bytes.is_empty()) else { break };

@@ -14,7 +14,7 @@ use std::ops::{Bound, ControlFlow};
 /// # Errors
 /// The engine failed. The portions before are kept.
 pub(super) fn run(table: &impl Table) -> Result<(), Fault> {
-    let stored = table.view().get(layout::MIGRATED)?;
+    let stored = table.read(|view| view.get(layout::MIGRATED))?;
     let (mut done, mut next) = stored.map(|row| layout::read_migrated(&row)).transpose()?.unwrap_or_default();
     let mut progress = Progress::default();
     while *next < *layout::OWNERS_END {

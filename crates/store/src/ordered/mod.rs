@@ -9,7 +9,11 @@ mod journal;
 mod layout;
 mod marks;
 mod migrate;
+#[cfg(feature = "fjall")]
+mod quarantine;
 mod read;
+#[cfg(feature = "fjall")]
+mod salvage;
 #[cfg(feature = "sled")]
 pub(crate) mod sled;
 mod staged;
@@ -50,6 +54,16 @@ pub(crate) trait Table: Clone + Send + 'static {
 
     /// A committed state, for reading.
     fn view(&self) -> Self::View<'_>;
+
+    /// Runs `work` on a committed state. If it meets damage that the table can remove, it runs again afterwards.
+    fn read<R>(&self, mut work: impl FnMut(&Self::View<'_>) -> R) -> R {
+        work(&self.view())
+    }
+
+    /// See [`Reader::repair`].
+    fn repair(&self) -> Result<Vec<String>, Fault> {
+        Ok(Vec::new())
+    }
 
     /// Applies all changes or none. They are on disk when this returns.
     fn apply(&self, changes: Changes) -> Result<(), Fault>;
@@ -104,10 +118,9 @@ impl<T: Table> Ordered<T> {
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
     fn stage(&self, batch: &Batch, heads: &mut Heads) -> (Changes, Vec<Refusal>) {
-        let view = self.table.view();
         let (mut changes, mut refused) = (Changes::new(), Vec::new());
         for (owner, sets) in by_owner(batch) {
-            match stage_owner(&view, heads, owner, &sets) {
+            match self.table.read(|view| stage_owner(view, heads, owner, &sets)) {
                 Ok(own) => changes.extend(own),
                 Err(error) => refused.push((owner.clone(), error)),
             }
@@ -214,12 +227,10 @@ impl<T: Table> Reader for Ordered<T> {
         if let Some(failure) = self.failure.get() {
             return queries.iter().map(|_| Rows::Failed(failure.clone())).collect();
         }
-        let (view, keys) = (self.table.view(), Keys::from(owner));
-        let answer = |query| read::query(&view, &keys, query);
-        queries
-            .iter()
-            .map(|query| answer(query).unwrap_or_else(|fault| Rows::Failed(fault.to_string())))
-            .collect()
+        let (keys, failed) = (Keys::from(owner), |fault: Fault| Rows::Failed(fault.to_string()));
+        self.table.read(|view| {
+            queries.iter().map(|it| read::query(view, &keys, it).unwrap_or_else(failed)).collect()
+        })
     }
 
     fn format(&self) -> Arc<dyn Format> {
@@ -233,10 +244,14 @@ impl<T: Table> Reader for Ordered<T> {
         read::rows(&self.table.view(), each)
     }
 
+    fn repair(&self) -> Result<Vec<String>, Fault> {
+        self.table.repair()
+    }
+
     fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
         if let Some(failure) = self.failure.get() {
             return Err(Fault::Engine(failure.clone()));
         }
-        marks::list(&self.table.view(), list, after, limit)
+        self.table.read(|view| marks::list(view, list, after, limit))
     }
 }

@@ -77,23 +77,20 @@ fn log_of(
     order: Order,
     limit: u32,
 ) -> Result<Vec<LogRow>, Fault> {
-    let mut ids = Vec::new();
-    if !is_empty(span) {
-        at_most(view, span, order, limit, |key, _| {
-            let (_, Place::Contact(_, id)) = layout::parse(key)? else {
-                return Err(Fault::Corrupt("a row that is no entry by contact"));
-            };
-            ids.push(id);
-            Ok(())
-        })?;
+    let mut found = Vec::new();
+    if is_empty(span) || limit == 0 {
+        return Ok(found);
     }
-    let mut found = Vec::with_capacity(ids.len());
-    for id in ids {
-        let row =
-            view.get(&keys.row(Place::Log(id)))?.ok_or(Fault::Corrupt("an entry by contact is missing"))?;
-        let (_, value) = layout::read_entry(&row)?;
-        found.push(LogRow { id, value: Bytes::copy_from_slice(value) });
-    }
+    view.scan(span, order, &mut |key, _| {
+        let (_, Place::Contact(_, id)) = layout::parse(key)? else {
+            return Err(Fault::Corrupt("a row that is no entry by contact"));
+        };
+        // The entry may have been lost with a damaged block.
+        if let Some(row) = view.get(&keys.row(Place::Log(id)))? {
+            found.push(LogRow { id, value: Bytes::copy_from_slice(layout::read_entry(&row)?.1) });
+        }
+        Ok(if found.len() < limit as usize { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    })?;
     Ok(found)
 }
 

@@ -1,12 +1,16 @@
 //! sled 0.34: a page log. Its `flush` does not make the device write its cache (`sync_file_range`), so a power
 //! failure could remove acknowledged commits. For this reason, each commit also calls `fdatasync` on the log file.
-//! Pages above a quarter of a segment (128 KiB) are separate files, which sled does not sync at all. They are synced
-//! here, before the log. This is slow if there are many large values.
+//!
+//! Pages above a quarter of a segment (128 KiB) are separate files, which sled does not sync at all. If the log names
+//! a missing one, sled skips only that record, and the tree breaks. But it drops a transaction whose last record is
+//! missing, and writes that record only when it is flushed. So the files are synced before the flush. This is slow if
+//! there are many large values.
 
 use super::{Changes, Order, Span, Table, View};
 use crate::backend::Fault;
-use crate::directory::{Directory, sync_directory};
-use sled::{Batch, Db};
+use crate::directory::Directory;
+use sled::transaction::ConflictableTransactionError;
+use sled::{Batch, Db, Transactional, Tree};
 use std::collections::HashSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -19,11 +23,14 @@ use std::time::Duration;
 /// The number of attempts to open the file while it is locked, and the pause between them: two seconds in total.
 const OPEN_TRIES: u32 = 200;
 const OPEN_PAUSE: Duration = Duration::from_millis(10);
+/// The name of a tree without data, and of its only key. Each commit ends by adding or removing that key.
+const ENDING: &str = "ending";
 
 /// A handle to the open database.
 #[derive(Clone)]
 pub(crate) struct Sled {
     database: Db,
+    ending: Tree,
     /// The page log, for syncing.
     log: Arc<File>,
     /// The directory of separate files for large pages.
@@ -40,13 +47,16 @@ impl Sled {
     /// Opens or creates the database in the directory's folder for engine files.
     pub(crate) fn open(directory: Directory, cache_bytes: u64) -> Result<Self, Fault> {
         let files = directory.files();
+        let log = files.join("db");
+        if !log.try_exists()? || log.metadata()?.len() == 0 {
+            directory.clear()?;
+        }
         let database = open_unlocked(&files, cache_bytes)?;
-        let log = File::open(files.join("db"))?;
-        log.sync_all()?;
-        // sled may have created files, whose names must be synced.
-        sync_directory(&files)?;
+        let (ending, log) = (database.open_tree(ENDING)?, File::open(log)?);
+        // sled does not sync the files that it creates.
+        stentor_files::sync_tree(&files)?;
         let (blobs, gate) = (files.join("blobs"), Arc::default());
-        Ok(Self { database, log: Arc::new(log), blobs, gate, _directory: Arc::new(directory) })
+        Ok(Self { database, ending, log: Arc::new(log), blobs, gate, _directory: Arc::new(directory) })
     }
 
     /// Syncs the large pages. Each file is written once and never changed.
@@ -67,7 +77,7 @@ impl Sled {
             found.insert(file.file_name());
         }
         *durable = found;
-        if is_new { sync_directory(&self.blobs) } else { Ok(()) }
+        if is_new { stentor_files::sync_folder(&self.blobs) } else { Ok(()) }
     }
 }
 
@@ -105,9 +115,20 @@ impl Table for Sled {
                 None => batch.remove(key),
             }
         }
-        self.database.apply_batch(batch)?;
-        self.database.flush()?;
+        // sled splits or merges a page when it is next visited, and that writes new pages. The second, equal batch
+        // makes these visits, so that no reader does. A visit can flush the log, so one more record must follow.
+        let trees = (&*self.database, &*self.database, &self.ending);
+        let applied = trees.transaction(|(rows, again, ending)| {
+            rows.apply_batch(&batch)?;
+            again.apply_batch(&batch)?;
+            if ending.remove(ENDING)?.is_none() {
+                ending.insert(ENDING, ENDING)?;
+            }
+            Ok::<_, ConflictableTransactionError>(())
+        });
+        applied.map_err(|error| Fault::Engine(error.to_string()))?;
         self.sync_blobs(&mut durable_blobs)?;
+        self.database.flush()?;
         Ok(self.log.sync_data()?)
     }
 }
@@ -139,5 +160,46 @@ impl View for SledView<'_> {
 impl From<sled::Error> for Fault {
     fn from(error: sled::Error) -> Self {
         Self::Engine(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nothing would sync such a page before the log names it.
+    #[test]
+    fn readers_write_no_large_pages() {
+        let folder = tempfile::tempdir().unwrap();
+        let table = Sled::open(Directory::open(folder.path(), "sled").unwrap(), 1 << 20).unwrap();
+        let additions = (0..40).map(|key| (key, Some(vec![key; 20_000])));
+        for (key, value) in additions.chain((0..40).rev().map(|key| (key, None))) {
+            table.apply(Changes::from([(vec![key], value)])).unwrap();
+            table.view().get(&[key]).unwrap();
+            let synced = table.gate.read().unwrap();
+            assert!(
+                fs::read_dir(&table.blobs).unwrap().all(|file| synced.contains(&file.unwrap().file_name())),
+                "{key}"
+            );
+        }
+    }
+
+    /// The commit stops where it syncs its large pages. The copy has the log of that moment, and none of these pages.
+    #[test]
+    fn commit_without_its_large_pages_is_absent() {
+        let open = |folder: &Path| Sled::open(Directory::open(folder, "sled").unwrap(), 1 << 20).unwrap();
+        let [folder, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let table = open(folder.path());
+        table.apply(Changes::from([(vec![0], Some(vec![0]))])).unwrap();
+        std::os::unix::fs::symlink("circle", table.blobs.join("circle")).unwrap();
+        let changes = [(vec![1], Some(vec![1])), (vec![2], Some(vec![2; 200_000])), (vec![3], None)];
+        assert!(table.apply(Changes::from(changes)).is_err());
+
+        fs::create_dir(copy.path().join("rows")).unwrap();
+        for file in ["store.json", "rows/conf", "rows/db"] {
+            fs::copy(folder.path().join(file), copy.path().join(file)).unwrap();
+        }
+        let table = open(copy.path());
+        assert_eq!([0, 1, 2].map(|key| table.view().get(&[key]).unwrap()), [Some(vec![0]), None, None]);
     }
 }

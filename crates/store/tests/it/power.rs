@@ -1,4 +1,4 @@
-//! fjall's journal after a power cut. Any sector of the last commit may be missing, because that commit was not
+//! The files of a store after a power cut. Any sector of the last commit may be missing, because that commit was not
 //! acknowledged.
 
 use crate::engines::*;
@@ -108,19 +108,43 @@ fn damaged_last_commit_keeps_earlier_ones() {
 
 /// A power cut cannot cause this, because the later commits were acknowledged.
 #[test]
-fn damage_before_later_commits_is_reported() {
+fn damage_before_later_commits_costs_one_commit() {
     let cut = Cut::after(4);
     let whole = cut.written();
-    for sector in cut.sectors(2) {
+    for (earlier, sector) in cut.sectors(2).into_iter().enumerate() {
         fs::write(cut.journal(), &whole).unwrap();
         cut.lose(2, sector);
-        let damaged = fs::read(cut.journal()).unwrap();
-        let error = cut.open().map(|_| ()).unwrap_err();
-        assert!(error.contains(&format!("truncate --size {}", cut.ends[1])), "{error}");
-        assert!(damaged == fs::read(cut.journal()).unwrap(), "nothing was changed");
+        let backend = cut.open().unwrap();
+        assert_eq!(tail(&*backend), is_tail(4));
+        let losses = backend.reader().repair().unwrap();
+        let expected = format!("{} bytes are lost, from byte {} on", cut.ends[2] - cut.ends[1], cut.ends[1]);
+        assert!(losses[earlier].contains(&expected), "{losses:?}");
     }
-    File::options().write(true).open(cut.journal()).unwrap().set_len(cut.ends[1]).unwrap();
-    assert_eq!(tail(&*cut.open().unwrap()), is_tail(1));
+}
+
+#[test]
+fn store_opens_after_a_cut_first_start() {
+    let unfinished: [(Engine, &[(&str, &[u8])]); 3] = [
+        (Engine::Fjall, &[("0.jnl", b"")]),
+        (Engine::Fjall, &[("0.jnl", &[0; 512]), ("version", b"")]),
+        (Engine::Sled, &[("conf", &[0; 62]), ("db", b"")]),
+    ];
+    for (engine, files) in unfinished {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir(folder.path().join("rows")).unwrap();
+        files
+            .iter()
+            .for_each(|(name, bytes)| fs::write(folder.path().join("rows").join(name), bytes).unwrap());
+        commit(&mut *open_backend(&Config::new(engine, folder.path())).unwrap(), 1);
+    }
+}
+
+#[test]
+fn store_with_commits_is_never_cleared() {
+    let cut = Cut::after(1);
+    fs::remove_file(cut.directory.path().join("store/rows/version")).unwrap();
+    assert!(cut.open().is_err());
+    assert_eq!(used(&cut.journal()), cut.ends[1]);
 }
 
 /// After a failed sync, the system may show pages that are not on the disk. So the store does not write after them.

@@ -27,7 +27,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
     ("net", &["auth", "engine", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
-    ("http", &["outbound", "transfer", "upload"]),
+    ("http", &["files", "outbound", "transfer", "upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
     ("config", &["cluster", "entities", "files", "http", "logins", "net", "store", "xmpp"]),
     (
@@ -97,8 +97,8 @@ const IMPURE: &[&str] = &[
 ];
 
 /// Packages that look impure by name but are not. The second package of each pair uses the first one in a pure way:
-/// foca takes its random generator from the caller.
-const NOT_IMPURE: &[(&str, &str)] = &[("rand", "foca")];
+/// foca takes its random generator from the caller, and `files` uses only the types of certificates.
+const NOT_IMPURE: &[(&str, &str)] = &[("rand", "foca"), ("rustls-pki-types", "stentor-files")];
 
 /// Names that may not appear in the source of a pure crate.
 const IMPURE_NAMES: &[&str] = &[
@@ -130,6 +130,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("hyper", &["outbound"], &[]),
     ("jsonwebtoken", &["logins"], &[]),
     ("ldap3", &["logins"], &[]),
+    ("lsm-tree", &["store"], &[]),
     ("mongodb", &["mongodb"], &["store"]),
     ("quick-xml", &["import", "xml"], &["xmpp"]),
     ("rusqlite", &["import"], &[]),

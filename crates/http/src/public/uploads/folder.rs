@@ -1,10 +1,9 @@
 //! The folder of uploaded files, which the members of a cluster share. `files/` has them by name. `owners/` has a
 //! link to each file by account, which is no copy. `incoming/` has incomplete files, and `notes/` the notes.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::Read as _;
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -13,6 +12,7 @@ use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use stentor_files::{create_folder, sync_folder, sync_name};
 use stentor_transfer::PART_BYTES;
 use stentor_upload::Space;
 
@@ -128,7 +128,8 @@ impl Storage for Arc<Folder> {
         Box::pin(blocking(self, move |folder| {
             let path = folder.path.join(NOTES).join(path);
             path.parent().map_or(Ok(()), create)?;
-            Ok(fs::File::create(path).map(drop)?)
+            fs::File::create(&path)?;
+            Ok(sync_name(&path)?)
         }))
     }
 
@@ -211,12 +212,12 @@ impl Folder {
         create(shard)?;
         // In this order, every published file can be found by its owner.
         ignoring(ErrorKind::AlreadyExists, fs::hard_link(&incoming.path, owner.join(&file.name)))?;
-        fs::File::open(owner)?.sync_all()?;
+        sync_folder(&owner)?;
         match fs::hard_link(&incoming.path, &path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(Refusal::Exists),
             linked => linked?,
         }
-        Ok(fs::File::open(shard)?.sync_all()?)
+        Ok(sync_folder(shard)?)
     }
 
     /// Removes uploads that were never finished.
@@ -280,7 +281,7 @@ fn name(path: &Path) -> String {
 }
 
 fn create(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(folder)
+    create_folder(folder, 0o700)
 }
 
 /// Treats one kind of error as success.

@@ -72,7 +72,9 @@ fn export(address: &Person, folder: &Path, terminal: &mut Terminal) -> Result<Su
     let path = folder.join("export.xml");
     let mut out = BufWriter::new(create(&path)?);
     write_export(&run.spool, &domain, &mut out, &path)?;
-    out.flush().and_then(|()| out.get_ref().sync_all()).map_err(|error| failure(&path, &error))?;
+    out.flush().map_err(|error| failure(&path, &error))?;
+    let synced = stentor_files::sync_tree(folder).and_then(|()| stentor_files::sync_name(folder));
+    synced.map_err(|error| failure(folder, &error))?;
     Ok(run.summary)
 }
 
@@ -167,7 +169,6 @@ impl Run<'_> {
                 }
             };
             if part.is_empty() {
-                file.sync_all().map_err(|error| failure(&path, &error))?;
                 return self.add(owner, 0, Piece::File { slot, path: name });
             }
             file.write_all(&part).map_err(|error| failure(&path, &error))?;

@@ -1,0 +1,59 @@
+//! The check of the store for damage.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_store::Store;
+
+use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+
+/// Read the whole store, set damaged blocks aside, and name what is lost
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Check {
+    /// Check only the files of an embedded store, and read no rows
+    #[arg(long)]
+    #[serde(default)]
+    pub files_only: bool,
+}
+
+/// The result of a check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CheckReport {
+    /// The rows that were read.
+    pub rows: u64,
+    /// A sentence for each damage, also for earlier ones that were not dismissed.
+    pub damage: Vec<String>,
+}
+
+impl Check {
+    /// Checks an open store. This function blocks.
+    pub fn run_on(&self, store: &Store) -> Answer<CheckReport> {
+        let mut damage = store.repair().map_err(ControlError::fault)?;
+        let (rows, unreadable) = if self.files_only { (0, None) } else { store.read_all() };
+        damage.extend(unreadable);
+        Ok(CheckReport { rows, damage })
+    }
+}
+
+impl Operation for Check {
+    const ABOUT: About = About::new("store.check", Role::Administer, Effect::Reads)
+        .level(1)
+        .long()
+        .local()
+        .part_of("store check");
+    type Output = CheckReport;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<CheckReport> {
+        let store = context.administration.store().clone();
+        tokio::task::spawn_blocking(move || self.run_on(&store)).await.map_err(ControlError::fault)?
+    }
+
+    fn lines(&self, report: &CheckReport) -> Vec<String> {
+        report.damage.iter().cloned().chain([format!("{} rows can be read", report.rows)]).collect()
+    }
+}

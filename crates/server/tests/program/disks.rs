@@ -1,0 +1,87 @@
+//! What the program does for a disk that loses its power, or a bit.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::program::{Instance, initialised, run, stentor};
+
+/// The command under `strace`, which appends each sync with its path to the file `synced`.
+fn traced(folder: &Path, arguments: &[&str]) -> Command {
+    let (inner, mut command) = (stentor(folder, arguments), Command::new("strace"));
+    command.args(["-f", "-y", "-e", "trace=fsync", "-A", "-o", "synced"]).current_dir(folder);
+    command.arg(inner.get_program()).args(arguments);
+    command.envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command
+}
+
+#[test]
+fn each_new_name_is_synced() {
+    if let Err(reason) = debian_package("strace", "strace") {
+        return println!("skipped: {reason}");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let folder = &folder.path().canonicalize().unwrap();
+    let check = |step: &str, parents: &[&str]| {
+        let synced = fs::read_to_string(folder.join("synced")).unwrap();
+        fs::remove_file(folder.join("synced")).unwrap();
+        for parent in parents {
+            assert!(
+                synced.contains(&format!("<{}{parent}>", folder.display())),
+                "{step}, {parent}: {synced}"
+            );
+        }
+    };
+    let succeeds = |arguments: &[&str]| assert!(traced(folder, arguments).output().unwrap().status.success());
+
+    succeeds(&["init", "example.org"]);
+    check("init", &["", "/certificates"]);
+
+    let mut server = Instance::of(&mut traced(folder, &["serve"]));
+    server.wait_for("ready");
+    assert!(run(folder, &["stop"]).status.success());
+    assert_eq!(server.end(), Some(0));
+    check("first start", &["/data", "/data/store", "/data/store/rows", "/data/store/rows/keyspaces"]);
+
+    fs::create_dir(folder.join("backups")).unwrap();
+    succeeds(&["backup", "backups/first"]);
+    check("backup", &["/backups"]);
+
+    fs::remove_dir_all(folder.join("data")).unwrap();
+    succeeds(&["restore", "backups/first"]);
+    check("restore", &["", "/data", "/data/store"]);
+}
+
+#[test]
+fn check_names_damage_and_backup_saves_the_rest() {
+    let folder = initialised();
+    let folder = folder.path();
+    let told = |arguments: &[&str]| {
+        let output = run(folder, arguments);
+        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    };
+    let server = Instance::start(folder);
+    for account in ["juliet@example.org", "romeo@example.org"] {
+        assert_eq!(told(&["user", "add", account, "--password", "secret"]).0, Some(0));
+    }
+    assert_eq!(told(&["store", "check"]).0, Some(0));
+    told(&["stop"]);
+    server.end();
+
+    let journal = folder.join("data/store/rows/0.jnl");
+    let mut bytes = fs::read(&journal).unwrap();
+    let at = bytes.windows(6).position(|name| name == b"juliet").unwrap();
+    bytes[at] ^= 1;
+    fs::write(journal, bytes).unwrap();
+
+    for is_running in [false, true] {
+        let _server = is_running.then(|| Instance::start(folder));
+        let (code, text) = told(&["store", "check"]);
+        assert!(code == Some(1) && text.contains("0.jnl was damaged"), "{text}");
+        let (code, text) = told(&["backup", "-"]);
+        assert!(code == Some(0) && text.contains("0.jnl was damaged") && text.contains("romeo@"), "{text}");
+    }
+    fs::remove_dir_all(folder.join("data/store/damaged")).unwrap();
+    assert_eq!(told(&["store", "check"]).0, Some(0));
+}

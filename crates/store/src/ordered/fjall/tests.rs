@@ -1,0 +1,160 @@
+//! Full memtables, and tables with damage.
+
+use super::*;
+use crate::ordered::Ordered;
+use crate::ordered::layout::{self, Keys, Place};
+use crate::{Backend, Owner, Reader};
+use std::fs;
+use std::path::{Path, PathBuf};
+use stentor_engine::{Append, Batch, Epoch, Key, LogId, Query, Rows, Write, WriteSet};
+use stentor_xmpp::BareJid;
+
+/// The entries of each of the three owners. Each fills a block.
+const ENTRIES: u64 = 5;
+
+/// A database without workers stands for one whose worker is busy.
+#[test]
+fn full_memtable_is_sealed_without_the_worker() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::builder(folder.path()).worker_threads_unchecked(0).open().unwrap();
+    let opened = Opened::over(database).unwrap();
+    for key in 0..10 {
+        opened.commit(&Changes::from([(vec![key], Some(vec![key; 8 << 20]))])).unwrap();
+    }
+    assert_eq!(opened.rows.sealed_memtable_count(), 1);
+    assert!(opened.rows.tree.active_memtable().size() < MEMTABLE_BYTES_MAX);
+    assert_eq!(opened.rows.get([0]).unwrap().map(|value| value.len()), Some(8 << 20));
+}
+
+fn open(folder: &Path) -> Ordered<Fjall> {
+    Ordered::open(Fjall::open(Directory::open(folder, "fjall").unwrap(), 1 << 20).unwrap()).unwrap()
+}
+
+fn user(name: &str) -> Key {
+    Key::User(BareJid::parse(&format!("{name}@example.org")).unwrap())
+}
+
+fn append(store: &mut Ordered<Fjall>, name: &str, id: u64) {
+    let value = format!("{name}-{id}-{}", "x".repeat(5_000)).into();
+    let writes = vec![Write::Append(Append { id: LogId(id), contact: Some("nurse".into()), value })];
+    let sets = vec![WriteSet { owner: user(name), epoch: Epoch(1), ticket: 1, writes }];
+    assert_eq!(store.commit(&Batch { number: 1, sets }), []);
+}
+
+fn flush(table: &Fjall) {
+    table.opened().as_ref().unwrap().rows.rotate_memtable_and_wait().unwrap();
+}
+
+/// A closed store with one table, and that table's file.
+fn with_table() -> (tempfile::TempDir, PathBuf) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = open(folder.path());
+    for id in 1..=ENTRIES {
+        ["a", "b", "c"].iter().for_each(|name| append(&mut store, name, id));
+    }
+    flush(&store.table);
+    let table = salvage::tables(&folder.path().join("rows")).unwrap().remove(0);
+    // Otherwise the journal would bring the lost rows back.
+    drop(store);
+    fs::write(folder.path().join("rows/0.jnl"), "").unwrap();
+    (folder, table)
+}
+
+fn flip(file: &Path, place: impl FnOnce(&[u8]) -> usize) {
+    let mut bytes = fs::read(file).unwrap();
+    let at = place(&bytes);
+    bytes[at] ^= 1;
+    fs::write(file, bytes).unwrap();
+}
+
+fn position(bytes: &[u8], text: &[u8]) -> usize {
+    bytes.windows(text.len()).position(|window| window == text).unwrap()
+}
+
+/// The ids of an owner's entries, found by their contact.
+fn ids(store: &Ordered<Fjall>, name: &str) -> Vec<u64> {
+    let (contact, after, before) = (Some("nurse".into()), LogId(0), LogId(99));
+    let query = Query::LogBetween { contact, after, before, is_backward: false, limit: 99 };
+    match store.query(&user(name), &[query]).remove(0) {
+        Rows::Log(rows) => rows.iter().map(|row| row.id.0).collect(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn read_of_a_damaged_block_costs_its_rows() {
+    let (folder, table) = with_table();
+    flip(&table, |bytes| position(bytes, b"b-3-x"));
+    let (damaged, mut store) = (fs::read(&table).unwrap(), open(folder.path()));
+    assert_eq!(ids(&store, "b"), [1, 2, 4, 5]);
+    append(&mut store, "b", 6);
+    drop(store);
+
+    let store = open(folder.path());
+    assert_eq!(["a", "b", "c"].map(|name| ids(&store, name).len()), [5; 3]);
+    let losses = store.repair().unwrap();
+    assert!(matches!(&*losses, [one] if one.contains("from b@example.org to b@example.org")), "{losses:?}");
+    assert!(fs::read(folder.path().join("damaged/1-0")).unwrap() == damaged);
+    fs::remove_dir_all(folder.path().join("damaged")).unwrap();
+    assert_eq!(store.repair().unwrap(), [""; 0]);
+}
+
+#[test]
+fn damage_outside_the_rows_costs_nothing() {
+    // The type of a block follows its first bytes: 1 is an index, 2 a filter, and 3 the metadata.
+    for kind in [Some(1), Some(2), Some(3), None] {
+        let (folder, table) = with_table();
+        let block = |bytes: &[u8], kind| position(bytes, &[b'L', b'S', b'M', 3, kind]) + 40;
+        flip(&table, |bytes| kind.map_or(bytes.len() - 20, |kind| block(bytes, kind)));
+        let store = open(folder.path());
+        assert_eq!(["a", "b", "c"].map(|name| ids(&store, name).len()), [5; 3], "{kind:?}");
+        assert_eq!(store.repair().unwrap().len(), 1, "{kind:?}");
+    }
+}
+
+#[test]
+fn rows_can_be_exported_after_a_repair() {
+    let (folder, table) = with_table();
+    flip(&table, |bytes| position(bytes, b"a-2-x"));
+    flip(&table, |bytes| position(bytes, b"c-4-x"));
+    let (store, mut rows) = (open(folder.path()), Vec::new());
+    assert_eq!(store.repair().unwrap().len(), 1);
+    let mut take = |row| {
+        rows.push(row);
+        true
+    };
+    store.rows(&mut take).unwrap();
+    // Each owner also has its tail.
+    assert_eq!(rows.len() as u64, 3 * (ENTRIES + 1) - 2);
+}
+
+#[test]
+fn table_without_an_intact_row_is_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    flush(&store.table);
+    drop(store);
+    flip(&salvage::tables(&folder.path().join("rows")).unwrap()[0], |_| 40);
+    assert_eq!(open(folder.path()).repair().unwrap().len(), 1);
+}
+
+#[test]
+fn commits_go_on_after_a_failed_merge() {
+    let (folder, table) = with_table();
+    flip(&table, |bytes| position(bytes, b"b-3-x"));
+    let store = open(folder.path());
+    // The rows lie around the damaged one, so their tables are merged with it. Nothing reads it.
+    let tail = |name| Keys::from(&Owner::from(&user(name))).row(Place::Tail);
+    let changes = || Changes::from(["a", "c"].map(|name| (tail(name), Some(layout::id_value(LogId(9))))));
+    let files = folder.path().join("rows");
+    while quarantine::losses(&files).unwrap().is_empty() {
+        store.table.apply(changes()).unwrap();
+        let opened = store.table.opened();
+        let Opened { database, rows, .. } = opened.as_ref().unwrap();
+        rows.rotate_memtable().unwrap();
+        while rows.sealed_memtable_count() > 0 && database.persist(PersistMode::Buffer).is_ok() {
+            std::thread::yield_now();
+        }
+    }
+    assert_eq!(ids(&store, "b"), [1, 2, 4, 5]);
+}

@@ -1,0 +1,127 @@
+//! Finds damage in a table file of fjall, and writes the file again without its damaged blocks.
+//!
+//! A table has blocks of rows, then those of its index and its filter, one byte, a block of metadata, and a trailer
+//! (lsm-tree 3.1, `table/writer`). Each block begins with the same bytes, and has checksums. So the blocks behind a
+//! damaged one are found without the index, and all but the rows can be made again.
+
+use super::{layout, quarantine};
+use crate::backend::Fault;
+use lsm_tree::file::MAGIC_BYTES;
+use lsm_tree::table::block::BlockType;
+use lsm_tree::table::block::decoder::ParsedItem;
+use lsm_tree::table::{Block, DataBlock, Writer};
+use lsm_tree::{Cache, Checksum, CompressionType, InternalValue, Table, UserKey};
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The files of all tables with rows, without opening the database. `files` is the engine's folder.
+pub(super) fn tables(files: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = |folder: PathBuf| match fs::read_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        found => found?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>(),
+    };
+    // Keyspace 0 is fjall's list of the others. It deletes those that the list lacks, so no row may be left out there.
+    let keyspaces = entries(files.join("keyspaces"))?.into_iter().filter(|keyspace| !keyspace.ends_with("0"));
+    Ok(keyspaces.map(|keyspace| entries(keyspace.join("tables"))).collect::<io::Result<Vec<_>>>()?.concat())
+}
+
+/// True if a part of the table fails its checksum.
+///
+/// # Errors
+/// The file cannot be read. That may pass, so it is not taken for damage.
+pub(super) fn is_damaged(path: &Path) -> Result<bool, Fault> {
+    let bytes = fs::read(path).map_err(|error| Fault::Engine(format!("{}: {error}", path.display())))?;
+    Ok(blocks(&bytes).any(|block| block.is_none()) || open(path).is_none())
+}
+
+/// Replaces a damaged table by one with its intact rows. The database must be closed.
+///
+/// # Errors
+/// The system failed. The table is not changed.
+pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), Fault> {
+    let id = path.file_name().and_then(|name| name.to_str()?.parse().ok());
+    // A merge may have replaced it since the check.
+    let Some(id) = id.filter(|_| path.exists()) else { return Ok(()) };
+    let draft = files.with_file_name("table.new");
+    // An existing draft is from a repair that was interrupted.
+    let _ = fs::remove_file(&draft);
+    let replace = || {
+        let loss = copy_rows(path, Writer::new(draft.clone(), id, 0)?)?;
+        let Some(loss) = loss else { return Ok(()) };
+        quarantine::keep(files, path, &loss)?;
+        fs::rename(&draft, path)?;
+        Ok(stentor_files::sync_name(path)?)
+    };
+    replace().map_err(|error: lsm_tree::Error| {
+        let _ = fs::remove_file(&draft);
+        Fault::Engine(format!("{} is damaged, and could not be repaired: {error}", path.display()))
+    })
+}
+
+/// Returns what is lost. `None` if nothing of the table can be read.
+fn copy_rows(path: &Path, mut writer: Writer) -> lsm_tree::Result<Option<String>> {
+    let (bytes, old) = (fs::read(path)?, open(path));
+    let range = old.as_ref().map(|old| &old.metadata.key_range);
+    // Each gap has the keys before and behind it.
+    let (mut gaps, mut last, mut rows) = (Vec::new(), range.map(|range| range.min().clone()), 0);
+    let is_among_rows =
+        |block: &Option<Block>| block.as_ref().is_none_or(|it| it.header.block_type == BlockType::Data);
+    for block in blocks(&bytes).take_while(is_among_rows) {
+        let Some(block) = block.map(DataBlock::new) else {
+            gaps.push([last.clone(), None]);
+            continue;
+        };
+        for row in block.iter().map(|row| row.materialize(block.as_slice())) {
+            (last, rows) = (Some(row.key.user_key.clone()), rows + 1);
+            if let Some([_, behind @ None]) = gaps.last_mut() {
+                behind.clone_from(&last);
+            }
+            writer.write(row)?;
+        }
+    }
+    if let Some(range) = range.filter(|_| rows == 0) {
+        // fjall expects the file, and has no empty tables.
+        writer.write(InternalValue::new_tombstone(range.min().clone(), 0))?;
+    }
+    let describe = |[before, behind]: [Option<UserKey>; 2]| {
+        let behind = behind.or_else(|| range.map(|range| range.max().clone()));
+        format!("from {} to {}", owner(before, "the first owner"), owner(behind, "the last owner"))
+    };
+    let places = gaps.into_iter().map(describe).collect::<Vec<_>>().join(", ");
+    let loss = match places.is_empty() || old.as_ref().is_some_and(|old| old.metadata.item_count == rows) {
+        true => "no row is lost".to_owned(),
+        false => format!("rows are lost or have an earlier value, {places}"),
+    };
+    Ok(writer.finish()?.map(|_| loss))
+}
+
+fn owner(key: Option<UserKey>, otherwise: &str) -> Box<str> {
+    key.and_then(|key| Some(layout::parse(&key).ok()?.0.address)).unwrap_or_else(|| otherwise.into())
+}
+
+/// Reads the trailer and the metadata.
+fn open(path: &Path) -> Option<Table> {
+    let cache = Arc::new(Cache::with_capacity_bytes(0));
+    Table::recover(path.to_owned(), Checksum::from_raw(0), 0, 0, cache, None, false, false).ok()
+}
+
+/// The blocks before the metadata. `None` stands for damaged bytes between them.
+fn blocks(mut rest: &[u8]) -> impl Iterator<Item = Option<Block>> {
+    let found = std::iter::from_fn(move || {
+        let begins = (0..rest.len()).find_map(|at| {
+            let mut behind = rest.get(at..).filter(|from| from.starts_with(&MAGIC_BYTES))?;
+            Some((at, Block::from_reader(&mut behind, CompressionType::None).ok()?, behind))
+        });
+        let Some((at, block, behind)) = begins else {
+            return (!std::mem::take(&mut rest).is_empty()).then(|| vec![None]);
+        };
+        rest = behind;
+        // One byte before the metadata is the table's version.
+        Some(if at > 1 { vec![None, Some(block)] } else { vec![Some(block)] })
+    });
+    found
+        .flatten()
+        .take_while(|block| block.as_ref().is_none_or(|it| it.header.block_type != BlockType::Meta))
+}
