@@ -70,15 +70,25 @@ impl MongoLane {
         }
     }
 
-    /// Gives every job its result.
+    /// Gives every job its result. A transaction that is too large is halved, and an owner who is too large alone is
+    /// refused.
     fn settle(&mut self, jobs: &mut [Job<'_>]) {
         let target = Arc::clone(&self.target);
         let mut pause = Pause::new(&target.connection, target.config.patience);
-        let mut doubtful = BTreeMap::new();
+        let (mut doubtful, mut owners_max) = (BTreeMap::new(), jobs.len());
         while self.failure.is_none() && jobs.iter().any(|job| job.result.is_none()) {
-            self.failure = match self.attempt(jobs, &mut doubtful) {
+            self.failure = match self.attempt(jobs, owners_max, &mut doubtful) {
                 Ok(()) => None,
                 Err(Stop::Failure(failure)) => Some(failure),
+                Err(Stop::Trouble(Trouble::TooLarge(reason))) => {
+                    if let Some(alone) =
+                        jobs.iter_mut().find(|job| job.result.is_none()).filter(|_| owners_max == 1)
+                    {
+                        alone.result = Some(Err(CommitError::Store(reason)));
+                    }
+                    owners_max = owners_max.div_ceil(2);
+                    None
+                }
                 Err(Stop::Trouble(trouble)) => pause
                     .wait(trouble)
                     .err()
@@ -98,7 +108,12 @@ impl MongoLane {
     }
 
     /// `doubtful` has the transactions without an answer. They are cleared up before anything is planned again.
-    fn attempt(&mut self, jobs: &mut [Job<'_>], doubtful: &mut BTreeMap<u16, Verdicts>) -> Result<(), Stop> {
+    fn attempt(
+        &mut self,
+        jobs: &mut [Job<'_>],
+        owners_max: usize,
+        doubtful: &mut BTreeMap<u16, Verdicts>,
+    ) -> Result<(), Stop> {
         while let Some(slot) = doubtful.keys().next().copied() {
             let is_committed = self.claim(slot)?;
             doubtful
@@ -107,7 +122,7 @@ impl MongoLane {
                 .into_iter()
                 .for_each(|sent| self.apply(sent, jobs));
         }
-        let groups = self.group(jobs)?;
+        let groups = self.group(jobs, owners_max)?;
         let is_fenced =
             |table: &Table| jobs.iter().any(|job| job.result.is_none() && self.tenure(job, table).is_none());
         // A member that gains slots finds out here.
@@ -132,10 +147,10 @@ impl MongoLane {
         outcome
     }
 
-    /// The positions of the open jobs, each with the slot of its part. All these parts are claimed.
-    fn group(&mut self, jobs: &[Job<'_>]) -> Result<Vec<(usize, u16)>, Stop> {
+    /// The positions of the first open jobs, each with the slot of its part. All these parts are claimed.
+    fn group(&mut self, jobs: &[Job<'_>], owners_max: usize) -> Result<Vec<(usize, u16)>, Stop> {
         let placement = self.target.placement();
-        let open = jobs.iter().enumerate().filter(|(_, job)| job.result.is_none());
+        let open = jobs.iter().enumerate().filter(|(_, job)| job.result.is_none()).take(owners_max);
         let groups: Vec<_> = open.map(|(at, job)| (at, placement.anchor(job.writes.owner.slot()))).collect();
         for (_, slot) in &groups {
             if !self.parts.get(slot).is_some_and(Part::is_claimed) {

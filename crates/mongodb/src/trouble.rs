@@ -10,11 +10,12 @@ use stentor_store::Fault;
 const UNAUTHORIZED: i32 = 13;
 const AUTHENTICATION_FAILED: i32 = 18;
 const SNAPSHOT_TOO_OLD: i32 = 239;
+const TRANSACTION_TOO_LARGE_FOR_CACHE: i32 = 388;
 /// MongoDB's `BadValue`, `FailedToParse`, `TypeMismatch`, `IllegalOperation`, `AlreadyInitialized`, `CommandNotFound`,
 /// `InvalidOptions`, `InvalidNamespace`, `IndexOptionsConflict`, `IndexKeySpecsConflict`,
-/// `TransactionTooLargeForCache`, `BSONObjectTooLarge` and `DuplicateKey`. Hundreds of other codes can occur while a
+/// `BSONObjectTooLarge` and `DuplicateKey`. Hundreds of other codes can occur while a
 /// node fails or a range moves, so these are the listed ones.
-const FINAL_CODES: [i32; 13] = [2, 9, 14, 20, 23, 59, 72, 73, 85, 86, 388, 10_334, 11_000];
+const FINAL_CODES: [i32; 12] = [2, 9, 14, 20, 23, 59, 72, 73, 85, 86, 10_334, 11_000];
 
 /// Why a call to the database failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,6 +29,9 @@ pub(crate) enum Trouble {
     /// The user is not accepted, or lacks a privilege. In an open store this may pass, while users are being changed.
     #[error("{0}")]
     Denied(String),
+    /// The transaction does not fit into the database's cache. It had no effect.
+    #[error("{0}")]
+    TooLarge(String),
     /// The call had no effect, and another attempt would fail as well.
     #[error("{0}")]
     Final(String),
@@ -38,6 +42,7 @@ impl Trouble {
         let reason = format!("{message} (code {code})");
         match code {
             SNAPSHOT_TOO_OLD => Self::Outdated(reason),
+            TRANSACTION_TOO_LARGE_FOR_CACHE => Self::TooLarge(reason),
             // The message would quote the whole command, with the users' data.
             UNAUTHORIZED => Self::Denied(format!(
                 "{}: the user needs the privileges that docs/stores.md lists",
@@ -107,7 +112,7 @@ impl<'a> Pause<'a> {
         let is_final = match trouble {
             Trouble::Passing(_) | Trouble::Outdated(_) => false,
             Trouble::Denied(_) => !self.connection.is_open(),
-            Trouble::Final(_) => true,
+            Trouble::TooLarge(_) | Trouble::Final(_) => true,
         };
         self.connection.routers.suspect();
         let pause = PAUSES.pause(self.count);

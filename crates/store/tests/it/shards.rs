@@ -7,6 +7,7 @@ use crate::owners::listed;
 use crate::postgres::until;
 use bytes::Bytes;
 use mongodb::bson::doc;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use stentor_engine::{Append, Collection, CommitError, Expect, Key, LogId, LogRow, Query, Rows, Slot, Write};
@@ -14,6 +15,9 @@ use stentor_mongodb::limits::VALUE_BYTES_MAX;
 use stentor_mongodb::{Mongo, MongoConfig, risks};
 use stentor_store::limits::LOG_ID_MAX;
 use stentor_store::{Having, List, MemoryBackend, Reader};
+
+/// A router has one fail point, so tests take turns.
+static FAIL_POINT: Mutex<()> = Mutex::new(());
 
 fn lane(database: &Database) -> Lane {
     Lane { backend: Mongo::open(&database.config()).unwrap().alone().unwrap(), number: 0 }
@@ -133,7 +137,7 @@ fn range_moves_to_another_shard_under_writes() {
 #[test]
 fn export_outlives_its_snapshot_only_without_writes() {
     let Some(server) = Server::shared() else { return };
-    let (database, router) = (server.own_database(), server.router());
+    let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
     let mut lane = lane(&database);
     assert_eq!(lane.commit(users(20).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
     for is_written in [false, true] {
@@ -155,6 +159,26 @@ fn export_outlives_its_snapshot_only_without_writes() {
             }
         }
     }
+}
+
+#[test]
+fn transaction_beyond_the_cache_is_halved() {
+    let Some(server) = Server::shared() else { return };
+    let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
+    let mut lane = lane(&database);
+    // The router answers the next write with `TransactionTooLargeForCache`.
+    let data = doc! { "failCommands": ["insert", "update"], "namespace": format!("{}.rows", database.name), "errorCode": 388 };
+    let refuse = || {
+        router
+            .run("admin", doc! { "configureFailPoint": "failCommand", "mode": { "times": 1 }, "data": &data })
+    };
+    refuse();
+    assert_eq!(lane.commit(users(20).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
+    assert!(users(20).iter().all(|owner| lane.tail(owner) == 1));
+    refuse();
+    let refused = lane.commit(vec![entry(&romeo(), 1, 1)]);
+    assert!(matches!(&refused[..], [(_, CommitError::Store(_))]), "{refused:?}");
+    assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), [], "the lane goes on");
 }
 
 #[test]
