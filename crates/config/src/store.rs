@@ -51,9 +51,21 @@ pub enum StoreTls {
     /// By TLS. The database's certificate must be valid for its host name, and come from a trusted authority.
     #[default]
     Verify,
+    /// By TLS. The database's certificate must come from the authority in the settings, and may be for any name.
+    Authority,
     /// Not at all, for a database on the same machine.
     Off,
 }
+
+/// The options that providers print behind the URL of PostgreSQL, each with the mode that it chooses. Those without one
+/// ask for any TLS.
+const URL_OPTIONS: &[(&str, Option<StoreTls>)] = &[
+    ("sslmode=require", None),
+    ("sslmode=verify-full", Some(StoreTls::Verify)),
+    ("sslmode=verify-ca", Some(StoreTls::Authority)),
+    ("sslmode=disable", Some(StoreTls::Off)),
+    ("channel_binding=require", None),
+];
 
 /// The store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +112,16 @@ impl Default for StoreConfig {
 }
 
 impl StoreConfig {
+    /// How the connections are protected: as the URL says, or else as `tls` does.
+    pub fn protection(&self) -> StoreTls {
+        self.modes_in_url().filter_map(|(_, mode)| *mode).next_back().unwrap_or(self.tls)
+    }
+
+    fn modes_in_url(&self) -> impl DoubleEndedIterator<Item = &(&str, Option<StoreTls>)> {
+        let words = self.url.as_deref().unwrap_or_default().split(['?', '&']);
+        words.filter_map(|word| URL_OPTIONS.iter().find(|(option, _)| *option == word))
+    }
+
     /// The configuration of an embedded store. `None` for a database.
     pub fn embedded(&self) -> Option<stentor_store::Config> {
         let StoreEngine::Embedded(engine) = self.engine else { return None };
@@ -126,7 +148,11 @@ impl Component for StoreConfig {
             "tls",
             &At(
                 |config: &mut Self| &mut config.tls,
-                OneOf(&[("verify", StoreTls::Verify), ("off", StoreTls::Off)]),
+                OneOf(&[
+                    ("verify", StoreTls::Verify),
+                    ("authority", StoreTls::Authority),
+                    ("off", StoreTls::Off),
+                ]),
             ),
         ),
         restart("authority", &At(|config: &mut Self| &mut config.authority, Optional(File))),
@@ -181,15 +207,36 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
             &allowed,
         );
     }
-    if store.tls == StoreTls::Off && store.authority.is_some() {
-        reader.at(root, &["store", "authority"], "has no effect with tls = \"off\"", "only one of the two");
-    }
+    check_tls(store, root, reader);
     for key in ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"] {
         if !is_shared && root.node(&["store", key]).is_some() {
             let what = format!("has no effect with the engine {engine:?}");
             reader.at(root, &["store", key], &what, SHARED_ENGINES);
         }
     }
+}
+
+fn check_tls(store: &StoreConfig, root: &Table, reader: &mut Reader) {
+    let (protection, is_written) = (store.protection(), root.node(&["store", "tls"]).is_some());
+    let contradicts = |mode: Option<_>| mode.map_or(store.tls == StoreTls::Off, |mode| mode != store.tls);
+    let (key, what, allowed) = match protection {
+        _ if is_written && store.modes_in_url().any(|(_, mode)| contradicts(*mode)) => {
+            ("tls", "contradicts the end of url", "only one of the two")
+        }
+        StoreTls::Off if store.authority.is_some() => {
+            ("authority", "has no effect with tls = \"off\"", "only one of the two")
+        }
+        StoreTls::Authority if store.engine == StoreEngine::MongoDb => {
+            ("tls", "cannot leave out the name with MongoDB", "\"verify\", \"off\"")
+        }
+        StoreTls::Authority if store.authority.is_none() && root.node(&["store", "authority"]).is_none() => (
+            if is_written { "tls" } else { "url" },
+            "checks only the authority, but authority is missing",
+            "its file in authority",
+        ),
+        _ => return,
+    };
+    reader.at(root, &["store", key], what, allowed);
 }
 
 /// The address of a database. It must not contain a password, which would be visible in logs, lists of processes and
@@ -231,9 +278,13 @@ fn url<'a>(text: &'a str) -> Result<(), UrlMistake> {
     let rest = ["postgresql://", "postgres://", MONGODB].iter().find_map(|scheme| text.strip_prefix(scheme));
     let rest = rest.ok_or(UrlMistake::Hidden("does not begin with postgresql:// or mongodb://"))?;
     let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
-    // MongoDB's user may be defined in another database.
-    let database = match database.split_once("?authSource=") {
-        Some((name, source)) if text.starts_with(MONGODB) && !source.contains(['&', ';']) => name,
+    let is_known = |option: &str| match text.starts_with(MONGODB) {
+        // MongoDB's user may be defined in another database.
+        true => option.starts_with("authSource=") && !option.contains(';'),
+        false => URL_OPTIONS.iter().any(|(known, _)| *known == option),
+    };
+    let database = match database.split_once('?') {
+        Some((name, options)) if options.split('&').all(is_known) => name,
         _ => database,
     };
     // The last @ separates them, as in other programs, since a password may have one too.
@@ -259,7 +310,10 @@ fn url<'a>(text: &'a str) -> Result<(), UrlMistake> {
             malformed("the port is no number from 1 to 65535")
         }
         () if database.is_empty() => malformed("it names no database"),
-        () if database.contains(['/', '?', '#']) => malformed("nothing may follow the database's name"),
+        () if database.contains(['/', '?', '#']) => malformed(
+            "nothing may follow the database's name, except sslmode (require, verify-full, verify-ca, disable) and \
+             channel_binding=require, or authSource with MongoDB",
+        ),
         () => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! Calls to services that the operator names, such as a directory, an identity provider or the receiver of a webhook.
+//! Calls to services that the operator names, such as a database, a directory, an identity provider or the receiver of a webhook.
 //!
 //! [`tls_client`] says whom such a connection trusts. [`HttpClient`] makes one request with a limit on its time and on
 //! the size of its answer, or passes on a file in parts.
@@ -9,4 +9,4 @@ mod tls;
 
 pub use http::{AnswerBody, CallError, HttpClient};
 pub use hyper::{Method, Request, Response, StatusCode, Uri, header};
-pub use tls::tls_client;
+pub use tls::{tls_client, tls_client_for_any_name};

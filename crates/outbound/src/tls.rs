@@ -1,28 +1,175 @@
-//! The authorities that a connection to another service trusts.
+//! The certificates that a connection to another service trusts.
 
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::{ClientConfig, RootCertStore};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 use crate::limits::AUTHORITIES_BYTES_MAX;
 
-/// TLS settings that trust the certificates in the file `authority`, or those of the system if there is none.
+/// TLS settings that trust the certificates in the file `authority`, or those of the system if there is none. The file
+/// may have the service's own certificate.
 ///
 /// # Errors
 /// The file cannot be read or has no certificate. The text names the file.
 pub fn tls_client(authority: Option<&Path>) -> Result<ClientConfig, String> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match authority {
-        Some(path) => {
-            let unusable = |why: &dyn Display| format!("{}: {why}", path.display());
-            let text = stentor_files::read(path, AUTHORITIES_BYTES_MAX).map_err(|why| unusable(&why))?;
-            stentor_files::certificates(&text.bytes).map_err(|why| unusable(&why))?
-        }
-        None => rustls_native_certs::load_native_certs().certs,
-    });
+    config(authority, true)
+}
+
+/// Like [`tls_client`], but the certificate may be for any name. So the authority must sign for nobody else.
+///
+/// # Errors
+/// The same.
+pub fn tls_client_for_any_name(authority: &Path) -> Result<ClientConfig, String> {
+    config(Some(authority), false)
+}
+
+fn config(authority: Option<&Path>, checks_name: bool) -> Result<ClientConfig, String> {
+    let read = |path: &Path| {
+        let unusable = |why: &dyn Display| format!("{}: {why}", path.display());
+        let text = stentor_files::read(path, AUTHORITIES_BYTES_MAX).map_err(|why| unusable(&why))?;
+        stentor_files::certificates(&text.bytes).map_err(|why| unusable(&why))
+    };
+    let verifier = Arc::new(Verifier::new(authority.map(read).transpose()?, checks_name));
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    Ok(tls.map_err(|error| error.to_string())?.with_root_certificates(roots).with_no_client_auth())
+    let tls = tls.map_err(|error| error.to_string())?.dangerous();
+    Ok(tls.with_custom_certificate_verifier(verifier).with_no_client_auth())
+}
+
+/// Checks a service's certificate. rustls alone refuses one from `openssl req -x509`, which calls itself an authority.
+#[derive(Debug)]
+struct Verifier {
+    roots: RootCertStore,
+    /// The certificates in the operator's file.
+    listed: Vec<CertificateDer<'static>>,
+    checks_name: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    fn new(listed: Option<Vec<CertificateDer<'static>>>, checks_name: bool) -> Self {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(
+            listed.clone().unwrap_or_else(|| rustls_native_certs::load_native_certs().certs),
+        );
+        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        Self { roots, listed: listed.unwrap_or_default(), checks_name, algorithms }
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        use CertificateError::{
+            Expired, ExpiredContext, NotValidForNameContext, NotValidYet, NotValidYetContext,
+        };
+        let (parsed, is_listed) = (ParsedCertificate::try_from(own)?, self.listed.contains(own));
+        let all = self.algorithms.all;
+        match verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, all) {
+            // The dates are checked first. A listed certificate needs no signer.
+            Err(Error::InvalidCertificate(why))
+                if is_listed
+                    && !matches!(
+                        why,
+                        Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. }
+                    ) => {}
+            checked => checked?,
+        }
+        match verify_server_name(&parsed, name) {
+            _ if !self.checks_name => {}
+            // It has its name only in its subject, which rustls does not read.
+            Err(Error::InvalidCertificate(NotValidForNameContext { presented, .. }))
+                if is_listed && presented.is_empty() => {}
+            checked => checked?,
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
+
+    /// A self-signed certificate as `openssl req -x509` makes it.
+    fn self_signed(names: &[&str], last_year: i32) -> (CertificateDer<'static>, Issuer<'static, KeyPair>) {
+        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
+        let (mut params, key) = (CertificateParams::new(names).unwrap(), KeyPair::generate().unwrap());
+        params.distinguished_name.push(DnType::CommonName, "database");
+        (params.is_ca, params.not_after) =
+            (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(last_year, 1, 1));
+        (params.self_signed(&key).unwrap().into(), Issuer::new(params, key))
+    }
+
+    #[test]
+    fn listed_certificate_or_its_authority_is_trusted() {
+        // The verdicts with the check of the name, and without it.
+        let check = |listed: &CertificateDer<'static>, shown: &CertificateDer<'_>| {
+            [true, false].map(|checks_name| {
+                let verifier = Verifier::new(Some(vec![listed.clone()]), checks_name);
+                verifier
+                    .verify_server_cert(shown, &[], &"db.example".try_into().unwrap(), &[], UnixTime::now())
+                    .is_ok()
+            })
+        };
+        for (names, last_year, expected) in [
+            (&["db.example"][..], 3000, [true, true]),
+            (&[], 3000, [true, true]),
+            (&["other.example"], 3000, [false, true]),
+            (&["db.example"], 2000, [false, false]),
+        ] {
+            let ((own, _), (other, _)) = (self_signed(names, last_year), self_signed(names, last_year));
+            assert_eq!(
+                (check(&own, &own), check(&other, &own)),
+                (expected, [false; 2]),
+                "{names:?} {last_year}"
+            );
+        }
+        let ((authority, issuer), (other, _)) = (self_signed(&[], 3000), self_signed(&[], 3000));
+        for (names, expected) in [(vec!["db.example".to_owned()], [true, true]), (vec![], [false, true])] {
+            let signed = CertificateParams::new(names)
+                .unwrap()
+                .signed_by(&KeyPair::generate().unwrap(), &issuer)
+                .unwrap();
+            assert_eq!(
+                (check(&authority, signed.der()), check(&other, signed.der())),
+                (expected, [false; 2])
+            );
+        }
+    }
 }

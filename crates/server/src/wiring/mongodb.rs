@@ -21,7 +21,7 @@ pub(super) fn settings(config: &Config) -> Result<Box<dyn DatabaseSettings>, Unu
     let readings = password.into_iter().flat_map(|line| [Some(line.plain), line.verbatim]).flatten();
     Ok(Box::new(MongoConfig {
         passwords: readings.map(|password| password.to_string()).collect(),
-        is_tls: store.tls == StoreTls::Verify,
+        is_tls: store.tls != StoreTls::Off,
         ca_file: store.authority.clone(),
         lanes: u16::try_from(store.lanes).unwrap_or(u16::MAX),
         gather_time: Duration::from_millis(store.gather_milliseconds),

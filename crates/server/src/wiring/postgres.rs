@@ -13,12 +13,15 @@ use super::settings;
 /// The address of the database, and how to connect to it.
 pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
     let store = &config.store;
-    let mode = match store.tls {
+    let mode = match store.protection() {
         StoreTls::Verify => "require",
+        StoreTls::Authority => "verify-ca",
         StoreTls::Off => "disable",
     };
+    let url = store.url.as_deref().unwrap_or_default();
+    // The last mode counts.
     let mut database =
-        PostgresConfig::new(format!("{}?sslmode={mode}", store.url.as_deref().unwrap_or_default()));
+        PostgresConfig::new(format!("{url}{}sslmode={mode}", if url.contains('?') { '&' } else { '?' }));
     database.readers = usize::try_from(store.readers).ok().filter(|readers| *readers > 0);
     database.lanes = u16::try_from(store.lanes).unwrap_or(u16::MAX);
     database.gather_time = Duration::from_millis(store.gather_milliseconds);

@@ -22,8 +22,8 @@ pub struct PostgresConfig {
     /// one that accepts writes is used.
     ///
     /// Some parameters of PostgreSQL's own programs are supported. `sslmode` can be `disable` or `require`. `require`
-    /// also checks the server's certificate and name, like `verify-full`. Without `sslmode`, TLS is required except
-    /// for sockets and addresses of this machine. `sslrootcert` has the same meaning as `ca_file`.
+    /// also checks the server's certificate and name, like `verify-full`. `verify-ca` leaves out the name.
+    /// Without `sslmode`, TLS is required except for sockets and addresses of this machine. `sslrootcert` has the same meaning as `ca_file`.
     pub url: String,
     /// The password, if the URL does not contain it.
     pub password: Option<String>,
@@ -174,8 +174,14 @@ const PORT: u16 = 5432;
 /// The limit of bytes that are read from a password file. Only its first line is used.
 const PASSWORD_BYTES_MAX: u64 = 64 << 10;
 
-/// The largest file of authorities. The authorities of a whole system take 250 KB.
-const AUTHORITIES_BYTES_MAX: u64 = 1 << 20;
+/// How the connections are protected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    Off,
+    /// By TLS. The certificate may be for any name.
+    Authority,
+    Verify,
+}
 
 impl Target {
     pub(super) fn of(config: &PostgresConfig) -> Result<Self, PostgresError> {
@@ -193,13 +199,13 @@ impl Target {
         }
         settings.target_session_attrs(TargetSessionAttrs::ReadWrite);
         settings.tcp_user_timeout(ANSWER_TIME_MAX);
-        let is_tls = config.is_tls.or(mode).unwrap_or_else(|| !hosts(&parsed).iter().all(is_here));
+        let is_tls = config.is_tls.or(mode.map(|mode| mode != Mode::Off));
+        let is_tls = is_tls.unwrap_or_else(|| !hosts(&parsed).iter().all(is_here));
         settings.ssl_mode(if is_tls { SslMode::Require } else { SslMode::Disable });
-        let authorities = match (is_tls, config.ca_file.clone().or(ca_file)) {
-            (false, _) => RootCertStore::empty(),
-            (true, Some(file)) => of_file(&file)?,
-            (true, None) => of_system()?,
-        };
+        let mode =
+            if is_tls { mode.filter(|mode| *mode != Mode::Off).unwrap_or(Mode::Verify) } else { Mode::Off };
+        let tls =
+            client_config(mode, config.ca_file.clone().or(ca_file)).map_err(PostgresError::Authorities)?;
         Ok(Self {
             config: settings,
             password_file: config.password_file.clone(),
@@ -207,7 +213,7 @@ impl Target {
             was_reached: AtomicBool::new(false),
             primary: Primary::default(),
             outage: Outage::default(),
-            tls: MakeRustlsConnect::new(client_config(authorities)?),
+            tls: MakeRustlsConnect::new(tls),
             schema: config.schema.clone(),
             lanes: config.lanes.clamp(1, LANES_MAX),
             gather_time: config.gather_time,
@@ -304,7 +310,7 @@ fn without_hosts(url: &tokio_postgres::Config) -> tokio_postgres::Config {
 }
 
 /// Splits a URL into the part for the driver, and the TLS settings that are handled here.
-fn split(url: &str) -> Result<(String, Option<bool>, Option<PathBuf>), PostgresError> {
+fn split(url: &str) -> Result<(String, Option<Mode>, Option<PathBuf>), PostgresError> {
     if !url.starts_with("postgresql://") && !url.starts_with("postgres://") {
         return Err(PostgresError::Url("it must begin with postgresql://".to_owned()));
     }
@@ -312,8 +318,9 @@ fn split(url: &str) -> Result<(String, Option<bool>, Option<PathBuf>), PostgresE
     let (mut rest, mut mode, mut ca_file) = (Vec::new(), None, None);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         match pair.split_once('=') {
-            Some(("sslmode", "disable")) => mode = Some(false),
-            Some(("sslmode", "require" | "verify-full")) => mode = Some(true),
+            Some(("sslmode", "disable")) => mode = Some(Mode::Off),
+            Some(("sslmode", "verify-ca")) => mode = Some(Mode::Authority),
+            Some(("sslmode", "require" | "verify-full")) => mode = Some(Mode::Verify),
             Some(("sslmode", other)) => {
                 let reason =
                     format!("sslmode={other} protects nothing; use require, which verifies, or disable");
@@ -341,33 +348,18 @@ fn shown(host: &Host) -> String {
     }
 }
 
-fn client_config(authorities: RootCertStore) -> Result<ClientConfig, PostgresError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| PostgresError::Authorities(error.to_string()))?;
-    Ok(builder.with_root_certificates(authorities).with_no_client_auth())
-}
-
-fn of_file(file: &Path) -> Result<RootCertStore, PostgresError> {
-    let bad = |reason: String| PostgresError::Authorities(format!("{}: {reason}", file.display()));
-    let mut store = RootCertStore::empty();
-    let text = stentor_files::read(file, AUTHORITIES_BYTES_MAX).map_err(|error| bad(error.to_string()))?;
-    for certificate in stentor_files::certificates(&text.bytes).map_err(|error| bad(error.to_string()))? {
-        store.add(certificate).map_err(|error| bad(error.to_string()))?;
+fn client_config(mode: Mode, ca_file: Option<PathBuf>) -> Result<ClientConfig, String> {
+    match (mode, ca_file) {
+        (Mode::Off, _) => {
+            let provider = Arc::new(rustls::crypto::ring::default_provider());
+            let unused = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+            let unused = unused.map_err(|error| error.to_string())?;
+            Ok(unused.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
+        }
+        (Mode::Verify, file) => stentor_outbound::tls_client(file.as_deref()),
+        (Mode::Authority, Some(file)) => stentor_outbound::tls_client_for_any_name(&file),
+        (Mode::Authority, None) => Err("sslmode=verify-ca needs their file in sslrootcert".to_owned()),
     }
-    Ok(store)
-}
-
-fn of_system() -> Result<RootCertStore, PostgresError> {
-    let mut store = RootCertStore::empty();
-    let found = rustls_native_certs::load_native_certs();
-    store.add_parsable_certificates(found.certs);
-    if store.is_empty() {
-        let reason = found.errors.first().map_or_else(|| "there are none".to_owned(), ToString::to_string);
-        return Err(PostgresError::Authorities(format!("of this system: {reason}; name a file (ca_file)")));
-    }
-    Ok(store)
 }
 
 #[cfg(test)]
@@ -382,6 +374,7 @@ mod tests {
             ("postgresql://a@/c?host=/run/postgresql", Some(false)),
             ("postgresql://a@db.example.org/c?sslmode=disable&connect_timeout=1", Some(false)),
             ("postgresql://a@127.0.0.1/c?sslmode=prefer", None),
+            ("postgresql://a@127.0.0.1/c?sslmode=verify-ca", None),
             ("host=127.0.0.1 user=a", None),
             ("postgresql://a@127.0.0.1/c?what=this", None),
             ("postgresql://a@127.0.0.1/c?sslmode=require&sslrootcert=/nowhere/at/all.pem", None),
@@ -392,7 +385,7 @@ mod tests {
         }
         let (_, mode, file) =
             split("postgresql://a@b/c?sslmode=verify-full&sslrootcert=/x&application_name=y").unwrap();
-        assert_eq!((mode, file), (Some(true), Some(PathBuf::from("/x"))));
+        assert_eq!((mode, file), (Some(Mode::Verify), Some(PathBuf::from("/x"))));
     }
 
     #[test]

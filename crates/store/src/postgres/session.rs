@@ -286,9 +286,11 @@ async fn connect(target: &Target, purpose: Purpose) -> Result<Live, Trouble> {
 /// Settings of the connection. Whatever the database's own settings are, a commit is on disk when it is answered.
 async fn settle(client: &Client, target: &Target, purpose: Purpose) -> Result<(), Error> {
     let time = target.answer_time.as_millis();
+    // Each batch reads this as a boolean. So it fails where a pool runs it with the settings of another connection.
+    let is_lane = if purpose == Purpose::Lane { "true" } else { "another connection" };
     let mut settings = format!(
         "SET search_path TO {}; SET statement_timeout = {time}; SET client_min_messages = warning; \
-         SELECT set_config('synchronous_commit', 'on', false) \
+         SET stentor.is_lane = '{is_lane}'; SELECT set_config('synchronous_commit', 'on', false) \
          WHERE current_setting('synchronous_commit') IN ('off', 'local');",
         migrate::quoted(&target.schema)
     );

@@ -55,7 +55,8 @@ fn of_code(code: &SqlState, reason: String) -> Trouble {
         Some("08" | "25" | "57") => Trouble::Unknown(reason),
         // A serialization failure, a deadlock, a lock, or a lack of memory or disk space.
         Some("40" | "53" | "55" | "58") => Trouble::NotDone(reason),
-        Some("26") => Trouble::Refused(format!(
+        // The session lacks a prepared statement, or the setting that each batch reads.
+        _ if ["26000", "42704", "22P02"].contains(&code.code()) => Trouble::Refused(format!(
             "{reason}: a connection pool before the database must keep a connection for each client (in PgBouncer, \
              pool_mode = session)"
         )),

@@ -25,6 +25,7 @@ mod migrations;
 mod model;
 mod mongo;
 mod owners;
+mod pool;
 mod postgres;
 mod power;
 mod proxy;

@@ -3,14 +3,14 @@
 use crate::engines::{append, set};
 use crate::members::romeo;
 use crate::postgres::Server;
-use rcgen::{CertifiedKey, generate_simple_self_signed};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedKey, IsCa, KeyPair, generate_simple_self_signed};
 use std::time::Duration;
 use stentor_engine::Batch;
 use stentor_store::postgres::{Postgres, PostgresConfig};
 use tokio_postgres::NoTls;
 
 /// Installs a certificate through SQL, because the test's user cannot write the server's files.
-async fn certify(url: &str, pair: &CertifiedKey<rcgen::KeyPair>) {
+async fn certify(url: &str, pair: &CertifiedKey<KeyPair>) {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await.unwrap();
     tokio::spawn(connection);
     for (file, pem) in [("server.crt", pair.cert.pem()), ("server.key", pair.signing_key.serialize_pem())] {
@@ -35,7 +35,11 @@ async fn connections(url: &str) -> (i64, i64) {
 fn database_with_untrusted_certificate_is_refused() {
     let Some(server) = Server::start() else { return };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let pair = generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    // As `openssl req -x509` makes it.
+    let (mut params, signing_key) =
+        (CertificateParams::new(["127.0.0.1".to_owned()]).unwrap(), KeyPair::generate().unwrap());
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let pair = CertifiedKey { cert: params.self_signed(&signing_key).unwrap(), signing_key };
     let other = generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let misnamed = generate_simple_self_signed(["db.example.org".to_owned()]).unwrap();
     let directory = tempfile::tempdir().unwrap();
@@ -71,5 +75,9 @@ fn database_with_untrusted_certificate_is_refused() {
     server.restart();
     let refused = open(&config(file("misnamed.pem", misnamed.cert.pem()), true)).unwrap_err();
     assert!(refused.contains("certificate"), "another name: {refused}");
+    let any_name =
+        |file| PostgresConfig { url: format!("{}?sslmode=verify-ca", server.url), ..config(file, true) };
+    assert_eq!(open(&any_name(directory.path().join("misnamed.pem"))), Ok(()));
+    assert!(open(&any_name(authority.clone())).is_err_and(|refused| refused.contains("certificate")));
     assert_eq!(open(&config(authority, false)), Ok(()), "where TLS is off, nobody asks");
 }

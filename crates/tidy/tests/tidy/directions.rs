@@ -22,7 +22,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("files", &[]),
     ("outbound", &["files"]),
     ("logins", &["engine", "files", "outbound", "xmpp"]),
-    ("store", &["engine", "files", "xmpp"]),
+    ("store", &["engine", "files", "outbound", "xmpp"]),
     ("mongodb", &["engine", "store"]),
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
     ("net", &["auth", "engine", "runtime", "stream", "xml", "xmpp"]),

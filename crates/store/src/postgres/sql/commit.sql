@@ -31,6 +31,8 @@ WITH lane AS (
 --]
         )
     WHERE member = $1::bigint AND lane = $2::integer AND number = $3::bigint - 1 AND moves = $4::bigint
+        -- An error, unless the session has the settings of a lane (`settle` in `session.rs`).
+        AND current_setting('stentor.is_lane')::boolean
 --[ appended
 --[ usual
         -- An entry below the floor of an erased log needs the whole statement, with which the batch is sent again.

@@ -1,0 +1,32 @@
+//! A connection pool in transaction mode can keep the prepared statements of a session, and lose its settings.
+
+use crate::engines::{append, set};
+use crate::members::romeo;
+use crate::postgres::Server;
+use stentor_engine::Batch;
+use stentor_store::postgres::{Postgres, PostgresConfig};
+use tokio_postgres::NoTls;
+
+/// Does to the session after each batch what such a pool does.
+const FORGET_SETTINGS: &str = "
+    CREATE FUNCTION forget() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RESET ALL; RETURN NULL; END';
+    CREATE TRIGGER forget AFTER UPDATE ON stentor.lanes EXECUTE FUNCTION forget()";
+
+#[test]
+fn batch_without_its_sessions_settings_is_refused() {
+    let Some(server) = Server::start() else { return };
+    let mut lane = Postgres::open(&PostgresConfig::new(&server.url)).unwrap().alone().unwrap();
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        let (client, connection) = tokio_postgres::connect(&server.url, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        client.batch_execute(FORGET_SETTINGS).await.unwrap();
+    });
+    let mut commit =
+        |number| lane.commit(&Batch { number, sets: vec![set(&romeo(), vec![append(number, "x")])] });
+    assert_eq!(commit(1), []);
+    let refused = commit(2);
+    assert!(
+        matches!(&*refused, [(_, why)] if why.to_string().contains("pool_mode = session")),
+        "{refused:?}"
+    );
+}
