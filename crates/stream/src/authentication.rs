@@ -293,6 +293,8 @@ impl Authenticating {
     fn may_register(&self, request: &Stanza) -> bool {
         match request.has_child("preauth", ns::PARS) {
             true => self.host.invitations,
+            // The stream offers `<register/>`. slixmpp then asks for the form, and does not go on after an error.
+            false if request.iq_type() == IqType::Get => self.host.registration || self.host.invitations,
             false => self.host.registration || self.is_invited,
         }
     }

@@ -127,7 +127,8 @@ impl Binding {
         let request = element.child_element("bind", ns::BIND);
         let resource =
             request.as_ref().and_then(|bind| bind.child("resource", ns::BIND)).map(|node| node.text());
-        let jid = match resource {
+        // gloox sends an empty `<resource/>` if it wants the server to choose.
+        let jid = match resource.filter(|resource| !resource.is_empty()) {
             None => self.account.with_resource(&URL_SAFE_NO_PAD.encode(shared.random::<RESOURCE_BYTES>())),
             Some(resource) => self.account.with_resource(&resource),
         };

@@ -34,9 +34,11 @@ impl Header {
             StreamError::new(StreamCondition::ImproperAddressing)
                 .with_text("The 'to' of a stream header must be a domain.")
         })?;
+        let from = root.attribute("from").and_then(|from| Jid::parse(&from).ok()).map(|from| from.to_bare());
         Ok(Self {
             to,
-            from: root.attribute("from").and_then(|from| Jid::parse(&from).ok()).map(|from| from.to_bare()),
+            // Perl's Net::XMPP puts the name of its machine here, which is no account.
+            from: from.filter(|from| from.local().is_some()),
             lang: root.lang().filter(|lang| is_lang(lang)).map(|lang| lang.as_ref().into()),
             has_version: root.attribute("version").is_some_and(|version| is_1_0_or_later(&version)),
         })

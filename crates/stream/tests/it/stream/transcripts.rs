@@ -126,10 +126,10 @@ fn run(test: &Test, cut: Cut) {
 /// The files, with the number of tests in each.
 const FILES: [(&str, &str, usize); 10] = [
     ("session", include_str!("transcripts/session.txt"), 1),
-    ("headers", include_str!("transcripts/headers.txt"), 15),
+    ("headers", include_str!("transcripts/headers.txt"), 16),
     ("tls", include_str!("transcripts/tls.txt"), 8),
     ("sasl", include_str!("transcripts/sasl.txt"), 27),
-    ("bind", include_str!("transcripts/bind.txt"), 10),
+    ("bind", include_str!("transcripts/bind.txt"), 11),
     ("bound", include_str!("transcripts/bound.txt"), 14),
     ("management", include_str!("transcripts/management.txt"), 15),
     ("closing", include_str!("transcripts/closing.txt"), 9),
