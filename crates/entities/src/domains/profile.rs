@@ -22,6 +22,8 @@ pub struct Profile {
     pub has_rooms: bool,
     /// The people who may create a room by entering it.
     pub room_creators: RoomCreators,
+    /// True if such a room is closed to others until its creator has configured it (XEP-0045 10.1).
+    pub locks_new_rooms: bool,
     /// True if the host has a publish-subscribe service.
     pub has_nodes: bool,
     /// The limits for uploaded files (XEP-0363).
@@ -41,6 +43,7 @@ impl Default for Profile {
             has_guests: false,
             has_rooms: true,
             room_creators: RoomCreators::default(),
+            locks_new_rooms: true,
             has_nodes: true,
             uploads: UploadLimits::default(),
         }

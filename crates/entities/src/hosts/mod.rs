@@ -19,6 +19,7 @@ use known_hashes::KnownHashes;
 use std::sync::Arc;
 use stentor_engine::{FormatLevel, Planted};
 use stentor_upload::SlotKey;
+use stentor_xmpp::BareJid;
 
 /// The limits of one account.
 #[derive(Clone, Debug)]
@@ -127,6 +128,8 @@ pub struct Hosts {
     pub limits: UserLimits,
     /// The limits of publishers.
     pub nodes: NodeLimits,
+    /// The accounts that may publish at any rate.
+    pub unlimited: Vec<BareJid>,
     /// The program's version (XEP-0092).
     pub version: Box<str>,
     /// When the process started, milliseconds since 1970 UTC (XEP-0012).
@@ -167,6 +170,7 @@ impl Hosts {
             domains: Domains::new(hosts),
             limits,
             nodes: NodeLimits::default(),
+            unlimited: Vec::new(),
             version: version.into(),
             started,
             web: None,

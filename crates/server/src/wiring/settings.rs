@@ -105,6 +105,7 @@ fn profile(host: &HostConfig) -> Profile {
         has_guests: host.anonymous,
         has_rooms: host.rooms,
         room_creators: host.room_creators,
+        locks_new_rooms: true,
         has_nodes: host.pubsub,
         uploads: UploadLimits { file_bytes_max, account_bytes_max, keep_days },
     }

@@ -34,7 +34,9 @@ impl ServiceNode {
         if let Some(item) = stamp.and_then(|stamp| self.repeated(mark, stamp)) {
             return Ok(self.published(item));
         }
-        self.rates.take(now, who, self.hosts.nodes.items_per_minute_max)?;
+        if !self.hosts.unlimited.contains(who) {
+            self.rates.take(now, who, self.hosts.nodes.items_per_minute_max)?;
+        }
         self.check_options(request)?;
         self.check_outbox()?;
         let Some((id, xml)) = given else {

@@ -198,6 +198,9 @@ impl Room {
             self.show(occupant, &notice, effects);
         }
         self.show_history(now, from, stanza, effects);
+        if is_new && self.hosts.host_of_rooms(self.jid.domain()).is_some_and(|host| !host.locks_new_rooms) {
+            self.unlock(now, effects);
+        }
     }
 
     /// The address with which a client enters. Usually this is the one that it asks for. If another person has that

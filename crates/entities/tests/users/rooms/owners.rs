@@ -181,3 +181,16 @@ fn rooms_are_created_by_whom_the_operator_allows() {
         assert_eq!(is_created(&scene.sent_away().concat()), remote, "{creators:?}");
     }
 }
+
+#[test]
+fn new_room_is_open_unless_the_host_locks_it() {
+    for (locks, expected) in [(true, "<item-not-found"), (false, "code='110'")] {
+        let mut scene = crate::Scene::federated(&[]);
+        scene.changes_profile(|profile| profile.locks_new_rooms = locks);
+        scene.come_online(&[A, B]);
+        scene.sends(A, &join("ann"));
+        scene.sends(B, &join("bob"));
+        let got = scene.take(B).concat();
+        assert!(got.contains(expected), "{got}");
+    }
+}
