@@ -2,14 +2,14 @@
 
 use stentor_xmpp::BareJid;
 use x509_parser::certificate::X509Certificate;
-use x509_parser::der_parser::asn1_rs::{Any, Oid, Tag, oid};
+use x509_parser::der_parser::asn1_rs::{Any, Tag, oid};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 
 use crate::limits::CERTIFICATE_ADDRESSES_MAX;
 
 /// The users in a client's certificate: the `id-on-xmppAddr` entries of its subjectAltName that are bare JIDs with a
-/// localpart. The subject, its Common Name and all other kinds of names are ignored.
+/// localpart. All other kinds of names are ignored, except a common name where a host asks for it.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct ClientIdentities(Vec<BareJid>);
 
@@ -17,18 +17,34 @@ impl ClientIdentities {
     /// Reads a certificate (DER). **The caller must have verified** its chain, validity and purpose (clientAuth).
     /// Malformed entries are ignored.
     ///
+    /// A certificate without any `id-on-xmppAddr` and with exactly one common name names the account with that name at
+    /// each of `common_name_domains`. A common name that is a whole address counts only at its own domain.
+    ///
     /// # Errors
     /// It is no certificate, or it names more than [`CERTIFICATE_ADDRESSES_MAX`] users.
-    pub fn from_certificate(der: &[u8]) -> Result<Self, CertificateError> {
+    pub fn from_certificate<'d>(
+        der: &[u8],
+        common_name_domains: impl IntoIterator<Item = &'d str>,
+    ) -> Result<Self, CertificateError> {
         let (rest, certificate) = X509Certificate::from_der(der).map_err(|_| CertificateError::Malformed)?;
         if !rest.is_empty() {
             return Err(CertificateError::Malformed);
         }
         let names = certificate.subject_alternative_name().map_err(|_| CertificateError::Malformed)?;
+        let names = names.iter().flat_map(|extension| &extension.value.general_names);
+        let mut addresses = names
+            .filter_map(|name| match name {
+                GeneralName::OtherName(kind, value) if *kind == oid!(1.3.6.1.5.5.7.8.5) => Some(value),
+                _ => None,
+            })
+            .peekable();
+        if addresses.peek().is_none() {
+            let accounts =
+                common_name_domains.into_iter().filter_map(|domain| named_account(&certificate, domain));
+            return Ok(Self(accounts.collect()));
+        }
         let mut identities = Vec::new();
-        for name in names.iter().flat_map(|extension| &extension.value.general_names) {
-            let GeneralName::OtherName(kind, value) = name else { continue };
-            let Some(jid) = xmpp_address(kind, value) else { continue };
+        for jid in addresses.filter_map(|value| xmpp_address(value)) {
             if identities.len() == CERTIFICATE_ADDRESSES_MAX {
                 return Err(CertificateError::TooMany);
             }
@@ -52,11 +68,17 @@ impl ClientIdentities {
     }
 }
 
-/// The bare JID in an otherName. Its type must be id-on-xmppAddr, and `value` must be `[0] EXPLICIT UTF8String`.
-fn xmpp_address(kind: &Oid<'_>, value: &[u8]) -> Option<BareJid> {
-    if *kind != oid!(1.3.6.1.5.5.7.8.5) {
-        return None;
-    }
+/// The account at `domain` that the subject's only common name stands for.
+fn named_account(certificate: &X509Certificate<'_>, domain: &str) -> Option<BareJid> {
+    let mut names = certificate.subject().iter_common_name();
+    let (Some(name), None) = (names.next(), names.next()) else { return None };
+    let name = name.as_str().ok().filter(|name| !name.contains('/'))?;
+    let address = if name.contains('@') { name.to_owned() } else { format!("{name}@{domain}") };
+    BareJid::parse(&address).ok().filter(|jid| jid.local().is_some() && jid.domain() == domain)
+}
+
+/// The bare JID in the value of an id-on-xmppAddr, which must be `[0] EXPLICIT UTF8String`.
+fn xmpp_address(value: &[u8]) -> Option<BareJid> {
     let (rest, explicit) = Any::from_der(value).ok()?;
     if !rest.is_empty() || explicit.class() != x509_parser::der_parser::asn1_rs::Class::ContextSpecific {
         return None;

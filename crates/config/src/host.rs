@@ -42,6 +42,8 @@ pub struct HostConfig {
     pub client_authorities: Option<PathBuf>,
     /// PEM files of the revocation lists of these authorities. They are read again at each reload.
     pub client_crls: Vec<PathBuf>,
+    /// True if a client's certificate without an XMPP address names an account by its common name.
+    pub client_common_names: bool,
     /// True if a message is on disk before it is acknowledged. If not, messages are only in memory, as in other
     /// servers.
     pub keep: bool,
@@ -69,6 +71,8 @@ pub struct HostConfig {
     pub rooms_domain: Option<String>,
     /// The people who may create a room by entering it.
     pub room_creators: RoomCreators,
+    /// True if a new room is closed to others until its creator has configured it (XEP-0045 10.1).
+    pub lock_new_rooms: bool,
     /// True if there is a publish-subscribe service (XEP-0060).
     pub pubsub: bool,
     /// Its domain; `pubsub.` and the host's domain if it is not set.
@@ -88,6 +92,7 @@ impl Default for HostConfig {
             acme: false,
             client_authorities: None,
             client_crls: Vec::new(),
+            client_common_names: false,
             keep: true,
             archive: true,
             archive_days: 0,
@@ -101,6 +106,7 @@ impl Default for HostConfig {
             rooms: true,
             rooms_domain: None,
             room_creators: RoomCreators::default(),
+            lock_new_rooms: true,
             pubsub: true,
             pubsub_domain: None,
             contact: ContactConfig::default(),
@@ -120,6 +126,7 @@ impl Component for HostConfig {
             "client_crls",
             &At(|host: &mut Self| &mut host.client_crls, Several { item: File, min: 0, max: CRLS_MAX }),
         ),
+        live("client_common_names", &At(|host: &mut Self| &mut host.client_common_names, Flag)),
         // Messages that were not stored cannot be stored later.
         restart("keep", &At(|host: &mut Self| &mut host.keep, Flag)),
         restart("archive", &At(|host: &mut Self| &mut host.archive, Flag)),
@@ -155,6 +162,7 @@ impl Component for HostConfig {
                 ]),
             ),
         ),
+        live("lock_new_rooms", &At(|host: &mut Self| &mut host.lock_new_rooms, Flag)),
         restart("pubsub", &At(|host: &mut Self| &mut host.pubsub, Flag)),
         restart("pubsub_domain", &At(|host: &mut Self| &mut host.pubsub_domain, Optional(DomainName))),
         live(

@@ -21,6 +21,9 @@ pub const WEBHOOKS_MAX: usize = 32;
 /// Secrets of one webhook. Each signs every request, and a change of the secret needs two.
 pub const WEBHOOK_SECRETS_MAX: usize = 4;
 
+/// Accounts without rate limits. Each login and each published item searches the list.
+pub(crate) const UNLIMITED_MAX: usize = 100;
+
 /// Domains in each list of the configuration about other servers.
 pub const DOMAIN_RULES_MAX: usize = 10_000;
 

@@ -2,8 +2,10 @@
 
 use stentor_entities::{NodeLimits, UserLimits};
 use stentor_net::{AddressLimits, SessionLimits};
+use stentor_xmpp::BareJid;
 
-use super::rule::Integer;
+use super::limits::UNLIMITED_MAX;
+use super::rule::{Account, Integer, Several};
 use super::setting::{At, Component, Setting, live};
 
 /// Limits. Changed limits of a stream apply to streams that begin later.
@@ -25,6 +27,8 @@ pub struct LimitsConfig {
     pub bytes_per_second: u64,
     /// Bytes that a client may send at once, before that rate applies.
     pub burst_bytes: u64,
+    /// The accounts to which neither that rate nor `items_per_minute_max` applies.
+    pub unlimited: Vec<BareJid>,
     /// Streams at the same time. Zero: as many as the machine's memory and its limit for open files allow.
     pub streams_max: u64,
     /// Connections from one address (IPv6: one /64) that have not authenticated.
@@ -72,6 +76,7 @@ impl Default for LimitsConfig {
             namespaces_max: 16,
             bytes_per_second: bytes_per_second.into(),
             burst_bytes: burst_bytes.into(),
+            unlimited: session.unlimited,
             streams_max: 0,
             unauthenticated_per_address_max: address.unauthenticated_max as u64,
             fruitless_per_minute_max: address.fruitless_per_minute_max.into(),
@@ -117,6 +122,10 @@ impl Component for LimitsConfig {
             &At(|c: &mut Self| &mut c.bytes_per_second, between(1_000, 1 << 30, "bytes")),
         ),
         live("burst_bytes", &At(|c: &mut Self| &mut c.burst_bytes, between(10_000, 1 << 30, "bytes"))),
+        live(
+            "unlimited",
+            &At(|c: &mut Self| &mut c.unlimited, Several { item: Account, min: 0, max: UNLIMITED_MAX }),
+        ),
         live("streams_max", &At(|c: &mut Self| &mut c.streams_max, between(0, 10_000_000, "streams"))),
         live(
             "unauthenticated_per_address_max",

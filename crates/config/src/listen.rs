@@ -18,6 +18,8 @@ pub struct ListenConfig {
     pub c2s: Vec<SocketAddr>,
     /// Clients, TLS from the first byte (XEP-0368).
     pub c2s_tls: Vec<SocketAddr>,
+    /// Clients without TLS, through a load balancer that has ended it. Nobody else can connect.
+    pub c2s_proxied: Vec<SocketAddr>,
     /// The load balancers. Their connections must begin with a header of the PROXY protocol.
     pub load_balancers: Vec<Proxy>,
     /// The ports for which that holds.
@@ -58,6 +60,7 @@ impl Default for ListenConfig {
         Self {
             c2s: any_address(5222),
             c2s_tls: any_address(5223),
+            c2s_proxied: Vec::new(),
             load_balancers: Vec::new(),
             load_balanced: PUBLIC_PORTS.iter().map(|(_, port)| *port).collect(),
             confined: Vec::new(),
@@ -76,6 +79,7 @@ impl Component for ListenConfig {
     const SETTINGS: &'static [Setting<Self>] = &[
         restart("c2s", &At(|config: &mut Self| &mut config.c2s, ADDRESSES)),
         restart("c2s_tls", &At(|config: &mut Self| &mut config.c2s_tls, ADDRESSES)),
+        restart("c2s_proxied", &At(|config: &mut Self| &mut config.c2s_proxied, ADDRESSES)),
         restart("load_balancers", &At(|config: &mut Self| &mut config.load_balancers, PROXIES)),
         restart(
             "load_balanced",
@@ -87,8 +91,23 @@ impl Component for ListenConfig {
     ];
 }
 
-/// Warns if there is no address for clients. A server without one runs, but that is hardly intended.
+/// Refuses a port without TLS that nobody could use. Warns if there is no address for clients. A server without one
+/// runs, but that is hardly intended.
 pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+    if let Some(proxied) =
+        root.node(&["listen", "c2s_proxied"]).filter(|_| !config.listen.c2s_proxied.is_empty())
+    {
+        if config.listen.balancers_of(PublicPort::Clients).is_empty() {
+            reader.mistakes.push(Mistake {
+                severity: Severity::Error,
+                place: proxied.place.clone(),
+                setting: "listen.c2s_proxied".to_owned(),
+                what: "accepts only load balancers, but clients have none".to_owned(),
+                allowed: "addresses in load_balancers, with \"clients\" in load_balanced".to_owned(),
+            });
+        }
+        return;
+    }
     let Some(last) = root.node(&["listen", "c2s_tls"]) else { return };
     if config.listen.c2s.is_empty() && config.listen.c2s_tls.is_empty() {
         reader.mistakes.push(Mistake {

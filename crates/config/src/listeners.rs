@@ -32,9 +32,10 @@ impl Config {
     pub fn listeners(&self) -> Vec<Listener> {
         let link = self.cluster.as_ref().map(|cluster| cluster.link);
         let federated = |addresses| if self.federation.enabled { addresses } else { &[][..] };
-        let all: [(_, _, &[SocketAddr]); 11] = [
+        let all: [(_, _, &[SocketAddr]); 12] = [
             ("listen.c2s", "clients", &self.listen.c2s),
             ("listen.c2s_tls", "clients", &self.listen.c2s_tls),
+            ("listen.c2s_proxied", "load balancers of clients", &self.listen.c2s_proxied),
             ("web.listen", "browsers and uploads", &self.web.listen),
             ("federation.listen", "other servers", federated(&self.federation.listen)),
             ("federation.listen_tls", "other servers", federated(&self.federation.listen_tls)),
@@ -175,6 +176,20 @@ mod tests {
         let warning = "web.public_url is not set, so links to files and invitations have the port 5443 behind the proxy";
         check(settings, &[open[0], open[1], warning]);
         check(&format!("{settings}\nweb.public_url = 'https://example.org'"), &open);
+    }
+
+    #[test]
+    fn port_without_tls_needs_load_balancers() {
+        let listen = "federation.enabled = false\nweb.listen = []\n[listen]\nc2s = []\nc2s_tls = []\nc2s_proxied = ['10.0.0.1:5224']";
+        check(&format!("{listen}\nload_balancers = ['10.0.0.9']"), &["listen.c2s_proxied 10.0.0.1:5224"]);
+        for balancers in ["", "load_balancers = ['10.0.0.9']\nload_balanced = ['web']"] {
+            let text = format!("{listen}\n{balancers}\n[[host]]\ndomain = 'example.org'\n");
+            let mistakes = Config::parse(Path::new("s.toml"), &text, &[]).expect_err("a mistake");
+            assert!(
+                mistakes.to_string().contains("listen.c2s_proxied: accepts only load balancers"),
+                "{mistakes}"
+            );
+        }
     }
 
     #[test]

@@ -15,8 +15,8 @@ pub const DEFAULT_PROFILE: &str = "default";
 /// Stands for the domain in the names of a profile's files.
 const DOMAIN: &str = "{domain}";
 /// Settings of a host that several domains cannot share.
-const OF_ONE_HOST: [&str; 5] =
-    ["domain", "rooms_domain", "pubsub_domain", "client_authorities", "client_crls"];
+const OF_ONE_HOST: [&str; 6] =
+    ["domain", "rooms_domain", "pubsub_domain", "client_authorities", "client_crls", "client_common_names"];
 const NAME: &str = "1 to 63 lower-case letters, digits and -";
 
 /// See the module.

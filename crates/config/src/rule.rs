@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
+use stentor_xmpp::BareJid;
+
 use super::setting::{Reader, Rule};
 use super::suggest::suggestion;
 use super::tree::{Node, Value};
@@ -230,7 +232,7 @@ impl Rule<String> for DomainName {
         let text = reader.text(node, || self.allowed())?;
         // Only a bare address without a localpart is a domain. The parser accepts more.
         let is_bare = !text.contains(['@', '/']);
-        match stentor_xmpp::BareJid::parse(text) {
+        match BareJid::parse(text) {
             Ok(jid) if is_bare => Some(jid.domain().to_owned()),
             _ => {
                 reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
@@ -241,6 +243,28 @@ impl Rule<String> for DomainName {
 
     fn show(&self, value: &String) -> String {
         value.clone()
+    }
+}
+
+/// The address of an account, prepared.
+pub(super) struct Account;
+
+impl Rule<BareJid> for Account {
+    fn allowed(&self) -> String {
+        "addresses of accounts, such as \"backend@example.org\"".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<BareJid> {
+        let text = reader.text(node, || self.allowed())?;
+        let account = BareJid::parse(text).ok().filter(|jid| jid.local().is_some() && !text.contains('/'));
+        if account.is_none() {
+            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+        }
+        account
+    }
+
+    fn show(&self, value: &BareJid) -> String {
+        value.to_string()
     }
 }
 
@@ -280,7 +304,7 @@ fn other_host(text: &str) -> Option<String> {
     if host.contains(['@', '/']) {
         return None;
     }
-    let host = stentor_xmpp::BareJid::parse(host).ok()?;
+    let host = BareJid::parse(host).ok()?;
     let host = host.domain();
     Some(port.map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")))
 }

@@ -21,6 +21,8 @@ pub enum Security {
     StartTls,
     /// With the first byte (XEP-0368).
     Direct,
+    /// At a load balancer, which also ends it. The port refuses everybody else.
+    Proxied,
 }
 
 /// A non-blocking socket with this address. An IPv6 address accepts only IPv6, so that both families can use the same
@@ -112,7 +114,13 @@ impl Listener {
     ) {
         let (mut arrivals, mut refused) = (self.arrivals(), Rarely::default());
         loop {
-            let Arrival { socket, address, .. } = arrivals.next().await;
+            let Arrival { socket, peer, address } = arrivals.next().await;
+            if self.security == Security::Proxied && !Proxy::is_among(&self.balancers, peer) {
+                if let Some(unsaid) = refused.happened(Instant::now()) {
+                    tracing::warn!(%peer, unsaid, "a port without TLS is only for load balancers; refused a connection");
+                }
+                continue;
+            }
             let Some(entered) = enter(address, Instant::now()) else {
                 if let Some(unsaid) = refused.happened(Instant::now()) {
                     tracing::warn!(whose, %address, unsaid, "too many connections; refused one");

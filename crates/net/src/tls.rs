@@ -33,6 +33,8 @@ pub struct HostCertificate {
     /// The revocation lists of these authorities (RFC 5280 5). Without a list, an authority has revoked no
     /// certificate. With an outdated list, none of its certificates is accepted.
     pub client_crls: Vec<CertificateRevocationListDer<'static>>,
+    /// True if a certificate of these authorities that names no XMPP address names an account by its common name.
+    pub client_common_names: bool,
 }
 
 /// The oldest version of TLS that is accepted.
@@ -85,6 +87,7 @@ struct Host {
     domain: String,
     starttls: Arc<ServerConfig>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
+    reads_common_names: bool,
 }
 
 /// A handshake, with the certificates at its beginning. Others may replace them meanwhile.
@@ -166,7 +169,8 @@ impl Handshake {
     /// each host's result counts only for its own users.
     fn client(&self, chain: &[CertificateDer<'_>]) -> Option<ClientIdentities> {
         let (leaf, intermediates) = chain.split_first()?;
-        let identities = ClientIdentities::from_certificate(leaf).ok()?;
+        let readers = self.configs.hosts.values().filter(|host| host.reads_common_names);
+        let identities = ClientIdentities::from_certificate(leaf, readers.map(|host| &*host.domain)).ok()?;
         let now = UnixTime::now();
         let trusts = |domain: &str| {
             let clients = self.configs.hosts.get(domain).and_then(|host| host.clients.as_ref());
@@ -200,21 +204,22 @@ fn configs(
     let provider = Arc::new(ring::default_provider());
     let mut all_authorities = RootCertStore::empty();
     let mut given = Vec::new();
-    for HostCertificate { domain, chain, key, client_authorities, client_crls } in hosts {
+    for HostCertificate { domain, chain, key, client_authorities, client_crls, client_common_names } in hosts
+    {
         let key = CertifiedKey::from_der(chain, key, &provider);
         let key = Arc::new(key.map_err(|error| TlsError::Certificate(domain.clone(), error))?);
         all_authorities.roots.extend(client_authorities.roots.iter().cloned());
-        given.push((domain, key, client_authorities, client_crls));
+        given.push((domain, key, client_authorities, client_crls, client_common_names));
     }
     let first =
         given.first().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key))).ok_or(TlsError::None)?;
     let keys = given.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
     let keyring = Arc::new(Keyring { given: keys.collect(), first, source });
     let mut hosts = Vec::new();
-    for (domain, _, authorities, crls) in given {
+    for (domain, _, authorities, crls, reads_common_names) in given {
         let clients = verifier(authorities, crls, &provider)?;
         let starttls = config(&keyring, clients.clone(), &[], oldest, &provider)?;
-        hosts.push(Host { domain, starttls, clients });
+        hosts.push(Host { domain, starttls, clients, reads_common_names });
     }
     let first = hosts.first().cloned().ok_or(TlsError::None)?;
     let clients = verifier(all_authorities, Vec::new(), &provider)?;

@@ -33,6 +33,7 @@ fn host(domain: &str, name: &str) -> HostCertificate {
         key: PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap(),
         client_authorities: RootCertStore::empty(),
         client_crls: Vec::new(),
+        client_common_names: false,
     }
 }
 

@@ -34,13 +34,13 @@ impl ClientStream {
     /// An accepted connection. For [`Connection::Tls`], it has TLS already.
     pub fn new(settings: Arc<Settings>, connection: Connection, entropy: Entropy) -> Self {
         let framing = match connection {
-            Connection::Clear | Connection::Tls(_) => Framing::Document,
+            Connection::Clear | Connection::Tls(_) | Connection::Proxied => Framing::Document,
             Connection::WebSocket => Framing::Messages,
         };
         let layer = match connection {
             Connection::Clear => Layer::Clear,
             Connection::Tls(tls) => Layer::Tls { tls, host: None },
-            Connection::WebSocket => Layer::Tls { tls: TlsInfo::default(), host: None },
+            Connection::Proxied | Connection::WebSocket => Layer::Tls { tls: TlsInfo::default(), host: None },
         };
         Self {
             framer: framing.framer(settings.unbound_limits),

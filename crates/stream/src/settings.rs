@@ -136,6 +136,8 @@ pub enum Connection {
     Clear,
     /// With TLS (XEP-0368).
     Tls(TlsInfo),
+    /// From a trusted proxy that has ended TLS. So there is no STARTTLS, and no channel binding.
+    Proxied,
     /// With a WebSocket (RFC 7395). TLS ends here or at a trusted proxy, so there is no STARTTLS. There is no channel
     /// binding for SASL either, because the client may see the TLS of the proxy.
     WebSocket,

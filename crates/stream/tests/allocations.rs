@@ -74,7 +74,7 @@ fn identities() -> ClientIdentities {
     params.subject_alt_names = vec![rcgen::SanType::OtherName((vec![1, 3, 6, 1, 5, 5, 7, 8, 5], name))];
     let key = rcgen::KeyPair::generate().expect("a key");
     let certificate = params.self_signed(&key).expect("a certificate");
-    ClientIdentities::from_certificate(certificate.der()).expect("identities")
+    ClientIdentities::from_certificate(certificate.der(), []).expect("identities")
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn certificate(common_name: &str, names: Vec<SanType>) -> Vec<u8> {
 }
 
 fn offer(der: &[u8]) -> Offer {
-    let client = Some(ClientIdentities::from_certificate(der).unwrap());
+    let client = Some(ClientIdentities::from_certificate(der, []).unwrap());
     let bindings = ChannelBindings::default();
     Offer::new(&Settings::default(), "example.org", Security::Tls { bindings, client })
 }
@@ -153,14 +153,14 @@ fn malformed_address_names_no_account() {
 fn malformed_certificate_is_refused() {
     let der = certificate("", vec![address("user@example.org")]);
     let check = |der: &[u8], expected: CertificateError| {
-        assert_eq!(ClientIdentities::from_certificate(der), Err(expected));
+        assert_eq!(ClientIdentities::from_certificate(der, []), Err(expected));
     };
     check(b"", CertificateError::Malformed);
     check(&der[..der.len() - 1], CertificateError::Malformed);
     check(&[der.as_slice(), b"\0"].concat(), CertificateError::Malformed);
     let many =
         |count| certificate("", (0..count).map(|i| address(&format!("user{i}@example.org"))).collect());
-    assert!(ClientIdentities::from_certificate(&many(64)).is_ok());
+    assert!(ClientIdentities::from_certificate(&many(64), []).is_ok());
     check(&many(65), CertificateError::TooMany);
 }
 
@@ -177,4 +177,25 @@ fn server_end_point_uses_the_signature_hash() {
     check(&rcgen::PKCS_ECDSA_P384_SHA384, |der| Some(Sha384::digest(der).to_vec()));
     check(&rcgen::PKCS_ED25519, |_| None);
     assert_eq!(tls_server_end_point(b"no certificate"), None);
+}
+
+#[test]
+fn common_name_counts_only_where_a_host_asks() {
+    let read = |name, names, domains: &[&str]| {
+        ClientIdentities::from_certificate(&certificate(name, names), domains.iter().copied()).unwrap()
+    };
+    let (here, nobody) = (&["example.org"], ClientIdentities::default());
+    let account = |jid| read("", vec![address(jid)], &[]);
+    assert_eq!(read("Sensor-17", vec![], here), account("sensor-17@example.org"));
+    assert_eq!(read("sensor@example.org", vec![], here), account("sensor@example.org"));
+    assert_eq!(read("sensor", vec![], &[]), nobody);
+    for name in ["", "two words", "sensor@other.example", "sensor/part", "admin@example.org/x", "admin\0"] {
+        assert_eq!(read(name, vec![], here), nobody, "{name}");
+    }
+    assert_eq!(read("admin", vec![address("sensor@other.example")], here), account("sensor@other.example"));
+    assert_eq!(
+        read("admin", vec![address("example.org")], here),
+        nobody,
+        "even an address that is no account"
+    );
 }

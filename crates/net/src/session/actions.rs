@@ -108,7 +108,7 @@ impl Session {
                 if let Some(unauthenticated) = self.unauthenticated.take() {
                     unauthenticated.succeeded(&account, Instant::now());
                 }
-                self.rate = self.limits.user_rate(uptime());
+                self.rate = self.limits.user_rate(&account, uptime());
                 let user = Key::User(account);
                 self.is_moving = !stentor_runtime::is_here(&user);
                 if let Some(session) = self.key.filter(|_| !self.is_moving) {

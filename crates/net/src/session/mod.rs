@@ -242,6 +242,7 @@ impl Session {
         let mut transport = Transport::clear(socket);
         let (stream, handshake) = match security {
             Security::StartTls => (Some(new_stream(&services, Connection::Clear)), None),
+            Security::Proxied => (Some(new_stream(&services, Connection::Proxied)), None),
             Security::Direct => {
                 let handshake = services.certificates.direct();
                 transport.start_tls(handshake.config());

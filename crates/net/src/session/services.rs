@@ -8,6 +8,7 @@ use std::time::Duration;
 use stentor_auth::{Credentials, LoginProviders};
 use stentor_runtime::Administration;
 use stentor_stream::{RateLimit, Settings, limits as stream_limits};
+use stentor_xmpp::BareJid;
 use tokio::sync::Semaphore;
 
 /// The parts of the server that all sessions share.
@@ -36,6 +37,8 @@ pub struct Services {
 pub struct SessionLimits {
     /// Bytes that a client may send per second, and in a burst. `None`: no limit.
     pub rate: Option<(u32, u32)>,
+    /// The accounts that have no such limit once they have logged in.
+    pub unlimited: Vec<BareJid>,
     /// The longest TLS handshake.
     pub handshake: Duration,
     /// The longest time from the connection to a bound or resumed resource.
@@ -50,6 +53,7 @@ impl Default for SessionLimits {
     fn default() -> Self {
         Self {
             rate: Some((stream_limits::RATE_BYTES_PER_SECOND, stream_limits::RATE_BURST_BYTES)),
+            unlimited: Vec::new(),
             handshake: stream_limits::HANDSHAKE_TIME_MAX,
             login: stream_limits::NEGOTIATION_TIME_MAX,
             idle: Duration::from_secs(300),
@@ -60,8 +64,9 @@ impl Default for SessionLimits {
 
 impl SessionLimits {
     /// The rate limit of a client that has logged in.
-    pub(super) fn user_rate(&self, now: Duration) -> Option<Box<RateLimit>> {
-        self.rate.map(|(rate, burst)| Box::new(RateLimit::new(rate, burst, now)))
+    pub(super) fn user_rate(&self, account: &BareJid, now: Duration) -> Option<Box<RateLimit>> {
+        let (rate, burst) = self.rate.filter(|_| !self.unlimited.contains(account))?;
+        Some(Box::new(RateLimit::new(rate, burst, now)))
     }
 
     /// The rate limit before the login.

@@ -19,6 +19,9 @@ const EXAMPLE: &str = include_str!("../../../../config/stentor.toml");
 /// The domain in the example.
 const EXAMPLE_DOMAIN: &str = "localhost";
 
+/// The default mechanisms in the example, without the end of their list.
+const MECHANISMS: &str = r#"mechanisms = ["EXTERNAL", "SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1""#;
+
 /// Writes all files, and never overwrites an existing one.
 pub(super) fn run(arguments: &InitArguments, config: Option<&Path>, output: &Output) -> Result<(), Failure> {
     let (folder, config) = place(arguments.folder.as_deref(), config)?;
@@ -102,11 +105,12 @@ fn certificate_file(folder: &Path, domain: &str, ending: &str) -> PathBuf {
     folder.join("certificates").join(format!("{domain}.{ending}"))
 }
 
-/// The example with these domains.
+/// The example with these domains. It also offers PLAIN, which many programs need (decision 0006).
 fn configuration(domains: &[String]) -> String {
     let (first, more) =
         domains.split_first().map_or((EXAMPLE_DOMAIN, &[][..]), |(first, more)| (first, more));
     let mut text = EXAMPLE
+        .replace(&format!("#{MECHANISMS}"), &format!("{MECHANISMS}, \"PLAIN\""))
         .replace(&format!("domain = \"{EXAMPLE_DOMAIN}\""), &format!("domain = \"{first}\""))
         .replace(&format!("certificates/{EXAMPLE_DOMAIN}."), &format!("certificates/{first}."));
     for domain in more {

@@ -23,6 +23,7 @@ pub(crate) fn bind_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
     let ports = [
         ("listen.c2s", &config.listen.c2s, Security::StartTls),
         ("listen.c2s_tls", &config.listen.c2s_tls, Security::Direct),
+        ("listen.c2s_proxied", &config.listen.c2s_proxied, Security::Proxied),
     ];
     let mut bound = Vec::new();
     for (setting, addresses, security) in ports {

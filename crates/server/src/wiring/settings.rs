@@ -56,6 +56,7 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
         nodes_per_account_max: config.limits.nodes_per_account_max.try_into().unwrap_or(u32::MAX),
         items_per_minute_max: config.limits.items_per_minute_max.try_into().unwrap_or(u32::MAX),
     };
+    hosts.unlimited.clone_from(&config.limits.unlimited);
     hosts.seed = random_secret().map_err(|error| unusable(Path::new("random bytes"), error))?;
     let web = || Web { url: config.web.url(Web::DOMAIN).into(), key: slots.clone() };
     hosts.web = (!config.web.listen.is_empty()).then(web);
@@ -105,7 +106,7 @@ fn profile(host: &HostConfig) -> Profile {
         has_guests: host.anonymous,
         has_rooms: host.rooms,
         room_creators: host.room_creators,
-        locks_new_rooms: true,
+        locks_new_rooms: host.lock_new_rooms,
         has_nodes: host.pubsub,
         uploads: UploadLimits { file_bytes_max, account_bytes_max, keep_days },
     }
@@ -244,7 +245,8 @@ fn certificate(config: &Config, host: &HostConfig) -> Result<HostCertificate, Un
     } else {
         self_signed(host)?
     };
-    Ok(HostCertificate { domain: host.domain.clone(), chain, key, client_authorities, client_crls })
+    let (domain, client_common_names) = (host.domain.clone(), host.client_common_names);
+    Ok(HostCertificate { domain, chain, key, client_authorities, client_crls, client_common_names })
 }
 
 /// What a host without files shows until it has a stored certificate.
@@ -297,6 +299,7 @@ pub(crate) fn session_limits(config: &Config) -> SessionLimits {
     let LimitsConfig { bytes_per_second, burst_bytes, .. } = config.limits;
     SessionLimits {
         rate: (bytes_per_second > 0).then(|| (limit(bytes_per_second), limit(burst_bytes))),
+        unlimited: config.limits.unlimited.clone(),
         handshake: Duration::from_secs(config.limits.handshake_seconds_max),
         login: Duration::from_secs(config.limits.login_seconds_max),
         idle: Duration::from_secs(config.limits.idle_seconds),

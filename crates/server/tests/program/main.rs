@@ -5,6 +5,7 @@ mod api;
 mod archives;
 mod audit;
 mod authorities;
+mod bots;
 mod bucket;
 mod chores;
 mod columns;

@@ -63,7 +63,7 @@ fn for_provider(message: &[u8]) {
 /// newlines. Returns the number of messages that were understood.
 pub(crate) fn exchange(data: &[u8]) -> usize {
     let _ = Credential::from_json(&String::from_utf8_lossy(data));
-    let _ = ClientIdentities::from_certificate(data);
+    let _ = ClientIdentities::from_certificate(data, ["example.org"]);
     let _ = tls_server_end_point(data);
     let text = String::from_utf8_lossy(data);
     if let Ok(Some(decoded)) = payload::decode_initial(&text) {

@@ -1,5 +1,6 @@
 //! Settings of a host, and those of its logins.
 
+use stentor_testkit::certificates::Certified;
 use stentor_testkit::checked::{PASSWORD, address, external, wait_for};
 use stentor_testkit::client::{Client, SASL, TlsSetup, ask};
 use stentor_testkit::scram::{self, Binding};
@@ -8,11 +9,13 @@ use super::{Live, Row};
 
 pub(super) const ROWS: &[Row] = &[
     ("host.client_authorities", "'example.net.crt'", |live| !knows_certificate(live)),
+    ("host.client_common_names", "true", knows_common_name),
     ("host.registration", "'off'", |live| !live.stranger("registration").1.contains("features/iq-register")),
     ("host.users_invite", "true", invitation_has_an_account),
     ("host.anonymous", "true", guest_is_served),
     ("host.refuse_lookalikes", "true", lookalike_is_refused),
     ("host.room_creators", "'operator'", |live| !creates_room(live)),
+    ("host.lock_new_rooms", "false", new_room_is_open),
     ("host.mechanisms", "['PLAIN', 'SCRAM-SHA-1']", |live| {
         !live.stranger("own").1.contains(">SCRAM-SHA-512<")
     }),
@@ -33,7 +36,19 @@ pub(super) const ROWS: &[Row] = &[
 const CONTACT: &str = "['mailto:people@example.org']";
 
 fn knows_certificate(live: &Live) -> bool {
-    let certified = live.server.authority().user(&["juliet@example.org"], |_| {});
+    logs_in(live, live.server.authority().user(&["juliet@example.org"], |_| {}))
+}
+
+fn knows_common_name(live: &Live) -> bool {
+    logs_in(
+        live,
+        live.server
+            .authority()
+            .user(&[], |it| it.distinguished_name.push(rcgen::DnType::CommonName, "juliet")),
+    )
+}
+
+fn logs_in(live: &Live, certified: Certified) -> bool {
     let certificate = Some((certified.certificate, certified.key));
     let setup = TlsSetup { certificate, ..TlsSetup::new("example.org") };
     external(&live.server, address("live certificate"), &setup, "example.org", "").is_ok()
@@ -97,6 +112,22 @@ fn creates_room(live: &Live) -> bool {
     juliet.settle();
     live.server.keeps("new@rooms.example.org");
     answer.contains("code='201'")
+}
+
+/// Juliet creates a room and does not configure it. Then Romeo tries to enter.
+fn new_room_is_open(live: &Live) -> bool {
+    let mut people = [("juliet", live.juliet("creates")), ("romeo", live.romeo())];
+    let mut answer = String::new();
+    for (name, client) in &mut people {
+        client.send(&format!("<presence to='bots@rooms.example.org/{name}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+        answer = client.until("</presence>");
+    }
+    for (name, client) in &mut people {
+        client.send(&format!("<presence type='unavailable' to='bots@rooms.example.org/{name}'/>"));
+        client.settle();
+    }
+    live.server.keeps("bots@rooms.example.org");
+    !answer.contains("<item-not-found")
 }
 
 fn lookalike_is_refused(live: &Live) -> bool {

@@ -51,6 +51,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("limits.idle_seconds", "its effect takes time: times.rs"),
     ("limits.answer_seconds_max", "its effect takes time: times.rs"),
     ("limits.bytes_per_second", "it needs another limit on bursts: times.rs"),
+    ("limits.unlimited", "it needs low limits: bots.rs"),
     ("federation.wait_seconds_max", "its effect takes time: times.rs"),
     ("federation.private_addresses", "it needs the DNS records of a domain: src/federation.rs"),
     ("cluster.authority", "it needs a cluster: rotation.rs of the cluster tests"),

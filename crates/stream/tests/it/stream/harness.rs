@@ -384,5 +384,5 @@ static JULIET: LazyLock<ClientIdentities> = LazyLock::new(|| {
     let mut params = CertificateParams::default();
     params.subject_alt_names = vec![SanType::OtherName((xmpp_address, name))];
     let certificate = params.self_signed(&KeyPair::generate().expect("a key")).expect("a certificate");
-    ClientIdentities::from_certificate(certificate.der()).expect("identities")
+    ClientIdentities::from_certificate(certificate.der(), []).expect("identities")
 });
