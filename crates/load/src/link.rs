@@ -81,6 +81,8 @@ pub(crate) struct Link {
     /// The client sends an `<r/>` after this number of stanzas.
     ack_every: u32,
     is_ack_awaited: bool,
+    /// The number of stanzas that were sent before the last answer to an `<r/>`.
+    pub(crate) answered_after: Option<u32>,
     /// The data to resume the stream. `None` if the stream cannot or must not be resumed.
     resumable: Option<Resumable>,
     /// The client has written something since it last read.
@@ -110,6 +112,7 @@ impl Link {
             counters: None,
             ack_every: 1,
             is_ack_awaited: false,
+            answered_after: None,
             resumable: None,
             is_asking: false,
             round_trips: 0,
@@ -305,6 +308,7 @@ impl Link {
                 let received = self.counters.map_or(0, |counters| counters.received());
                 self.output
                     .extend_from_slice(format!("<a xmlns='urn:xmpp:sm:3' h='{received}'/>").as_bytes());
+                self.answered_after = Some(self.sent());
                 return Ok(true);
             }
             "a" => {

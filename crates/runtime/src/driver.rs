@@ -5,6 +5,7 @@ use crate::asks::{Asker, Asks};
 use crate::entity_actor::{Dropped, EntityActor, Post};
 use crate::local::{Handle, Local, SessionMessage, now, post, post_entity};
 use crate::metrics::Figure;
+use crate::planted;
 use crate::preload;
 use crate::router::Parcel;
 use crate::timers::Timer;
@@ -51,6 +52,7 @@ impl Driver for Local {
         let Some(handle) = handle.filter(|handle| handle.epoch == epoch && handle.address.connected()) else {
             return Handed::Absent(event);
         };
+        let Some(event) = planted::spoil_event(event) else { return Handed::Taken };
         // A refusal would end the stream of a user to whom many others write. A session is limited by its window, and
         // by the backlog.
         let is_of_client = matches!((key, &event), (Key::User(_), Event::Session(..)));
@@ -103,9 +105,11 @@ impl Driver for Local {
     }
 
     fn tell_session(&mut self, serial: u64, message: ToSession) {
-        if let Some((recipient, _)) = self.sessions.get(&serial) {
-            post(recipient, SessionMessage::User(message));
-        }
+        planted::tell_session(serial, message, |serial, message| {
+            if let Some((recipient, _)) = self.sessions.get(&serial) {
+                post(recipient, SessionMessage::User(message));
+            }
+        });
     }
 
     fn lose_session(&mut self, serial: u64) {
@@ -138,7 +142,8 @@ impl Driver for Local {
         self.shared.report(report);
     }
 
-    fn write(&mut self, set: WriteSet) {
+    fn write(&mut self, mut set: WriteSet) {
+        planted::spoil_writes(&mut set);
         self.commit(set);
     }
 
@@ -159,6 +164,9 @@ impl Driver for Local {
     }
 
     fn order(&mut self, owner: &Key, epoch: Epoch, order: PeerOrder) {
+        if let Some(extra) = planted::extra_order(&order) {
+            self.shared.order(owner, epoch, extra);
+        }
         self.shared.order(owner, epoch, order);
     }
 

@@ -195,6 +195,8 @@ pub(crate) struct Stream {
     pub(crate) began: Millis,
     /// When the server confirmed that it has handled the presence, and turned carbons on.
     pub(crate) ready: Option<Millis>,
+    /// The client has acknowledged its arrivals with a lower `order`, and the server has handled that.
+    pub(crate) acknowledged: u64,
     pub(crate) ended: Option<Millis>,
 }
 
@@ -221,9 +223,13 @@ pub(crate) struct View {
 pub(crate) enum Owner {
     Account(usize),
     Room(usize),
+    Node(usize),
 }
 
-/// An archive as it was read after the traffic.
+/// A client reads this many of a node's items, the newest ones. A node keeps more.
+pub(crate) const ITEMS_READ: usize = 500;
+
+/// An archive, or the items of a node, as they were read after the traffic.
 #[derive(Clone, Debug)]
 pub(crate) struct Archive {
     pub(crate) owner: Owner,
@@ -253,10 +259,20 @@ pub(crate) struct Wait {
     pub(crate) until: Millis,
 }
 
+/// A time in which a phone with push slept.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sleep {
+    pub(crate) device: usize,
+    pub(crate) from: Millis,
+    pub(crate) until: Millis,
+    pub(crate) is_woken: bool,
+}
+
 /// A fault as it took place.
 #[derive(Clone, Debug)]
 pub(crate) struct Episode {
     pub(crate) name: String,
+    pub(crate) is_of_clients: bool,
     pub(crate) from: Millis,
     /// `None` while it lasts.
     pub(crate) until: Option<Millis>,
@@ -276,6 +292,7 @@ pub(crate) struct History {
     /// In the order of their arrival. `None` without a webhook.
     pub(crate) events: Option<Vec<Event>>,
     pub(crate) waits: Vec<Wait>,
+    pub(crate) sleeps: Vec<Sleep>,
     /// Devices that were not served when all was healed, and what they waited for.
     pub(crate) unserved: Vec<(usize, String)>,
     pub(crate) resumptions: u64,
@@ -338,7 +355,7 @@ impl History {
 
     /// Records a new stream of the device, and returns its number.
     pub(crate) fn begin_stream(&mut self, device: usize, began: Millis) -> usize {
-        self.streams.push(Stream { device, began, ready: None, ended: None });
+        self.streams.push(Stream { device, began, ready: None, acknowledged: 0, ended: None });
         self.streams.len() - 1
     }
 
@@ -351,6 +368,17 @@ impl History {
     /// Returns whether a stream or stay with this end was still there when the last messages were awaited.
     pub(crate) fn has_lasted(&self, ended: Option<Millis>) -> bool {
         ended.is_none_or(|ended| self.drained.is_some_and(|drained| ended > drained))
+    }
+
+    /// Returns whether the servers are known to have had no fault in this time, nor shortly before it.
+    pub(crate) fn is_calm(&self, from: Millis, until: Millis) -> bool {
+        /// The time in which servers still take over accounts, reconnect and repeat, after a fault is healed.
+        const AFTERMATH: Millis = 15_000;
+        let is_near =
+            |fault: &Episode| fault.from <= until && fault.until.is_none_or(|end| from <= end + AFTERMATH);
+        // The faults of the user's own cluster are as unknown as its connections.
+        self.reconnections.is_some()
+            && !self.faults.iter().any(|fault| !fault.is_of_clients && is_near(fault))
     }
 
     /// A time as the reports show it: in seconds since the traffic began.

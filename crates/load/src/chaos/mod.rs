@@ -29,8 +29,10 @@ use self::traffic::{Kind, Plan, Receiver, Servers, Traffic};
 use self::upgrade::Upgrade;
 use self::verdict::Demands;
 
-/// A run proves nothing if less than one in so many of the planned messages is acknowledged.
-const ACKNOWLEDGED_ONE_IN: f64 = 50.0;
+/// A run proves nothing if less than one in so many of the planned messages is acknowledged. Without chats, most
+/// clients may have nothing to write.
+const ACKNOWLEDGED_ONE_IN: f64 = 10.0;
+const WITHOUT_CHATS_ONE_IN: f64 = 50.0;
 const ACKNOWLEDGED_MIN: u64 = 100;
 
 /// Makes a run, and prints its verdict. Returns whether it passed.
@@ -51,8 +53,10 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
         tokio::select! { biased; error = interrupted() => Err(error), result = run.perform() => result }
     })?;
     let planned = options.rate() * seconds(length);
+    let one_in =
+        if options.traffic().contains(&Kind::Chats) { ACKNOWLEDGED_ONE_IN } else { WITHOUT_CHATS_ONE_IN };
     let demands = Demands {
-        acknowledged_min: ACKNOWLEDGED_MIN.max((planned / ACKNOWLEDGED_ONE_IN) as u64),
+        acknowledged_min: ACKNOWLEDGED_MIN.max((planned / one_in) as u64),
         recovery_max: options.recover_within.map(|time| time.0.as_millis() as Millis),
     };
     let report = Report::new(
@@ -104,7 +108,7 @@ impl Run<'_> {
         let has_webhook = self.options.traffic().contains(&Kind::Webhooks) && self.upgrade.is_none();
         let receiver = if has_webhook { Some(Receiver::new().await?) } else { None };
         let design = self.design(receiver.as_ref())?;
-        eprintln!("Seed {}. Starting the cluster and its database.", self.seed);
+        eprintln!("Seed {}. Starting the servers.", self.seed);
         let (testbed, servers) = Testbed::start(&design, self.clock).await?;
         let testbed = Rc::new(testbed);
         let result = tokio::select! { result = self.play(servers, Some(&testbed), receiver) => result, error = testbed.supervise() => Err(error) };
@@ -121,13 +125,14 @@ impl Run<'_> {
             program: self.upgrade.as_ref().map_or_else(|| self.options.program(), |it| Ok(it.old.clone()))?,
             store: self.options.store,
             script: self.options.script()?,
-            members: self.options.members.into(),
+            members: self.options.members(),
             accounts: self.accounts,
             has_other_server: kinds.contains(&Kind::Federation),
             has_component: kinds.contains(&Kind::Component),
             webhook: receiver.map(|receiver| (receiver.address, receiver.secret())),
             has_standby: self.schedule.find(faults::Kind::needs_standby).is_some(),
             shifts_clocks: self.schedule.find(faults::Kind::needs_faketime).is_some(),
+            cuts_power: self.schedule.find(|kind| kind == faults::Kind::PowerCut).is_some(),
         })
     }
 

@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum, value_parser};
 
 use super::faults::{self, Schedule};
 use super::history::Millis;
-use super::testbed::Store;
+use super::testbed::{Disk, Store};
 use super::traffic::{self, Component, Server, Servers};
 use super::upgrade::Upgrade;
 use crate::common::{Seconds, certificates, resolve};
@@ -20,9 +20,9 @@ const RATE: f64 = 6.0;
 
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// Members of the cluster
-    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=15), conflicts_with = "domain")]
-    pub(super) members: u8,
+    /// Members of the cluster [default: 3, or 1 with fjall and sled]
+    #[arg(long, value_parser = value_parser!(u8).range(1..=15), conflicts_with = "domain")]
+    members: Option<u8>,
     /// The database. With several nodes, the default faults are those of its nodes
     #[arg(long, default_value = "postgres", conflicts_with = "domain")]
     pub(super) store: Store,
@@ -145,6 +145,10 @@ impl Options {
             .ok_or_else(|| "--clients must be even: each account has two".to_owned())
     }
 
+    pub(super) fn members(&self) -> usize {
+        self.members.map_or(if self.store.is_embedded() { 1 } else { 3 }, usize::from)
+    }
+
     pub(super) fn rate(&self) -> f64 {
         self.rate.unwrap_or(RATE * f64::from(self.clients))
     }
@@ -155,7 +159,13 @@ impl Options {
 
     /// The faults, and the duration of the traffic.
     pub(super) fn schedule(&self, seed: u64) -> Result<(Schedule, Millis), String> {
-        let members = usize::from(self.members);
+        let members = self.members();
+        if self.store.is_embedded() && (members > 1 || self.upgrade_from.is_some()) {
+            return Err(format!(
+                "--store {} is for one server; leave out --members and --upgrade-from",
+                self.store.name()
+            ));
+        }
         let read = |file: &PathBuf| {
             let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
             text.and_then(|text| Schedule::parse(&text, members))
@@ -183,6 +193,9 @@ impl Options {
         let possible =
             faults::Kind::value_variants().iter().copied().filter(|kind| self.check_possible(*kind).is_ok());
         let names: Vec<&str> = self.fault.iter().map(String::as_str).collect();
+        if self.store.is_embedded() && matches!(names[..], [] | ["all"]) && !Disk::is_possible() {
+            eprintln!("This run has no power cuts, because they need root and loop devices.");
+        }
         match names.as_slice() {
             _ if self.own.domain.is_some() => Ok(Vec::new()),
             [] if self.upgrade_from.is_some() => Ok(Vec::new()),
@@ -209,7 +222,15 @@ impl Options {
         } else if !stores.is_empty() && !stores.contains(&self.store) {
             let stores: Vec<String> = stores.into_iter().map(Store::name).collect();
             Err(format!("the fault {} needs --store {}", kind.name(), stores.join(" or ")))
-        } else if kind.needs_peers() && self.members < 2 {
+        } else if kind.needs_cluster() && self.store.is_embedded() {
+            Err(format!(
+                "the fault {} needs a cluster, and --store {} has none",
+                kind.name(),
+                self.store.name()
+            ))
+        } else if kind == faults::Kind::PowerCut && !Disk::is_possible() {
+            Err("the fault power-cut needs root and loop devices".to_owned())
+        } else if kind.needs_peers() && self.members() < 2 {
             Err(format!("the fault {} needs at least two members", kind.name()))
         } else if kind.needs_other_server() && !self.traffic().contains(&traffic::Kind::Federation) {
             Err(format!("the fault {} needs the traffic federation", kind.name()))
@@ -302,8 +323,8 @@ impl Options {
         let list = |names: Vec<String>| Some(names.join(",")).filter(|names| !names.is_empty());
         let flags = [
             ("seed", Some(seed.to_string())),
-            ("members", Some(self.members.to_string())),
-            ("store", self.store.has_nodes().then(|| self.store.name())),
+            ("members", Some(self.members().to_string())),
+            ("store", (self.store != Store::Postgres).then(|| self.store.name())),
             ("clients", Some(self.clients.to_string())),
             ("minutes", self.minutes.map(|minutes| minutes.to_string())),
             ("rate", self.rate.map(|rate| rate.to_string())),

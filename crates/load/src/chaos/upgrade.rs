@@ -85,7 +85,12 @@ impl Upgrade {
             clock.wait_until((start + number * share).max(clock.now() + CALM)).await;
             let (name, from) = (step.name(), clock.now());
             let at = traffic.history.borrow().faults.len();
-            traffic.history.borrow_mut().faults.push(Episode { name: name.clone(), from, until: None });
+            traffic.history.borrow_mut().faults.push(Episode {
+                is_of_clients: false,
+                name: name.clone(),
+                from,
+                until: None,
+            });
             self.take(step, testbed, &mut is_rising).await.map_err(|error| format!("{name}: {error}"))?;
             if let Some(episode) = traffic.history.borrow_mut().faults.get_mut(at) {
                 episode.until = Some(clock.now());

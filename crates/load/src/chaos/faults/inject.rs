@@ -34,6 +34,7 @@ async fn inject_into(testbed: &Testbed, entry: Entry) -> Result<(), String> {
     let rules: Vec<Rule> = match kind {
         Kind::Kill => return restart(&[member], Stop::Kill, duration).await,
         Kind::KillAll => return restart(&all.iter().collect::<Vec<_>>(), Stop::Kill, duration).await,
+        Kind::PowerCut => return member.cut_power(duration).await,
         Kind::Drain => return restart(&[member], Stop::Drain, duration).await,
         Kind::OtherServerKill => return restart(&[testbed.other()?], Stop::Kill, duration).await,
         Kind::RollingRestart => {
@@ -95,7 +96,7 @@ async fn inject_into_database(testbed: &Testbed, Entry { kind, duration, .. }: E
         (Database::Single(postgres), Kind::DatabaseFreeze) => return postgres.freeze(duration).await,
         (Database::Single(postgres), Kind::DatabaseFailover) => return postgres.fail_over(duration).await,
         (Database::Single(postgres), Kind::DiskFull) => return postgres.fill_disk(duration).await,
-        (Database::Single(_), _) => return impossible(),
+        (Database::Single(_) | Database::Embedded, _) => return impossible(),
         (Database::Several(nodes), _) => nodes,
     };
     let harm = match kind {

@@ -11,6 +11,8 @@ pub(crate) enum Kind {
     Kill,
     /// All members get kill -9, and start again
     KillAll,
+    /// A single server loses all that it has not synced, and starts again. Needs --store and root
+    PowerCut,
     /// A member hangs (SIGSTOP)
     Freeze,
     /// A member moves its accounts to the others, stops, and starts again
@@ -98,6 +100,18 @@ impl Kind {
         matches!(self, Self::Partition | Self::PartitionOneWay | Self::PartitionFlapping)
     }
 
+    /// Returns whether a single server cannot have the fault, apart from those of a database itself.
+    pub(crate) fn needs_cluster(self) -> bool {
+        matches!(
+            self,
+            Self::JoinLeave
+                | Self::PartitionDatabase
+                | Self::GossipLoss
+                | Self::SlowLinks
+                | Self::DatabaseSlow
+        )
+    }
+
     pub(crate) fn needs_faketime(self) -> bool {
         matches!(self, Self::ClockAhead | Self::ClockBack)
     }
@@ -132,6 +146,7 @@ impl Kind {
                 Self::RouterCut,
                 Self::AddShard,
             ],
+            Store::Fjall | Store::Sled => &[Self::PowerCut],
         }
     }
 

@@ -62,7 +62,12 @@ async fn cause(entry: Entry, testbed: Option<&Testbed>, traffic: &Traffic) -> Re
     let name = entry.name();
     let number = {
         let faults = &mut traffic.history.borrow_mut().faults;
-        faults.push(Episode { name: name.clone(), from: traffic.clock.now(), until: None });
+        faults.push(Episode {
+            name: name.clone(),
+            is_of_clients: entry.kind.is_of_clients(),
+            from: traffic.clock.now(),
+            until: None,
+        });
         faults.len() - 1
     };
     inject::inject(entry, testbed, traffic).await.map_err(|error| format!("{name}: {error}"))?;

@@ -87,6 +87,8 @@ impl Schedule {
                 Kind::DatabaseKill,
                 Kind::ClientBreak,
             ];
+            singles
+                .retain(|kind| !store.is_embedded() || (!kind.needs_cluster() && kind.stores().is_empty()));
         }
         let (mut entries, mut deck, mut now) = (Vec::new(), Vec::new(), 0);
         loop {

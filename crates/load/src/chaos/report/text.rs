@@ -38,8 +38,8 @@ impl fmt::Display for Text<'_> {
         writeln!(out)?;
         for outcome in &verdict.checks {
             let (name, counted) = outcome.check.words();
-            writeln!(out, "{name:22} {:6}  of {} {counted}", outcome.violations, outcome.checked)?;
-            outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "{count:29}  {kind}"))?;
+            writeln!(out, "{name:24} {:6}  of {} {counted}", outcome.violations, outcome.checked)?;
+            outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "{count:31}  {kind}"))?;
         }
         if verdict.lost_but_archived + verdict.doubled_by_sender > 0 {
             let (archived, resent) = (verdict.lost_but_archived, verdict.doubled_by_sender);

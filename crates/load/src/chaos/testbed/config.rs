@@ -84,17 +84,22 @@ format = "json"
     )
 }
 
-/// The further settings of a member.
-pub(super) fn member(name: &str, at: &Addresses, engine: &str, url: &str) -> String {
+/// The further settings of a tested server. Without the URL of a database, it is a single one.
+pub(super) fn member(name: &str, at: &Addresses, engine: &str, url: Option<String>) -> String {
     let Addresses { components, link, gossip, advertised, .. } = at;
-    format!(
+    let common = format!(
         r#"[components]
 listen = ["{components}"]
 secrets = {{ "{COMPONENT}" = "{COMPONENT_SECRET_FILE}" }}
 
 [store]
 engine = "{engine}"
-url = "{url}"
+"#
+    );
+    // Commands must find the socket also if the data is on a disk that only the server sees.
+    let Some(url) = url else { return format!("{common}\n[control]\nsocket = \"../{name}.sock\"\n\n") };
+    format!(
+        r#"{common}url = "{url}"
 password_file = "{PASSWORD_FILE}"
 tls = "off"
 

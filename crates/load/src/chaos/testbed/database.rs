@@ -1,4 +1,5 @@
-//! The database of a run: one PostgreSQL that the tool runs itself, or several nodes that a script runs.
+//! The database of a run: one PostgreSQL that the tool runs itself, several nodes that a script runs, or the
+//! files of a single server.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -23,6 +24,10 @@ pub(crate) enum Store {
     Patroni,
     /// MongoDB with two shards on three nodes
     Mongodb,
+    /// A single server with its default engine
+    Fjall,
+    /// A single server with sled
+    Sled,
 }
 
 impl Store {
@@ -31,7 +36,12 @@ impl Store {
     }
 
     pub(crate) fn has_nodes(self) -> bool {
-        self != Self::Postgres
+        matches!(self, Self::Patroni | Self::Mongodb)
+    }
+
+    /// Returns whether the store is a folder of a single server.
+    pub(crate) fn is_embedded(self) -> bool {
+        matches!(self, Self::Fjall | Self::Sled)
     }
 
     /// The value of `store.engine`.
@@ -39,6 +49,8 @@ impl Store {
         match self {
             Self::Postgres | Self::Patroni => "postgres",
             Self::Mongodb => "mongodb",
+            Self::Fjall => "fjall",
+            Self::Sled => "sled",
         }
     }
 }
@@ -46,6 +58,7 @@ impl Store {
 pub(crate) enum Database {
     Single(Box<Postgres>),
     Several(Nodes),
+    Embedded,
 }
 
 impl Database {
@@ -54,14 +67,16 @@ impl Database {
         match self {
             Self::Single(postgres) => vec![postgres.primary.subscribe()],
             Self::Several(nodes) => nodes.url.hosts.iter().map(|host| fixed(vec![*host])).collect(),
+            Self::Embedded => Vec::new(),
         }
     }
 
-    /// The URL for a member with these proxies. Its password is in [`PASSWORD_FILE`].
-    pub(super) fn url(&self, proxies: &[SocketAddr; HOSTS_MAX]) -> String {
+    /// The URL for a member with these proxies. Its password is in [`PASSWORD_FILE`]. A single server has none.
+    pub(super) fn url(&self, proxies: &[SocketAddr; HOSTS_MAX]) -> Option<String> {
         match self {
-            Self::Single(_) => format!("postgresql://stentor@{}/postgres", proxies[0]),
-            Self::Several(nodes) => nodes.url.through(proxies),
+            Self::Single(_) => Some(format!("postgresql://stentor@{}/postgres", proxies[0])),
+            Self::Several(nodes) => Some(nodes.url.through(proxies)),
+            Self::Embedded => None,
         }
     }
 
@@ -69,6 +84,7 @@ impl Database {
         match self {
             Self::Single(postgres) => vec![postgres.log()],
             Self::Several(nodes) => nodes.logs(),
+            Self::Embedded => Vec::new(),
         }
     }
 }

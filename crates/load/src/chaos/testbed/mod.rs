@@ -3,6 +3,7 @@
 
 mod config;
 mod database;
+mod disk;
 mod network;
 mod nodes;
 mod partitions;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 use self::config::{Addresses, COMPONENT, DOMAIN, OTHER_DOMAIN};
 pub(crate) use self::database::{Database, Store};
+pub(crate) use self::disk::Disk;
 pub(crate) use self::network::{Effect, End, Rule};
 use self::network::{Network, Opener, Route, fixed};
 use self::nodes::Nodes;
@@ -54,6 +56,7 @@ pub(crate) struct Design {
     pub(crate) webhook: Option<(SocketAddr, String)>,
     pub(crate) has_standby: bool,
     pub(crate) shifts_clocks: bool,
+    pub(crate) cuts_power: bool,
 }
 
 pub(crate) struct Testbed {
@@ -94,6 +97,7 @@ impl Testbed {
         let servers = layout.servers(design)?;
         let database = match &design.script {
             Some(script) => Database::Several(Nodes::start(script.clone(), guard).await?),
+            None if design.store.is_embedded() => Database::Embedded,
             None => {
                 let installation = Installation::find()?;
                 if let Some(program) = installation.missing_for_standby().filter(|_| design.has_standby) {
@@ -299,13 +303,16 @@ async fn configure(
 
     let members = names.into_iter().zip(&layout.members).map(|(name, at)| {
         let settings = config::server(&name, DOMAIN, at, (OTHER_DOMAIN, layout.to_other))
-            + &config::member(&name, at, design.store.engine(), &database.url(&at.database));
+            + &config::member(&name, at, design.store.engine(), database.url(&at.database));
         (name, at, settings + &webhook + threads)
     });
     let mut all = Vec::new();
     for (name, at, settings) in members.chain([("other".to_owned(), &layout.other, single)]) {
         private_folder(&folder.join(&name))?;
-        let server = Server::new(name, program.clone(), at.http);
+        let has_disk = design.cuts_power && all.is_empty();
+        let disk =
+            if has_disk { Some(Disk::format(&program.guard, folder.join(&name)).await?) } else { None };
+        let server = Server::new(name, program.clone(), at.http, disk);
         write(&server.file("toml"), &settings)?;
         all.push(server);
     }

@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
+use super::disk::Disk;
 use super::process::{self, Ending, Frozen, Guard, Process};
 use super::{DEADLINE, write};
 use crate::chaos::history::{Millis, pause};
@@ -58,14 +59,16 @@ pub(crate) struct Server {
     path: RefCell<PathBuf>,
     /// Where it answers `/ready`.
     http: SocketAddr,
+    /// The disk with its data, if the run cuts the power.
+    disk: Option<Disk>,
     process: RefCell<Option<Process>>,
     turn: Mutex<()>,
 }
 
 impl Server {
-    pub(super) fn new(name: String, program: Rc<Program>, http: SocketAddr) -> Self {
+    pub(super) fn new(name: String, program: Rc<Program>, http: SocketAddr, disk: Option<Disk>) -> Self {
         let path = RefCell::new(program.path.clone());
-        Self { name, program, path, http, process: RefCell::default(), turn: Mutex::default() }
+        Self { name, program, path, http, disk, process: RefCell::default(), turn: Mutex::default() }
     }
 
     pub(super) fn file(&self, extension: &str) -> PathBuf {
@@ -95,6 +98,10 @@ impl Server {
 
     pub(crate) fn start(&self) -> Result<(), String> {
         let mut command = self.command(&["serve"]);
+        if let Some(disk) = &self.disk {
+            let serve = std::mem::replace(&mut command, self.program.command(Path::new("unshare")));
+            command.args(disk.mounting()).arg(serve.get_program()).args(serve.get_args());
+        }
         if let Some(library) = &self.program.faketime {
             let clock = self.file("clock");
             if !clock.exists() {
@@ -163,6 +170,18 @@ impl Server {
             let _ = timeout(DEADLINE, process.ended()).await;
         }
         process.end().await;
+    }
+
+    /// Ends the server, takes from its disk all that it has not synced, and starts it again after this time.
+    pub(crate) async fn cut_power(&self, duration: Millis) -> Result<(), String> {
+        let _turn = self.turn().await;
+        let disk = self.disk.as_ref().ok_or("the server has no disk of its own")?;
+        let mut process = self.process.take().ok_or("the server does not run")?;
+        process.signal(Signal::STOP);
+        disk.cut(process.end()).await?;
+        pause(duration).await;
+        self.start()?;
+        self.ready().await
     }
 
     /// Starts the server, and drains it when it has been ready for this time.

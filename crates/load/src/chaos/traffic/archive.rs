@@ -61,7 +61,7 @@ impl Reader {
         self.page.clear();
         let (room, name) = match self.owner {
             Owner::Room(room) => (Some(traffic.cast.room_jid(room)), room.to_string()),
-            Owner::Account(_) => (None, String::new()),
+            Owner::Account(_) | Owner::Node(_) => (None, String::new()),
         };
         self.query_id = format!("archive{name}-{}", self.queries);
         Some(stanzas::archive_page(room, &self.query_id, &set).iq(&self.query_id))

@@ -8,7 +8,7 @@ use super::plan::Role;
 use super::requests::{Purpose, Requests};
 use super::seat::Seat;
 use super::{Cut, Kind, Phase, Traffic, inbox, stanzas};
-use crate::chaos::history::{Address, Millis, Owner, Recipient, Site, pause};
+use crate::chaos::history::{Address, Millis, Owner, Recipient, Site, Sleep, pause};
 use crate::chaos::random::Random;
 use crate::element;
 use crate::link::LinkError;
@@ -21,6 +21,8 @@ const WINDOW: u32 = 32;
 const MOVE_EVERY: std::ops::Range<Millis> = 3_000..15_000;
 /// The time for which it is then away.
 const AWAY: std::ops::Range<Millis> = 300..3_000;
+/// A phone with push sleeps until it is woken, but no longer than this.
+const SLEEP_MAX: Millis = 25_000;
 
 /// The id of a query for the latest messages.
 const RECENT: &str = "recent";
@@ -43,6 +45,9 @@ pub(super) struct Client {
     random: Random,
     connection: Connection,
     stream: usize,
+    /// An acknowledgement of the client that the server may not have handled yet: the number of stanzas that were sent
+    /// before it, and of the run's arrivals until then.
+    receipt: Option<(u32, u64)>,
     /// The last phase that the client has begun.
     phase: Option<Phase>,
     seats: Vec<Seat>,
@@ -62,6 +67,7 @@ impl Client {
             random: Random::new(traffic.plan.seed, role.device + 1),
             connection: Connection::new(traffic.clone(), &role)?,
             stream: usize::MAX,
+            receipt: None,
             phase: None,
             seats: role.rooms.iter().map(|room| Seat::new(*room, role.device)).collect(),
             unopened: role.owned_rooms.clone(),
@@ -95,6 +101,7 @@ impl Client {
     /// ids. Messages for rooms are not, because the client is no occupant now.
     fn begin_stream(&mut self, unacknowledged: Vec<Unacknowledged>) {
         self.end_stream();
+        self.connection.link.answered_after = None;
         let now = self.traffic.now();
         self.stream = self.traffic.history.borrow_mut().begin_stream(self.role.device, now);
         self.connection.send("<presence/>");
@@ -137,10 +144,25 @@ impl Client {
     fn read(&mut self) -> Result<(), LinkError> {
         let mut text = String::new();
         while self.connection.link.next_element(&mut text)? {
+            self.note_receipts();
             self.take(&text);
         }
+        self.note_receipts();
         self.connection.note_acknowledgements();
         Ok(())
+    }
+
+    /// Records which arrivals the client has acknowledged. The server has handled that once it acknowledges a later
+    /// stanza.
+    fn note_receipts(&mut self) {
+        let (link, mut history) = (&mut self.connection.link, self.traffic.history.borrow_mut());
+        let handled = link.sent().wrapping_sub(link.unacknowledged());
+        if let Some((_, arrivals)) = self.receipt.take_if(|(sent, _)| *sent < handled)
+            && let Some(stream) = history.streams.get_mut(self.stream)
+        {
+            stream.acknowledged = arrivals;
+        }
+        self.receipt = self.receipt.or(link.answered_after.take().map(|sent| (sent, history.arrivals)));
     }
 
     fn take(&mut self, text: &str) {
@@ -164,11 +186,20 @@ impl Client {
                 match (self.requests.take_answer(text), history.streams.get_mut(self.stream)) {
                     (Some(Purpose::Carbons), Some(stream)) => stream.ready = Some(now),
                     (Some(Purpose::Publication(message)), _) => history.acknowledge(message, now),
+                    (Some(Purpose::Items(node, read)), _) => {
+                        drop(history);
+                        inbox::record_items(traffic, node, read, text);
+                    }
                     _ => {}
                 }
             }
             _ => {}
         }
+    }
+
+    fn has_push(&self) -> bool {
+        let is_of_cluster = self.traffic.cast.account_site(self.role.account) == Site::Cluster;
+        self.role.is_phone && is_of_cluster && self.traffic.plan.servers.component.is_some()
     }
 
     /// Begins the phase of the run, if it is new.
@@ -177,8 +208,7 @@ impl Client {
         if self.phase.replace(phase) == Some(phase) {
             return None;
         }
-        let has_push = role.is_phone && traffic.cast.account_site(role.account) == Site::Cluster;
-        let push_service = traffic.plan.servers.component.as_ref().filter(|_| has_push);
+        let push_service = traffic.plan.servers.component.as_ref().filter(|_| self.has_push());
         let push = |verb| push_service.map(|service| stanzas::push(verb, &service.domain, role.device));
         match phase {
             Phase::Create => {
@@ -198,7 +228,12 @@ impl Client {
             }
             Phase::Talk => self.next_move = now + self.random.within(0..MOVE_EVERY.end),
             Phase::Drain => {}
-            Phase::Read => self.readers.iter_mut().for_each(|reader| reader.begin(now)),
+            Phase::Read => {
+                self.readers.iter_mut().for_each(|reader| reader.begin(now));
+                if let Some(node) = role.publishes {
+                    self.requests.add(Purpose::Items(node, now), stanzas::items(traffic, node));
+                }
+            }
             Phase::Part if role.device % 3 == 1 => {
                 for seat in &mut self.seats {
                     seat.end_with_stream(traffic);
@@ -368,6 +403,7 @@ impl Client {
                 && self.read().is_ok()
             {}
         }
+        self.receipt = None;
         self.connection.suspend(absence == Absence::HalfOpen);
         if matches!(absence, Absence::Crash | Absence::Logout) {
             self.connection.forget_stream();
@@ -377,16 +413,22 @@ impl Client {
 
     async fn stay_away(&mut self, absence: Absence) {
         let Some(status) = self.traffic.statuses.get(self.role.device) else { return };
+        let awaits_push = absence == Absence::Sleep && self.has_push();
         let time = match absence {
             Absence::Lost => return,
             Absence::Crash | Absence::Logout if self.random.below(2) == 0 => 0,
+            _ if awaits_push => SLEEP_MAX,
             _ => self.random.within(AWAY),
         };
         self.connection.end_wait();
         status.has_push.set(false);
-        let until = self.traffic.now() + time;
-        while self.traffic.now() < until && !(absence == Absence::Sleep && status.has_push.get()) {
+        let (traffic, from) = (&self.traffic, self.traffic.now());
+        let is_awake = || awaits_push && (status.has_push.get() || traffic.phase() != Phase::Talk);
+        while traffic.now() < from + time && !is_awake() {
             pause(TICK).await;
         }
+        let sleep =
+            Sleep { device: self.role.device, from, until: traffic.now(), is_woken: status.has_push.get() };
+        traffic.history.borrow_mut().sleeps.extend(awaits_push.then_some(sleep));
     }
 }

@@ -1,7 +1,7 @@
 //! Records the messages that arrive.
 
 use super::{Traffic, stanzas};
-use crate::chaos::history::{Address, Arrival, Refusal};
+use crate::chaos::history::{Address, Archive, Arrival, Millis, Owner, Refusal};
 use crate::element;
 
 /// Records a message stanza that arrived on this stream. `stay_in` gives the client's present stay in a room.
@@ -60,6 +60,16 @@ pub(super) fn record_page(traffic: &Traffic, stream: usize, result: &str) {
     } else {
         message.pages.push((traffic.now(), stream));
     }
+}
+
+/// Records the items in the answer of a node.
+pub(super) fn record_items(traffic: &Traffic, node: usize, read: Millis, answer: &str) {
+    let items =
+        std::iter::successors(element::descendant(answer, "item"), |rest| element::descendant(rest, "item"));
+    let entries =
+        items.filter_map(|item| number(traffic, item).zip(element::attribute(item, "id").map(str::to_owned)));
+    let archive = Archive { owner: Owner::Node(node), read, entries: entries.collect() };
+    traffic.history.borrow_mut().archives.push(archive);
 }
 
 /// The number of the message in this stanza, if it is one of this run.

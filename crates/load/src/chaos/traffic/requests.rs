@@ -20,6 +20,8 @@ pub(super) enum Purpose {
     Cleanup,
     /// The publication of this message.
     Publication(usize),
+    /// Reads the items of this node, which began at that time.
+    Items(usize, Millis),
 }
 
 struct Request {

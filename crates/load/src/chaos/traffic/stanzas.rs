@@ -1,22 +1,27 @@
 //! The stanzas that clients send, and the label by which a message is recognised.
 
 use super::Traffic;
-use crate::chaos::history::Address;
+use crate::chaos::history::{Address, ITEMS_READ};
 use crate::element::escape;
 
 const PUBSUB: &str = "http://jabber.org/protocol/pubsub";
 pub(super) const MUC: &str = "http://jabber.org/protocol/muc";
 
-/// The recipient and the payload of an iq of type set. Without a recipient, it goes to the own account.
+/// The recipient and the payload of an iq. Without a recipient, it goes to the own account.
 pub(super) struct Query {
-    pub(super) to: Option<String>,
-    pub(super) payload: String,
+    kind: &'static str,
+    to: Option<String>,
+    payload: String,
 }
 
 impl Query {
+    fn set(to: Option<String>, payload: String) -> Self {
+        Self { kind: "set", to, payload }
+    }
+
     pub(super) fn iq(&self, id: &str) -> String {
         let to = self.to.as_ref().map(|to| format!(" to='{}'", escape(to))).unwrap_or_default();
-        format!("<iq type='set' id='{id}'{to}>{}</iq>", self.payload)
+        format!("<iq type='{}' id='{id}'{to}>{}</iq>", self.kind, self.payload)
     }
 }
 
@@ -52,15 +57,12 @@ pub(super) fn message(traffic: &Traffic, number: usize, from: Option<&str>, to: 
 }
 
 pub(super) fn enable_carbons() -> Query {
-    Query { to: None, payload: "<enable xmlns='urn:xmpp:carbons:2'/>".to_owned() }
+    Query::set(None, "<enable xmlns='urn:xmpp:carbons:2'/>".to_owned())
 }
 
 /// Enables or disables push (XEP-0357). The node at the push service is the number of the device.
 pub(super) fn push(verb: &str, service: &str, device: usize) -> Query {
-    Query {
-        to: None,
-        payload: format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='{device}'/>", escape(service)),
-    }
+    Query::set(None, format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='{device}'/>", escape(service)))
 }
 
 /// Accepts the default settings of a new room, which opens it.
@@ -73,7 +75,7 @@ pub(super) fn destroy_room(room: &str) -> Query {
 }
 
 fn to_room(room: &str, order: &str) -> Query {
-    Query { to: Some(room.to_owned()), payload: format!("<query xmlns='{MUC}#owner'>{order}</query>") }
+    Query::set(Some(room.to_owned()), format!("<query xmlns='{MUC}#owner'>{order}</query>"))
 }
 
 /// Creates a node whose notifications wait for subscribers that are offline.
@@ -108,9 +110,15 @@ pub(super) fn publication(traffic: &Traffic, node: usize, message: usize) -> Que
     to_service(traffic, "", &order)
 }
 
+/// Asks for the newest items of a node.
+pub(super) fn items(traffic: &Traffic, node: usize) -> Query {
+    let order = format!("<items node='{}' max_items='{ITEMS_READ}'/>", traffic.cast.node_name(node));
+    Query { kind: "get", ..to_service(traffic, "", &order) }
+}
+
 fn to_service(traffic: &Traffic, suffix: &str, order: &str) -> Query {
     let to = Some(traffic.plan.servers.pubsub_domain.clone());
-    Query { to, payload: format!("<pubsub xmlns='{PUBSUB}{suffix}'>{order}</pubsub>") }
+    Query::set(to, format!("<pubsub xmlns='{PUBSUB}{suffix}'>{order}</pubsub>"))
 }
 
 /// Asks for a page of an archive (XEP-0313). `set` has the elements of XEP-0059.
@@ -118,5 +126,5 @@ pub(super) fn archive_page(room: Option<&str>, query_id: &str, set: &str) -> Que
     let payload = format!(
         "<query xmlns='urn:xmpp:mam:2' queryid='{query_id}'><set xmlns='http://jabber.org/protocol/rsm'>{set}</set></query>"
     );
-    Query { to: room.map(str::to_owned), payload }
+    Query::set(room.map(str::to_owned), payload)
 }

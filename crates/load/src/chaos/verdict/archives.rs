@@ -1,10 +1,10 @@
-//! The rules for archives: they have each message once and in order, with the id that it had on arrival.
+//! The rules for archives and nodes: they have each message once and in order, with the id that it had on arrival.
 
 use std::collections::HashMap;
 
 use super::messages::{conversation, may_repeat};
 use super::{Check, Findings};
-use crate::chaos::history::{Address, Archive, Arrival, History, Message, Owner};
+use crate::chaos::history::{Address, Archive, Arrival, History, ITEMS_READ, Message, Owner, Site};
 
 pub(super) fn check(history: &History, findings: &mut Findings) {
     for archive in &history.archives {
@@ -14,6 +14,10 @@ pub(super) fn check(history: &History, findings: &mut Findings) {
             let ids = ids.get(&number).map_or(&[][..], Vec::as_slice);
             if is_sent_by_owner(history, archive, message) {
                 let what = || format!("it was acknowledged, and is not in the archive of its sender {name}");
+                findings.expect(Check::Archive, !ids.is_empty(), Some(number), what);
+            }
+            if is_among_newest_items(archive, number, message) {
+                let what = || format!("it was acknowledged, and is no item of the node {name}");
                 findings.expect(Check::Archive, !ids.is_empty(), Some(number), what);
             }
             for arrival in arrivals_from(history, archive, message) {
@@ -44,6 +48,7 @@ fn check_entries<'a>(
     let site = match archive.owner {
         Owner::Account(account) => history.cast.account_site(account),
         Owner::Room(room) => history.cast.room_site(room),
+        Owner::Node(_) => Site::Cluster,
     };
     let (mut ids, mut latest) = (HashMap::<usize, Vec<&str>>::new(), HashMap::new());
     for (number, id) in &archive.entries {
@@ -74,6 +79,13 @@ fn is_sent_by_owner(history: &History, archive: &Archive, message: &Message) -> 
         && message.acknowledged.is_some_and(|at| at < archive.read)
 }
 
+fn is_among_newest_items(archive: &Archive, number: usize, message: &Message) -> bool {
+    let is_newer = archive.entries.first().is_some_and(|(oldest, _)| *oldest < number);
+    matches!((archive.owner, message.to), (Owner::Node(owner), Address::Node(node)) if owner == node)
+        && message.acknowledged.is_some_and(|at| at < archive.read)
+        && (archive.entries.len() < ITEMS_READ || is_newer)
+}
+
 /// The arrivals of the message that must have been in this archive when it was read.
 fn arrivals_from<'a>(
     history: &'a History,
@@ -94,5 +106,6 @@ pub(super) fn name(history: &History, owner: Owner) -> &str {
     match owner {
         Owner::Account(account) => history.cast.account_jid(account),
         Owner::Room(room) => history.cast.room_jid(room),
+        Owner::Node(node) => history.cast.node_name(node),
     }
 }

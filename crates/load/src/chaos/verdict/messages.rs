@@ -121,6 +121,8 @@ fn check_errors(history: &History, number: usize, message: &Message, findings: &
     let holds = !is_delivered(history, message) || (may_repeat && !matches!(message.to, Address::Chat(_)));
     let what = || format!("it was delivered, and its sender got the error {}", last.condition);
     findings.expect(Check::DeliveredAndRefused, holds, Some(number), what);
+    let what = || format!("its sender got the error {}, and nothing had failed", last.condition);
+    findings.expect(Check::Refused, has_cause(history, message, last.at), Some(number), what);
     let on = |stream| message.errors.iter().filter(|error| error.stream == Some(stream)).count();
     let is_repeat = message
         .errors
@@ -128,6 +130,22 @@ fn check_errors(history: &History, number: usize, message: &Message, findings: &
         .filter_map(|error| error.stream)
         .any(|stream| on(stream) > 1 + message.repeated.len());
     findings.expect_once(is_repeat, || may_repeat, number, || "its sender got two errors".to_owned());
+}
+
+/// Returns whether the message can have been refused by the time `until`: a server had a fault, or the sender or the
+/// recipient has left the room.
+fn has_cause(history: &History, message: &Message, until: Millis) -> bool {
+    let has_left = |room, device| {
+        let mut stays = history.stays.iter().filter(|stay| stay.room == room && stay.device == device);
+        stays.any(|stay| stay.ended.is_some_and(|ended| (message.sent..=until).contains(&ended)))
+    };
+    let sender = history.device_of(message.stream);
+    !history.is_calm(message.sent, until)
+        || match message.to {
+            Address::Room(room) => has_left(room, sender),
+            Address::Occupant { room, device } => has_left(room, sender) || has_left(room, device),
+            Address::Chat(_) | Address::Node(_) => false,
+        }
 }
 
 /// Messages with the same key keep their order.
@@ -139,16 +157,20 @@ pub(super) fn conversation(message: &Message) -> (usize, Address) {
 }
 
 /// A new stream may get again what the client has not acknowledged on the old one. But the message must have the same
-/// archive id, by which a client recognises it.
+/// archive id, by which a client recognises it. A fault can also make a server forget the last acknowledgements.
 fn is_doubled(history: &History, earlier: &Arrival, later: &Arrival) -> bool {
     let has_other_id =
         earlier.archive_id.as_ref().zip(later.archive_id.as_ref()).is_some_and(|(a, b)| a != b);
+    let was_acknowledged = history.device_of(earlier.stream) == history.device_of(later.stream)
+        && !earlier.is_carbon
+        && history.streams.get(earlier.stream).is_some_and(|stream| earlier.order < stream.acknowledged);
     earlier.stream == later.stream
+        || (was_acknowledged && history.is_calm(earlier.at, later.at))
         || (has_other_id && history.account_of(earlier.stream) == history.account_of(later.stream))
 }
 
 /// Returns whether the promise permits that the message is at `end` twice by the time `until`. The cluster may repeat
-/// what it sends to another server or a component. Another server repeats a message only on a new connection.
+/// what it sends to a component. Servers repeat a message only on a new connection, or after a takeover.
 pub(super) fn may_repeat(history: &History, message: &Message, end: Site, until: Millis) -> bool {
     let start = history.cast.account_site(history.account_of(message.stream));
     let middle = match message.to {
@@ -162,7 +184,8 @@ pub(super) fn may_repeat(history: &History, message: &Message, end: Site, until:
             .is_none_or(|times| times.iter().any(|at| (message.sent..=until).contains(at)))
     };
     [(start, middle), (middle, end)].into_iter().any(|hop| match hop {
-        (Site::Cluster, Site::OtherServer | Site::Component) => true,
+        (Site::Cluster, Site::Component) => true,
+        (Site::Cluster, Site::OtherServer) => has_reconnected() || !history.is_calm(message.sent, until),
         (Site::OtherServer, Site::Cluster) => has_reconnected(),
         _ => false,
     })

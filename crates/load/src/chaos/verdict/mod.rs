@@ -5,6 +5,7 @@ mod archives;
 mod events;
 mod life;
 mod messages;
+mod pushes;
 mod recovery;
 mod rooms;
 #[cfg(test)]
@@ -29,25 +30,29 @@ pub(crate) enum Check {
     OutOfOrder,
     Misdelivered,
     DeliveredAndRefused,
+    Refused,
     Archive,
     Ghosts,
     ThrownOut,
     Events,
+    Pushes,
     Recovery,
     Evidence,
 }
 
 impl Check {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 13] = [
         Self::Lost,
         Self::Doubled,
         Self::OutOfOrder,
         Self::Misdelivered,
         Self::DeliveredAndRefused,
+        Self::Refused,
         Self::Archive,
         Self::Ghosts,
         Self::ThrownOut,
         Self::Events,
+        Self::Pushes,
         Self::Recovery,
         Self::Evidence,
     ];
@@ -60,10 +65,12 @@ impl Check {
             Self::OutOfOrder => ("out of order", "arrivals and archive entries"),
             Self::Misdelivered => ("misdelivered", "arrivals"),
             Self::DeliveredAndRefused => ("delivered and refused", "refused messages"),
+            Self::Refused => ("refused without a cause", "refused messages"),
             Self::Archive => ("archive differs", "comparisons with live messages"),
             Self::Ghosts => ("ghosts", "entries of occupant lists"),
             Self::ThrownOut => ("thrown out", "stays in rooms"),
             Self::Events => ("wrong events", "checks of the webhook's events"),
+            Self::Pushes => ("not woken", "sleeps of phones"),
             Self::Recovery => ("not served again", "clients and recoveries"),
             Self::Evidence => ("too little traffic", "minimums"),
         }
@@ -134,6 +141,7 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
     archives::check(history, &mut findings);
     events::check_due(history, &mut findings);
     events::check_arrivals(history, &mut findings);
+    pushes::check(history, &mut findings);
     let faults = recovery::check(history, demands, &mut findings);
     let messages = count(history);
     check_evidence(&messages, demands, &mut findings);
@@ -281,7 +289,7 @@ fn count_resent(history: &History, findings: &Findings) -> u64 {
 
 /// A server that accepts nothing, or refuses everything, loses nothing. Such a run must not pass.
 fn check_evidence(messages: &BTreeMap<&'static str, Counts>, demands: &Demands, findings: &mut Findings) {
-    /// Fewer messages of a kind may all be refused by chance.
+    /// Fewer messages of a kind may mostly be refused by chance.
     const SAMPLE_MIN: u64 = 20;
     let accepted: u64 =
         messages.values().map(|counts| counts.acknowledged.saturating_sub(counts.refused)).sum();
@@ -290,7 +298,17 @@ fn check_evidence(messages: &BTreeMap<&'static str, Counts>, demands: &Demands, 
         format!("only {accepted} messages were acknowledged and not refused; a run needs {least} to prove anything")
     });
     for (kind, counts) in messages.iter().filter(|(_, counts)| counts.sent >= SAMPLE_MIN) {
-        let what = || format!("{kind}: all {} were refused or not delivered", counts.sent);
-        findings.expect(Check::Evidence, counts.refused < counts.sent && counts.deliveries > 0, None, what);
+        let what = || {
+            format!(
+                "{kind}: {} of {} were refused, and there were {} deliveries",
+                counts.refused, counts.sent, counts.deliveries
+            )
+        };
+        findings.expect(
+            Check::Evidence,
+            2 * counts.refused <= counts.sent && counts.deliveries > 0,
+            None,
+            what,
+        );
     }
 }

@@ -42,7 +42,9 @@ fn cast() -> Cast {
 fn good() -> History {
     let mut history =
         History { cast: cast(), reconnections: Some(Vec::new()), drained: Some(900), ..History::default() };
-    history.streams = (0..6).map(|device| Stream { device, began: 0, ready: Some(1), ended: None }).collect();
+    history.streams = (0..6)
+        .map(|device| Stream { device, began: 0, ready: Some(1), acknowledged: 0, ended: None })
+        .collect();
     for device in [ANN_LAPTOP, BOB_LAPTOP] {
         history.stays.push(Stay { device, room: 0, entered: 2, ended: None, removal: None });
         history.views.push(View {
@@ -98,7 +100,14 @@ fn lose(history: &mut History, message: usize) {
     archives.for_each(|archive| archive.entries.retain(|(number, _)| *number != message));
 }
 
+/// A member dies while the messages are under way.
+fn kill(history: &mut History) {
+    history.faults.push(Episode { name: "kill".to_owned(), is_of_clients: false, from: 15, until: None });
+}
+
+/// The message is refused because of a fault.
 fn refuse(history: &mut History, message: usize) {
+    kill(history);
     let message = &mut history.messages[message];
     message.errors.push(Refusal { at: 40, stream: Some(message.stream), condition: "gone".to_owned() });
 }
@@ -279,15 +288,71 @@ fn new_stream_may_get_the_same_id_again() {
 }
 
 #[test]
+fn acknowledged_message_comes_again_only_after_a_fault() {
+    for (has_fault, expected) in [(false, &[Check::Doubled][..]), (true, &[])] {
+        check(expected, |history| {
+            history.streams[BOB_PHONE].acknowledged = history.arrivals;
+            let stream = history.begin_stream(BOB_PHONE, 25);
+            arrive(history, CHAT, stream);
+            has_fault.then(|| kill(history));
+        });
+    }
+}
+
+#[test]
+fn node_has_each_publication_once_and_in_order() {
+    for (items, expected) in [
+        (&[0, 1, 2][..], &[][..]),
+        (&[1, 2], &[Check::Archive]),
+        (&[0, 1, 1, 2], &[Check::Doubled]),
+        (&[1, 0, 2], &[Check::OutOfOrder]),
+    ] {
+        let entries = items.iter().map(|item| (ITEM + item, item.to_string())).collect();
+        check(expected, |history| {
+            history.archives.push(Archive { owner: Owner::Node(0), read: 1_000, entries })
+        });
+    }
+}
+
+#[test]
+fn chat_wakes_a_sleeping_phone() {
+    let sleep = Sleep { device: BOB_PHONE, from: 5, until: 25_000, is_woken: false };
+    check(&[Check::Pushes], |history| history.sleeps.push(sleep));
+    let (woken, short, later) =
+        (Sleep { is_woken: true, ..sleep }, Sleep { until: 9_000, ..sleep }, Sleep { from: 10, ..sleep });
+    check(&[], |history| history.sleeps = vec![woken, short, later, Sleep { device: ANN_PHONE, ..sleep }]);
+}
+
+#[test]
+fn error_needs_a_cause() {
+    for (message, has_left, expected) in
+        [(CHAT, true, &[Check::Refused][..]), (SAID, false, &[Check::Refused]), (SAID, true, &[])]
+    {
+        check(expected, |history| {
+            lose(history, message);
+            refuse(history, message);
+            history.faults[0].is_of_clients = true;
+            history.views.clear();
+            history.stays[0].ended = has_left.then_some(35);
+        });
+    }
+}
+
+#[test]
 fn servers_may_repeat_as_the_manual_says() {
-    check(&[], |history| arrive(history, OUTGOING, ABROAD_LAPTOP));
+    check(&[], |history| {
+        kill(history);
+        arrive(history, OUTGOING, ABROAD_LAPTOP);
+    });
     for (reconnections, expected) in
         [(Some(vec![25]), &[][..]), (Some(vec![5, 35]), &[Check::Doubled]), (None, &[])]
     {
-        check(expected, |history| {
-            history.reconnections = reconnections;
-            arrive(history, INCOMING, BOB_PHONE);
-        });
+        for (message, stream) in [(INCOMING, BOB_PHONE), (OUTGOING, ABROAD_LAPTOP)] {
+            check(expected, |history| {
+                history.reconnections.clone_from(&reconnections);
+                arrive(history, message, stream);
+            });
+        }
     }
 }
 
@@ -351,7 +416,12 @@ fn wrong_occupants_are_found() {
 fn time_to_recover_is_judged_only_on_demand() {
     check(&[Check::Recovery], |history| history.unserved.push((BOB_PHONE, "a login".to_owned())));
     let mut history = good();
-    history.faults.push(Episode { name: "kill".to_owned(), from: 1_000, until: Some(3_000) });
+    history.faults.push(Episode {
+        name: "kill".to_owned(),
+        is_of_clients: false,
+        from: 1_000,
+        until: Some(3_000),
+    });
     history.waits = vec![Wait { from: 1_200, until: 5_000 }, Wait { from: 6_000, until: 20_000 }];
     for (recovery_max, expected) in [(None, &[][..]), (Some(4_000), &[]), (Some(3_999), &[Check::Recovery])] {
         assert_eq!(failed(&history, &Demands { recovery_max, ..Demands::default() }), expected);
@@ -364,9 +434,9 @@ fn too_little_traffic_proves_nothing() {
         assert_eq!(failed(&good(), &Demands { acknowledged_min, ..Demands::default() }), expected);
     }
     check(&[Check::Evidence], |history| {
-        for _ in 0..20 {
+        for count in 0..20 {
             let number = history.send(ANN_LAPTOP, Address::Occupant { room: 0, device: BOB_LAPTOP }, 10);
-            refuse(history, number);
+            if count < 9 { arrive(history, number, BOB_LAPTOP) } else { refuse(history, number) }
         }
     });
 }
@@ -374,7 +444,7 @@ fn too_little_traffic_proves_nothing() {
 #[test]
 fn violation_shows_the_life_of_its_message() {
     let mut history = good();
-    history.faults.push(Episode { name: "kill".to_owned(), from: 15, until: None });
+    kill(&mut history);
     lose(&mut history, CHAT);
     let expected = [
         "   0.010 s  ann/laptop (stream 0) sends message 0 to bob",
