@@ -18,7 +18,10 @@ impl Context {
     }
 
     /// Sends an internal request to an account or a host, and returns its answer.
-    pub(crate) async fn tell<R: Request>(&self, to: &BareJid, request: R) -> Answer<R::Answer> {
+    ///
+    /// # Errors
+    /// The entity has refused, or has not answered.
+    pub async fn tell<R: Request>(&self, to: &BareJid, request: R) -> Answer<R::Answer> {
         let payload = self.request(Key::User(to.clone()), IqType::Set, &request.to_element()).await?;
         R::Answer::decode(payload.as_ref()).ok_or_else(ControlError::failed)
     }
