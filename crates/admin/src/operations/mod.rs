@@ -35,6 +35,7 @@ pub mod sending;
 pub mod server;
 pub mod sessions;
 pub mod space;
+pub mod store;
 pub mod tokens;
 pub mod trace;
 pub mod transfer;
@@ -143,6 +144,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<transfer::Export>(),
     Entry::of::<backup::Backup>(),
     Entry::of::<backup::Stream>(),
+    Entry::of::<store::Check>(),
     Entry::of::<server::Status>(),
     Entry::of::<overview::Show>(),
     Entry::of::<console::Link>(),
