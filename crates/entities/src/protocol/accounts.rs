@@ -72,6 +72,7 @@ elements! { "urn:stentor:reset:1";
 
 one_of! {
     /// A request about the link to reset a password.
+    #[expect(clippy::enum_variant_names, reason = "variants are named after their elements")]
     pub(crate) AboutReset: MakeReset, CheckReset, UseReset
 }
 

@@ -24,7 +24,7 @@ fn no_entrance_outlasts_the_end_of_its_account() {
             server.command_with(&words, input.as_bytes()).status.success()
         };
         console.run(&format!("admin grant {JULIET} --role read"), "");
-        console.run(&format!("invite --contact {JULIET}"), "");
+        console.run(&format!("invite {JULIET}"), "");
         let form = format!("address={JULIET}&password={}", encoded(PASSWORD));
         let login = console.log_in("/console/login", &form).expect("a login");
         let mut juliet = Client::online(server, address("permits"), &format!("{JULIET}/a"));

@@ -77,7 +77,7 @@ pub(super) fn list(chats: &mut Chats<'_>, request: &Request<'_>) -> Answer {
             Box::new(|chats, request, found| {
                 let query = request.payload.attribute("queryid").or(request.stanza.id()).unwrap_or_default();
                 for (chat, last) in &found.chats {
-                    let result = ElementBuilder::new("result", NS).attr("unread", &chat.unread().to_string());
+                    let result = ElementBuilder::new("result", NS).attr("unread", chat.unread().to_string());
                     let result = forwarded(result.attr("queryid", query), last);
                     chats.hand(request, [properties(result, NS, chat, request.now.unix).build()]);
                 }

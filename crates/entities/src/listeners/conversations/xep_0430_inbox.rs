@@ -31,7 +31,7 @@ pub(super) fn answer(chats: &mut Chats<'_>, request: &Request<'_>) -> Answer {
         Box::new(move |chats, request, found| {
             for found @ (chat, last) in &found.chats {
                 let id = chats.archive_id(found);
-                let entry = ElementBuilder::new("entry", NS).attr("unread", &chat.unread().to_string());
+                let entry = ElementBuilder::new("entry", NS).attr("unread", chat.unread().to_string());
                 let entry = entry.attr("jid", &chat.with).attr("id", &id).build();
                 let result = ElementBuilder::new("result", ns::ARCHIVE);
                 let result = result.attr("queryid", request.stanza.id().unwrap_or_default()).attr("id", &id);
@@ -42,9 +42,9 @@ pub(super) fn answer(chats: &mut Chats<'_>, request: &Request<'_>) -> Answer {
             }
             let (set, totals) = (found.set(chats), chats.summary()?);
             let fin = ElementBuilder::new("fin", NS)
-                .attr("total", &totals.chats.to_string())
-                .attr("unread", &totals.unread_chats.to_string())
-                .attr("all-unread", &totals.unread_messages.to_string());
+                .attr("total", totals.chats.to_string())
+                .attr("unread", totals.unread_chats.to_string())
+                .attr("all-unread", totals.unread_messages.to_string());
             Ok(Reply::With(fin.child(set.root()).build()))
         }),
     )

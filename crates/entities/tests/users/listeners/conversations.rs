@@ -41,6 +41,7 @@ fn asks(scene: &mut Scene, kind: &str, payload: &str) -> Vec<String> {
 /// The text and the count of each chat, and the answer to the request.
 fn summed(mut got: Vec<String>) -> (Vec<String>, String) {
     let end = got.pop().unwrap();
+    eprintln!("{end}");
     let chat = |it: &String| format!("{} {}", between(it, "<body>", "<"), between(it, " unread='", "'"));
     (got.iter().map(chat).collect(), end)
 }

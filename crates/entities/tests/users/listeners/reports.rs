@@ -121,11 +121,14 @@ fn report_about_a_nickname_names_its_author_to_the_own_host() {
     for (reporter, host, is_named) in [("ann@a.example/x", "a.example", true), (JULIET, "b.example", false)] {
         let mut scene = Scene::archiving();
         scene.come_online(&[reporter, SPAMMER]);
-        scene.sends(reporter, &format!("<presence to='{ROOM}/Ann'/>"));
-        scene.sends(SPAMMER, &format!("<presence to='{ROOM}/Pills'/>"));
+        let muc = "http://jabber.org/protocol/muc";
+        scene.sends(SPAMMER, &format!("<presence to='{ROOM}/Pills'><x xmlns='{muc}'/></presence>"));
+        let open = format!("<query xmlns='{muc}#owner'><x xmlns='jabber:x:data' type='submit'/></query>");
+        scene.sends(SPAMMER, &format!("<iq type='set' id='o' to='{ROOM}'>{open}</iq>"));
+        scene.sends(reporter, &format!("<presence to='{ROOM}/Ann'><x xmlns='{muc}'/></presence>"));
         scene.sends(SPAMMER, &format!("<message to='{ROOM}' type='groupchat'><body>buy</body></message>"));
         let got = scene.take(reporter).concat();
-        let id = got.rsplit_once("<stanza-id ").unwrap().1.split_once("/>").unwrap().0;
+        let id = got.rsplit_once("<stanza-id ").expect(&got).1.split_once("/>").unwrap().0;
         scene.closes(SPAMMER);
         let report = format!("<report xmlns='urn:xmpp:reporting:1'><stanza-id {id}/></report>");
         scene.sends(reporter, &block(&report).replace("romeo@example.net", &format!("{ROOM}/Pills")));

@@ -2,7 +2,7 @@
 //!
 //! - `formats.txt` has one example of each internal element and each record, with the test that makes it. Members of
 //!   the previous release read these bytes, so a change needs a format level.
-//! - `effects.txt` has a digest of the ordered effects of each scene. `STENTOR_EFFECTS=FOLDER` writes them out, to
+//! - `effects.txt` has a digest of the ordered effects of some scenes. `STENTOR_EFFECTS=FOLDER` writes them out, to
 //!   compare two commits.
 
 use sha2::{Digest, Sha256};
@@ -15,6 +15,9 @@ use stentor_xmpp::Stanza;
 
 /// The effects of one scene that count. Scenes with more only repeat themselves.
 const EFFECTS_MAX: usize = 2_000;
+
+/// The scenes whose effects are pinned. Backends and phones see their order, and no answer to a client shows it.
+const PINNED: [&str; 4] = ["webhooks::", "listeners::push::", "listeners::sleeping::", "listeners::groups::"];
 
 static FORMATS: LazyLock<Golden> = LazyLock::new(|| Golden::read("formats.txt"));
 static EFFECTS: LazyLock<Golden> = LazyLock::new(|| Golden::read("effects.txt"));
@@ -133,7 +136,9 @@ impl Drop for Pins {
         for (name, bytes) in &self.formats {
             FORMATS.check(name, format!("{by}{bytes}"), |known| known.starts_with(&by));
         }
-        let digest = data_encoding::HEXLOWER.encode(&Sha256::digest(&self.effects)[..8]);
-        EFFECTS.check(&scene, digest, |_| true);
+        if PINNED.iter().any(|subject| thread.name().unwrap().starts_with(subject)) {
+            let digest = data_encoding::HEXLOWER.encode(&Sha256::digest(&self.effects));
+            EFFECTS.check(&scene, format!("{digest:.16}"), |_| true);
+        }
     }
 }
