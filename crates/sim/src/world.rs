@@ -335,8 +335,11 @@ impl World {
         let users: BTreeSet<_> =
             self.clients.iter().filter(|c| c.available().is_some()).map(Client::account).collect();
         self.stage.coverage.users += users.len() as u64;
-        for member in self.processes.iter().flatten().filter_map(Process::member) {
-            self.stage.trace(|| format!("in the end: {member:?}"));
+        // These lines show private fields, which are no behaviour. So a digest leaves them out.
+        if self.stage.digest.is_none() {
+            for member in self.processes.iter().flatten().filter_map(Process::member) {
+                self.stage.trace(|| format!("in the end: {member:?}"));
+            }
         }
     }
 
