@@ -405,7 +405,6 @@ fn reset_link_sets_one_password() {
     console.stop(&[&good]);
 }
 
-/// S191
 #[test]
 fn wrong_passwords_count_against_the_forwarded_address() {
     for (proxies, expected) in [("['127.0.0.1']", true), ("['192.0.2.1']", false)] {

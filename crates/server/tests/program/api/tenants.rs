@@ -32,7 +32,6 @@ fn slow_bodies_stop_only_their_tenant() {
     api.stop();
 }
 
-/// S190
 #[test]
 fn tenant_learns_nothing_of_others() {
     let (api, service) = (Api::start(&[]), MockService::start());
