@@ -1,5 +1,5 @@
 //! XEP-0059 Result Set Management, version 1.0: pages of a long list, named by the item before or after them. Not
-//! here: pages by index (2.6), which are refused.
+//! here: pages by an index other than 0 (2.6), which are refused.
 
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{Condition, ns};
@@ -21,17 +21,18 @@ impl<T> Page<T> {
     /// Reads `<set/>`, if there is one.
     ///
     /// # Errors
-    /// The element cannot be read, asks for an index, or names an item that `known` refuses.
+    /// The element cannot be read, asks for an index above 0, or names an item that `known` refuses.
     pub(crate) fn parse(
         set: Option<Node<'_>>,
         most: usize,
         known: impl Fn(&str) -> Result<T, Condition>,
     ) -> Result<Self, Condition> {
         let text = |name| set.and_then(|set| set.child(name, ns::RESULT_SETS)).map(Node::text);
-        if text("index").is_some() {
+        if text("index").is_some_and(|index| index.trim() != "0") {
             return Err(Condition::FeatureNotImplemented);
         }
         let max = text("max")
+            .filter(|max| !max.trim().is_empty())
             .map(|max| max.trim().parse::<usize>().map_err(|_| Condition::BadRequest))
             .transpose()?;
         let item = |text: Option<&String>| {

@@ -219,3 +219,10 @@ fn flood_of_searches_leaves_room_for_others() {
     let count = |text| bench.answers.iter().filter(|answer| answer.contains(text)).count();
     assert_eq!((count("<rate-limit "), count("p000000")), (2_000 - 32, 1));
 }
+
+#[test]
+fn index_zero_and_empty_max_give_the_first_page() {
+    let mut bench = indexed(0, 3);
+    assert_eq!(page(&mut bench, "<max>2</max><index>0</index>"), "p000000 p000001 [0/3]");
+    assert_eq!(page(&mut bench, "<max/>"), "p000000 p000001 p000002 [0/3]");
+}
