@@ -57,6 +57,8 @@ pub struct HostConfig {
     pub anonymous: bool,
     /// True if an account name is refused if it looks like an existing one.
     pub refuse_lookalikes: bool,
+    /// Days for which the name of a removed account stays reserved.
+    pub removed_name_days: u64,
     /// The login mechanisms, the preferred ones first. If it is empty, those of `[auth]` are offered.
     pub mechanisms: Vec<Mechanism>,
     /// The provider that checks logins, if there is one.
@@ -95,6 +97,7 @@ impl Default for HostConfig {
             users_invite: false,
             anonymous: false,
             refuse_lookalikes: false,
+            removed_name_days: 36_500,
             mechanisms: Vec::new(),
             login: LoginSettings::default(),
             see_other_host: None,
@@ -141,6 +144,10 @@ impl Component for HostConfig {
         live("users_invite", &At(|host: &mut Self| &mut host.users_invite, Flag)),
         live("anonymous", &At(|host: &mut Self| &mut host.anonymous, Flag)),
         live("refuse_lookalikes", &At(|host: &mut Self| &mut host.refuse_lookalikes, Flag)),
+        live(
+            "removed_name_days",
+            &At(|host: &mut Self| &mut host.removed_name_days, Integer { min: 0, max: 36_500, unit: "days" }),
+        ),
         live("see_other_host", &At(|host: &mut Self| &mut host.see_other_host, Optional(OtherHost))),
         restart("rooms", &At(|host: &mut Self| &mut host.rooms, Flag)),
         restart("rooms_domain", &At(|host: &mut Self| &mut host.rooms_domain, Optional(DomainName))),

@@ -167,7 +167,7 @@ fn each_mistake_names_place_and_allowed_values() {
         &[
             "/etc/s.toml:5:1: host.0.keeep: is no setting; did you mean keep?; allowed: domain, certificate, key, acme, \
          client_authorities, client_crls, keep, archive, archive_days, registration, users_invite, anonymous, \
-         refuse_lookalikes, see_other_host, rooms, rooms_domain, room_creators, pubsub, \
+         refuse_lookalikes, removed_name_days, see_other_host, rooms, rooms_domain, room_creators, pubsub, \
          pubsub_domain, mechanisms, login, contact, upload",
             "/etc/s.toml:7:10: log.filter: is \"==\": invalid filter directive; allowed: error, warn, info, debug or \
          trace, and exceptions such as \"info,stentor_net=debug\"",

@@ -14,6 +14,8 @@ pub struct Profile {
     pub registration: bool,
     /// True if people whom a user invites can create an account (XEP-0401).
     pub users_invite: bool,
+    /// Days for which the name of a removed account stays reserved.
+    pub removed_name_days: u64,
     /// True if a provider checks logins, so accounts have no password here.
     pub has_provider: bool,
     /// True if the host accepts guests, who have no account (XEP-0175).
@@ -37,6 +39,7 @@ impl Default for Profile {
             contacts: Vec::new(),
             registration: false,
             users_invite: false,
+            removed_name_days: 36_500,
             has_provider: false,
             has_guests: false,
             has_rooms: true,

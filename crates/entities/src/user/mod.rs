@@ -51,7 +51,7 @@ use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub(crate) use account::REMOVED;
 pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_id, invitation_probe, invitation_uri};
-pub use account::{EXTERNAL, External, is_later, is_suspension, removed_name};
+pub use account::{EXTERNAL, External, is_later, is_name_reserved, is_suspension, removed_name};
 pub(crate) use contacts::{Sharing, bare_presence};
 pub(crate) use fact::{Fact, Gate};
 pub(crate) use feature::Asked;

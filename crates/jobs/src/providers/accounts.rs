@@ -4,14 +4,15 @@ use stentor_engine::{Command, FormatLevel, Key, Query, Reply, Rows};
 use stentor_entities::protocol::accounts::{Admission as Outcome, Admit, Create, Lapse, Suspend};
 use stentor_entities::protocol::{Internal, Payload};
 use stentor_entities::user::{
-    CREDENTIALS, DISABLED, EXTERNAL, External, collection, is_later, is_suspension, removed_name,
+    CREDENTIALS, DISABLED, EXTERNAL, External, collection, is_later, is_name_reserved, is_suspension,
+    removed_name,
 };
 use stentor_logins::Person;
 use stentor_xmpp::{BareJid, IqType, Stanza};
 
 use super::Providers;
 use crate::requests::understood;
-use crate::{Answer, ControlError};
+use crate::{Answer, Context, ControlError};
 
 /// What became of a person whom the provider knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +103,10 @@ impl Providers {
         let name = jid.local().filter(|name| stentor_xmpp::prepare_localpart(name).is_ok());
         let Some(name) = name.filter(|_| !stentor_xmpp::is_guest(jid)) else { return Ok(true) };
         match &self.administration.read(Key::User(jid.to_domain()), vec![removed_name(name)]).await[..] {
-            [Rows::Record(removed)] => Ok(removed.is_some()),
+            [removed @ Rows::Record(_)] => {
+                let host = self.administration.hosts().get(jid.domain()).cloned();
+                Ok(is_name_reserved(Some(removed), host.as_deref(), Context::now()))
+            }
             _ => Err(no_answer()),
         }
     }

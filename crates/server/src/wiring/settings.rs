@@ -101,6 +101,7 @@ fn profile(host: &HostConfig) -> Profile {
         contacts: contacts(&host.contact),
         registration: host.registration == Registration::Open,
         users_invite: host.users_invite && host.registration != Registration::Off,
+        removed_name_days: host.removed_name_days,
         has_provider: host.login.has_provider(),
         has_guests: host.anonymous,
         has_rooms: host.rooms,

@@ -25,7 +25,7 @@ pub use invitation_records::{invitation_id, invitation_probe};
 pub use lifecycle::CREDENTIALS;
 pub(crate) use lifecycle::Existing;
 pub(crate) use removed_names::REMOVED;
-pub use removed_names::query as removed_name;
+pub use removed_names::{is_name_reserved, query as removed_name};
 pub(crate) use xep_0077_registration::{FEATURE as REGISTRATION, PasswordChange};
 pub use xep_0175_guests::GUEST;
 pub(crate) use xep_0175_guests::{FEATURE as GUESTS, LEFT};

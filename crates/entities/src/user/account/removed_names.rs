@@ -1,6 +1,6 @@
 //! The names of removed accounts. Other servers, and contacts there, still give such a name the rights of its last
-//! owner. So nobody can register it again. Only an operator gives it out, by `stentor user add` or by an invitation
-//! with that name. The host's own entity stores the names, beside its invitations.
+//! owner. So nobody can register it for `removed_name_days`. Only an operator gives it out, by `stentor user add` or by
+//! an invitation with that name. The host's own entity stores the names, beside its invitations.
 
 use crate::protocol::Internal;
 use crate::protocol::invitations::{Ended, Removed, Revoke};
@@ -8,7 +8,8 @@ use crate::user::User;
 use crate::user::feature::Asked;
 use crate::user::iq::Origin;
 use crate::user::received::{Received, Step};
-use stentor_engine::{Collection, Effects, Key, Now, Query};
+use crate::{Profile, stored};
+use stentor_engine::{Collection, Effects, Key, Now, Query, Rows};
 use stentor_xmpp::is_guest;
 
 /// One record for each localpart.
@@ -17,6 +18,13 @@ pub(crate) const REMOVED: Collection = Collection("removed");
 /// Asks for the record that exists if an account with this localpart was removed.
 pub fn query(name: &str) -> Query {
     Query::Record { collection: REMOVED, key: name.into() }
+}
+
+/// True if the answer to [`query`] reserves the name at the time `unix`.
+pub fn is_name_reserved(answer: Option<&Rows>, host: Option<&Profile>, unix: u64) -> bool {
+    let Some(Rows::Record(Some(record))) = answer else { return false };
+    let removed = stored::read::<serde_json::Value>(&record.value).and_then(|it| it.get("at")?.as_u64());
+    removed.zip(host).is_none_or(|(at, host)| unix.saturating_sub(at) / 86_400_000 < host.removed_name_days)
 }
 
 impl User {

@@ -69,16 +69,16 @@ fn ask_store(request: &Request<'_>, asked: About) -> Answer {
         }
     };
     queries.push(records::query_old());
-    let next = move |_: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
+    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
         match records::migrate(rows.last(), effects) {
             true => ask_store(request, asked),
-            false => decide(request, asked, &rows, effects),
+            false => decide(user, request, asked, &rows, effects),
         }
     };
     Ok(Reply::Ask(queries, Box::new(next)))
 }
 
-fn decide(request: &Request<'_>, asked: About, rows: &[Rows], effects: &mut Effects) -> Answer {
+fn decide(user: &User, request: &Request<'_>, asked: About, rows: &[Rows], effects: &mut Effects) -> Answer {
     let (now, own) = (request.now.unix, || Invitation::read(rows.first()).ok_or(Condition::ItemNotFound));
     match &asked {
         About::Make(Make { token, ends, name, contact, groups }) => {
@@ -96,7 +96,7 @@ fn decide(request: &Request<'_>, asked: About, rows: &[Rows], effects: &mut Effe
             make(now, &Invitation::new(token, None, Some(contact), *ends), rows, effects)?;
             return Ok(answer.clone().map_or(Reply::Done, Reply::With));
         }
-        About::Claim(asked) => return claim(now, asked, rows, effects),
+        About::Claim(asked) => return claim(user, now, asked, rows, effects),
         About::Revoke(Revoke { contact }) => {
             let portion = List::Contact(contact).read(rows.first());
             portion.iter().for_each(|invitation| invitation.remove(effects));
@@ -129,8 +129,9 @@ fn make(now: u64, invitation: &Invitation, rows: &[Rows], effects: &mut Effects)
     Ok(())
 }
 
-fn claim(now: u64, asked: &Claim, rows: &[Rows], effects: &mut Effects) -> Answer {
-    let (name, was_removed) = (asked.name.as_deref(), matches!(rows.get(2), Some(Rows::Record(Some(_)))));
+fn claim(user: &User, now: u64, asked: &Claim, rows: &[Rows], effects: &mut Effects) -> Answer {
+    let name = asked.name.as_deref();
+    let was_removed = removed_names::is_name_reserved(rows.get(2), user.host.as_deref(), now);
     if asked.token.is_none() {
         let is_taken = was_removed || is_reserved(now, name, rows.get(1), None);
         return if is_taken { Err(Condition::Conflict.into()) } else { Ok(Reply::Done) };

@@ -34,3 +34,17 @@ fn only_operators_give_out_a_removed_name() {
     assert!(grants(&mut scene, "make", &format!("token='named' name='alice' {ends}")));
     assert!(grants(&mut scene, "claim", "token='named' name='alice'"));
 }
+
+#[test]
+fn removed_name_is_free_after_its_days() {
+    for days in [0, 2] {
+        let mut scene = Scene::new();
+        scene.changes_profile(|profile| profile.removed_name_days = days);
+        scene.account("alice@a.example");
+        assert_eq!(scene.command("alice@a.example", Command::RemoveAccount), Reply::Done);
+        for day in 0..3 {
+            assert_eq!(grants(&mut scene, "claim", "name='alice'"), day >= days, "day {day} of {days}");
+            scene.passes(86_400);
+        }
+    }
+}

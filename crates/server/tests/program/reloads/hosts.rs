@@ -12,6 +12,7 @@ pub(super) const ROWS: &[Row] = &[
     ("host.users_invite", "true", invitation_has_an_account),
     ("host.anonymous", "true", guest_is_served),
     ("host.refuse_lookalikes", "true", lookalike_is_refused),
+    ("host.removed_name_days", "0", removed_name_is_free),
     ("host.room_creators", "'operator'", |live| !creates_room(live)),
     ("host.mechanisms", "['PLAIN', 'SCRAM-SHA-1']", |live| {
         !live.stranger("own").1.contains(">SCRAM-SHA-512<")
@@ -101,6 +102,12 @@ fn creates_room(live: &Live) -> bool {
 
 fn lookalike_is_refused(live: &Live) -> bool {
     !registers(live, "lookalike", "ju1iet")
+}
+
+fn removed_name_is_free(live: &Live) -> bool {
+    live.server.account("again@example.org");
+    assert!(live.server.command(&["user", "remove", "again@example.org"]).status.success());
+    registers(live, "again", "again")
 }
 
 fn is_contact(live: &Live, kind: &str) -> bool {
