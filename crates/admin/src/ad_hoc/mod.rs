@@ -135,8 +135,7 @@ async fn answer(
             Err(Condition::NotAllowed.into())
         };
     }
-    let session =
-        payload.attribute("sessionid").filter(|id| !id.is_empty()).or(request.id()).unwrap_or_default();
+    let session = &context.hosts().session_of(Some(&payload));
     let stage = |status| {
         ElementBuilder::new("command", ns::COMMANDS)
             .attr("node", node)

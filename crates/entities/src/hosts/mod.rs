@@ -17,8 +17,10 @@ use crate::webhooks::Webhook;
 use crate::{CallServers, Domains, Host, Profile, Role};
 use known_hashes::KnownHashes;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use stentor_engine::{FormatLevel, Planted};
 use stentor_upload::SlotKey;
+use stentor_xml::Element;
 
 /// The limits of one account.
 #[derive(Clone, Debug)]
@@ -152,6 +154,8 @@ pub struct Hosts {
     pub(crate) known_hashes: Arc<KnownHashes>,
     /// The people who have subscribed to nodes.
     pub(crate) subscribers: Arc<People>,
+    /// The number of sessions that ad-hoc commands have begun.
+    commands: Arc<AtomicU64>,
     /// Random bytes of this process. Entities make the secrets that they store from them.
     pub seed: [u8; 32],
     /// Settings for communication with other servers. `None` if there is none.
@@ -179,6 +183,7 @@ impl Hosts {
             level: FormatLevel::NEWEST,
             known_hashes: Arc::default(),
             subscribers: Arc::default(),
+            commands: Arc::default(),
             seed: [0; 32],
             federation: None,
             planted: Planted::default(),
@@ -193,11 +198,19 @@ impl Hosts {
             level: before.level,
             started: before.started,
             seed: before.seed,
+            commands: Arc::clone(&before.commands),
             known_hashes: Arc::clone(&before.known_hashes),
             subscribers: Arc::clone(&before.subscribers),
             upload_space: Arc::clone(&before.upload_space),
             ..self
         }
+    }
+
+    /// The `sessionid` for the answer to a command: that of the request, or one that was never used (XEP-0050 3.3).
+    pub fn session_of(&self, command: Option<&Element>) -> String {
+        let given = command.and_then(|command| command.attribute("sessionid")).filter(|id| !id.is_empty());
+        let fresh = || format!("{:x}-{:x}", self.started, self.commands.fetch_add(1, Ordering::Relaxed));
+        given.map_or_else(fresh, Into::into)
     }
 
     /// True if a room service has this domain.

@@ -147,7 +147,8 @@ impl ServiceNode {
             ElementBuilder::new("note", ns::COMMANDS).attr("type", "warn").text(&text).build()
         });
         forms.iter().for_each(|form| self.write_to(request.now, owner, form, effects));
-        Ok(Answer::With(stage("completed", note.as_ref())))
+        let session = self.hosts.session_of(request.stanza.payload().as_ref());
+        Ok(Answer::With(stage(&session, "completed", note.as_ref())))
     }
 
     /// The form with which an owner approves or denies a request.

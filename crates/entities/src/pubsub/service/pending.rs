@@ -40,14 +40,14 @@ pub(super) fn discovered(payload: &Element, service: &str) -> Option<Element> {
 }
 
 /// One stage of the command, with a form to fill in or a note, if there is one.
-pub(crate) fn stage(status: &str, form: Option<&Element>) -> Element {
+pub(crate) fn stage(session: &str, status: &str, form: Option<&Element>) -> Element {
     let command = ElementBuilder::new("command", ns::COMMANDS).attr("node", GET_PENDING);
-    let command = command.attr("sessionid", "pending").attr("status", status);
+    let command = command.attr("sessionid", session).attr("status", status);
     form.into_iter().map(Element::root).fold(command, ElementBuilder::child).build()
 }
 
 /// The form that lists the nodes of an owner.
-pub(super) fn form(own: &Relations) -> Result<Element, StanzaError> {
+pub(super) fn form(session: &str, own: &Relations) -> Result<Element, StanzaError> {
     let nodes: Vec<&str> = owned(own).collect();
     if nodes.is_empty() {
         return Err(Refusal::Forbidden.into());
@@ -55,7 +55,7 @@ pub(super) fn form(own: &Relations) -> Result<Element, StanzaError> {
     let field =
         Field { options: &nodes, is_required: true, ..Field::new("pubsub#node", "list-single", "Node") };
     let form = forms::write("form", AUTHORIZATION, [field]);
-    Ok(stage("executing", Some(&form)))
+    Ok(stage(session, "executing", Some(&form)))
 }
 
 impl NodeService {
@@ -67,7 +67,7 @@ impl NodeService {
         let form = Submitted::within(payload.root());
         let is_cancelled = form.as_ref().is_some_and(Submitted::is_cancelled);
         if is_cancelled || payload.attribute("action") == Some("cancel") {
-            return Ok(Answer::With(stage("canceled", None)));
+            return Ok(Answer::With(stage(&self.hosts.session_of(Some(payload)), "canceled", None)));
         }
         let Some(form) = form else { return self.look_up(stanza, payload, effects) };
         let node = form.value("pubsub#node").ok_or(Condition::BadRequest)?;

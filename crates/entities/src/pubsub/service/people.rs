@@ -92,7 +92,7 @@ impl NodeService {
         let answer =
             match payload.as_ref().filter(|payload| payload.namespace() == ns::PUBSUB).and_then(verb_of) {
                 Some(verb) => Ok(written(verb.name(), &own, page.max)),
-                None => pending::form(&own),
+                None => pending::form(&self.hosts.session_of(payload.as_ref()), &own),
             };
         self.hosts.answer(&stanza, answer.map(Answer::With), effects);
     }

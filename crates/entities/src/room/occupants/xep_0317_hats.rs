@@ -243,8 +243,7 @@ impl Room {
                 ("completed", None)
             }
         };
-        let session =
-            payload.attribute("sessionid").map_or_else(|| format!("{:x}", now.unix), ToOwned::to_owned);
+        let session = self.hosts.session_of(Some(payload));
         let answer =
             ElementBuilder::new("command", ns::COMMANDS).attr("node", node).attr("sessionid", session);
         let answer = answer.attr("status", status);

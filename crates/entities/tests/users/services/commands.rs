@@ -193,3 +193,26 @@ fn disabled_account_lets_nobody_in_and_keeps_its_mail() {
     scene.sends(ROMEO, "<presence/>");
     assert!(scene.take(ROMEO).concat().contains("<body>Romeo?</body>"));
 }
+
+/// 3.3
+#[test]
+fn each_session_has_its_own_id() {
+    let mut scene = Scene::online(&[ROMEO]);
+    scene.sends(
+        ROMEO,
+        "<presence to='r@rooms.a.example/r'><x xmlns='http://jabber.org/protocol/muc'/></presence>",
+    );
+    let table = [
+        ("a.example", "urn:stentor:devices#remove"),
+        ("r@rooms.a.example", "urn:xmpp:hats:commands:create"),
+        ("pubsub.a.example", "http://jabber.org/protocol/pubsub#get-pending"),
+    ];
+    for (to, node) in table {
+        let [first, second, given] = ["", "", "sessionid='mine'"].map(|session| {
+            let command = format!("<command xmlns='{COMMANDS}' node='{node}' action='cancel' {session}/>");
+            scene.sends(ROMEO, &format!("<iq type='set' id='k' to='{to}'>{command}</iq>"));
+            scene.take(ROMEO).pop().expect("an answer")
+        });
+        assert!(first != second && given.contains("sessionid='mine'"), "{first} {second} {given}");
+    }
+}

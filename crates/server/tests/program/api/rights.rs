@@ -206,6 +206,8 @@ fn commands_in_a_client_follow_the_role() {
         }
     }
     assert!(run(ROMEO, list, "").contains(JULIET));
+    let session = || Some(run(ROMEO, list, "").split_once("sessionid='")?.1.split('\'').next()?.to_owned());
+    assert_ne!(session(), session(), "XEP-0050 3.3");
     let other = "<field var='accountjids'><value>a@example.net</value></field>";
     assert!(run(ROMEO, "http://jabber.org/protocol/admin#delete-user", other).contains("<forbidden"));
     assert!(run(ROMEO, "urn:stentor:operation#stop", "").contains("<feature-not-implemented"));
