@@ -2,14 +2,14 @@
 
 use super::{Nodes, Usage, defaults, name_of, query, read, with_node, xep_0402_bookmarks};
 use crate::pubsub::model::item::{self, ITEMS, NODES};
-use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
+use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, changes, event};
 use crate::stanza::xep_0004_forms::Submitted;
 use crate::user::{Answer, Reply, Request, ask};
 use std::collections::BTreeSet;
 use stentor_engine::Rows;
 use stentor_xml::{ElementBuilder, Node as Xml};
+use stentor_xmpp::Condition;
 use stentor_xmpp::ns::{PUBSUB, PUBSUB_OWNER};
-use stentor_xmpp::{BareJid, Condition};
 
 /// `<create/>` (8.1), which may come with a configuration.
 pub(crate) fn create(request: &Request<'_>, verb: Xml<'_>) -> Answer {
@@ -120,46 +120,47 @@ pub(crate) fn empty(verb: Xml<'_>) -> Answer {
 pub(crate) fn affiliations(request: &Request<'_>, verb: Xml<'_>) -> Answer {
     let name: Box<str> = name_of(verb)?.into();
     let is_get = request.kind == stentor_xmpp::IqType::Get;
-    let mut changes = Vec::new();
-    for entity in verb.children() {
-        let who =
-            entity.attribute("jid").and_then(|jid| BareJid::parse(jid).ok()).ok_or(Refusal::InvalidJid)?;
-        // 8.9.2: without the attribute nothing changes.
-        let Some(affiliation) = entity.attribute("affiliation") else { continue };
-        match Affiliation::read(affiliation).ok_or(Condition::BadRequest)? {
-            Some(Affiliation::Owner) if who == request.from.to_bare() => {}
-            Some(Affiliation::Owner | Affiliation::Publisher) => {
-                return Err(Refusal::Unsupported("publisher-affiliation").into());
-            }
-            Some(Affiliation::PublishOnly) => {
-                return Err(Refusal::Unsupported("publish-only-affiliation").into());
-            }
-            affiliation => changes.push((who, affiliation)),
-        }
-    }
-    with_node(&name.clone(), move |account, _, mut node| {
+    let asked = changes::affiliations(verb)?;
+    with_node(&name.clone(), move |account, request, mut node| {
         if is_get {
-            let list = ElementBuilder::new("pubsub", PUBSUB_OWNER).open("affiliations", PUBSUB_OWNER);
-            let write = |list: ElementBuilder, who: &str, affiliation: &str| {
-                list.open("affiliation", PUBSUB_OWNER)
-                    .attr("jid", who)
-                    .attr("affiliation", affiliation)
-                    .close()
-            };
-            let list = write(list.attr("node", &*name), account.jid().as_str(), "owner");
-            let named = node.affiliations().fold(list, |list, (who, what)| write(list, who, what.name()));
-            return Ok(Reply::With(named.build()));
+            let named = node.affiliations().map(|(who, what)| (who, what.name()));
+            let all = [(account.jid().as_str(), "owner")].into_iter().chain(named);
+            return Ok(Reply::With(changes::list(&name, "affiliation", all)));
         }
-        let mut new = BTreeSet::new();
-        for (who, affiliation) in changes {
-            if affiliation.is_some() && node.affiliation(who.as_str()).is_none() {
-                account.check_outbox()?;
-                new.insert(who.clone());
+        let (mut new, mut refused, mut limit) = (BTreeSet::new(), Vec::new(), None);
+        for (who, affiliation) in asked {
+            let is_new = affiliation.is_some() && node.affiliation(who.as_str()).is_none();
+            match affiliation {
+                Some(Affiliation::Owner) if who == *account.jid() => continue,
+                // 8.9.2.4: a node needs an owner.
+                _ if who == *account.jid() => {
+                    refused.push((who.to_string(), "owner"));
+                    continue;
+                }
+                Some(Affiliation::Owner | Affiliation::Publisher) => {
+                    return Err(Refusal::Unsupported("publisher-affiliation").into());
+                }
+                Some(Affiliation::PublishOnly) => {
+                    return Err(Refusal::Unsupported("publish-only-affiliation").into());
+                }
+                _ if is_new => account.check_outbox()?,
+                _ => {}
             }
-            node.affiliate(who.as_str(), affiliation)?;
+            if let Err(full) = node.affiliate(who.as_str(), affiliation) {
+                limit = Some(full);
+                refused.push((who.to_string(), "none"));
+            } else if is_new {
+                new.insert(who);
+            }
         }
         account.announce_rights(&new);
         account.put_node(&name, Some(node.bytes), &node);
-        Ok(Reply::Done)
+        match (changes::error(request.stanza, &name, "affiliation", &refused, limit), request.origin.client())
+        {
+            (None, _) => return Ok(Reply::Done),
+            (Some(error), Some(client)) => account.deliver(client, &error),
+            (Some(_), None) => return Err(Condition::NotAcceptable.into()),
+        }
+        Ok(Reply::Itself)
     })
 }

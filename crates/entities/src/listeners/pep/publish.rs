@@ -42,7 +42,10 @@ pub(crate) fn publish(request: &Request<'_>, verb: Xml<'_>) -> Answer {
 fn read_publication(request: &Request<'_>, verb: Xml<'_>) -> Result<Publication, Refusal> {
     let node = name_of(verb)?.into();
     let mut items = verb.children();
-    let (Some(item), None) = (items.next(), items.next()) else { return Err(Refusal::ItemRequired) };
+    let item = items.next().ok_or(Refusal::ItemRequired)?;
+    if items.next().is_some() {
+        return Err(Refusal::SeveralItems);
+    }
     let mut payloads = item.children();
     let payload = payloads.next().ok_or(Refusal::PayloadRequired)?;
     if payloads.next().is_some() {

@@ -6,6 +6,7 @@
 //! an entity of its own, [`crate::ServiceNode`].
 
 pub(crate) mod address;
+pub(crate) mod changes;
 pub(crate) mod config;
 pub(crate) mod event;
 mod form;

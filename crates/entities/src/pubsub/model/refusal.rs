@@ -14,6 +14,8 @@ pub(crate) enum Refusal {
     NodeRequired,
     /// The request names no item.
     ItemRequired,
+    /// A publication has more than one item (7.1.1).
+    SeveralItems,
     /// An item has no payload.
     PayloadRequired,
     /// An item has more than one payload.
@@ -81,6 +83,7 @@ impl Refusal {
             Self::NoRoom(who, max, unit) => format!("{who} can have at most {max} {unit}."),
             Self::Busy(max) => format!("{max} requests are waiting already. Try again in a few seconds."),
             Self::TooManyNamed(max) => format!("A request can name at most {max} items."),
+            Self::SeveralItems => "A request can publish only one item.".to_owned(),
             Self::BadOption(name, home) => options::rule(name, home)?,
             Self::TooManySubscriptions(who, max) => format!("{who} can have at most {max} subscriptions."),
             Self::TooManyNodes(max) => format!("An account can have {max} nodes here. Delete one first."),
@@ -108,6 +111,7 @@ impl From<Refusal> for StanzaError {
             R::NoNode => (ItemNotFound, Cancel, ""),
             R::NodeRequired => (BadRequest, Modify, "nodeid-required"),
             R::ItemRequired => (BadRequest, Modify, "item-required"),
+            R::SeveralItems => (BadRequest, Modify, ""),
             R::PayloadRequired => (BadRequest, Modify, "payload-required"),
             R::InvalidPayload => (BadRequest, Modify, "invalid-payload"),
             R::TooBig(..) => (NotAcceptable, Modify, "payload-too-big"),

@@ -1,53 +1,32 @@
-//! Changes of affiliations and subscriptions by owners (XEP-0060 8.8, 8.9). If some changes of a request are not
-//! possible, the others are still made, and the error lists those that were not.
+//! Changes of affiliations and subscriptions by owners (XEP-0060 8.8, 8.9).
 
 use super::ServiceNode;
 use super::requests::Request;
-use crate::pubsub::model::{Access, Affiliation, Node, Refusal};
+use crate::pubsub::model::{Access, Affiliation, Node, Refusal, changes};
 use crate::stanza::answer::{Answer, Answered};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
-use stentor_xml::{Element, ElementBuilder, Node as Xml};
-use stentor_xmpp::{BareJid, Condition, Jid, StanzaError, ns};
+use stentor_xml::Node as Xml;
+use stentor_xmpp::{BareJid, Jid};
 
 impl ServiceNode {
     /// The people with an affiliation (8.9.1).
     pub(super) fn affiliations(&self) -> Answer {
         let named = self.node.affiliations().map(|(who, affiliation)| (who, affiliation.name()));
-        Answer::With(self.list_of("affiliation", named))
+        Answer::With(changes::list(&self.name, "affiliation", named))
     }
 
     /// The subscribers (8.8.1), without pending ones.
     pub(super) fn subscriptions(&self) -> Answer {
         let approved = self.subscribers.iter().filter(|(_, subscription)| subscription.is_approved);
         let approved = approved.map(|(jid, subscription)| (jid.as_str(), subscription.state()));
-        Answer::With(self.list_of("subscription", approved))
-    }
-
-    fn list_of<'a>(&self, one: &str, people: impl Iterator<Item = (&'a str, &'a str)>) -> Element {
-        let list = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open(&format!("{one}s"), ns::PUBSUB_OWNER);
-        let list = people.fold(list.attr("node", &*self.name), |list, (jid, state)| {
-            list.open(one, ns::PUBSUB_OWNER).attr("jid", jid).attr(one, state).close()
-        });
-        list.build()
+        Answer::With(changes::list(&self.name, "subscription", approved))
     }
 
     /// Gives people affiliations, or takes them away (8.9.2).
     pub(super) fn affiliate(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
-        let mut changes = Vec::new();
-        for entity in request.verb()?.children() {
-            let who = entity.attribute("jid").and_then(|jid| BareJid::parse(jid).ok());
-            let who = who.ok_or(Refusal::InvalidJid)?;
-            // 8.9.2.1: without the attribute nothing changes.
-            let Some(affiliation) = entity.attribute("affiliation") else { continue };
-            let affiliation = Affiliation::read(affiliation).ok_or(Condition::BadRequest)?;
-            if changes.iter().any(|(other, _)| *other == who) {
-                return Err(Condition::BadRequest.into());
-            }
-            changes.push((who, affiliation));
-        }
         let (mut refused, mut limit, deciding) = (Vec::new(), None, self.roster_owner());
-        for (who, affiliation) in changes {
+        for (who, affiliation) in changes::affiliations(request.verb()?)? {
             let before = self.node.affiliation(who.as_str());
             // 8.9.2.4: a node needs an owner.
             let is_last =
@@ -130,8 +109,7 @@ impl ServiceNode {
         self.outcome(request, "subscription", &refused, limit, effects)
     }
 
-    /// Answers with an empty result, or with an error that lists unchanged entries and their states. `limit` is
-    /// the limit that a change has met, if one has.
+    /// Answers with an empty result, or with an error that lists unchanged entries and their states.
     fn outcome(
         &self,
         request: &Request<'_>,
@@ -140,15 +118,10 @@ impl ServiceNode {
         limit: Option<Refusal>,
         effects: &mut Effects,
     ) -> Answered {
-        if refused.is_empty() {
+        let Some(error) = changes::error(request.stanza, &self.name, name, refused, limit) else {
             return Ok(Answer::Done);
-        }
-        let text = limit.and_then(|limit| StanzaError::from(limit).text);
-        let error = StanzaError { text, ..Condition::NotAcceptable.into() };
-        if let Some(mut reply) = request.stanza.error_reply(error) {
-            reply.push(&self.list_of(name, refused.iter().map(|(jid, state)| (jid.as_str(), *state))));
-            self.hosts.send(reply, effects);
-        }
+        };
+        self.hosts.send(error, effects);
         Ok(Answer::Itself)
     }
 }

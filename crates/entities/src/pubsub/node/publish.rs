@@ -80,7 +80,8 @@ impl ServiceNode {
             (None, _) if !takes_items => return Ok(None),
             (Some(_), _) if !takes_items => return Err(Refusal::ItemForbidden),
             (Some(item), None) => item,
-            _ => return Err(Refusal::ItemRequired),
+            (Some(_), Some(_)) => return Err(Refusal::SeveralItems),
+            (None, _) => return Err(Refusal::ItemRequired),
         };
         let id = item.attribute("id").filter(|id| !id.is_empty());
         id.map_or(Ok(()), check_id)?;

@@ -2,6 +2,7 @@
 
 mod access;
 mod devices;
+mod homes;
 mod kept;
 mod limits;
 mod losing;

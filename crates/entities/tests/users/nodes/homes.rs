@@ -1,0 +1,42 @@
+//! An account's nodes answer as those of the service do.
+
+use super::{HAMLET, HOMES, NODE, asks_at, court, creates_at};
+
+/// 8.9.2.4
+#[test]
+fn refused_affiliation_is_returned() {
+    let entry = |who: &str, what: &str| format!("<affiliation jid='{who}@a.example' affiliation='{what}'/>");
+    let list =
+        |entries: &[String]| format!("<affiliations node='{NODE}'>{}</affiliations>", entries.concat());
+    for (home, what) in HOMES.into_iter().flat_map(|home| [(home, "none"), (home, "outcast")]) {
+        let mut scene = court();
+        creates_at(&mut scene, home, &[]);
+        let mut asks =
+            |kind, entries: &[String]| asks_at(&mut scene, (HAMLET, home), kind, "#owner", &list(entries));
+        let got = asks("set", &[entry("horatio", "member"), entry("hamlet", what)]);
+        assert!(
+            got.contains("<not-acceptable ") && got.contains(&list(&[entry("hamlet", "owner")])),
+            "{got}"
+        );
+        let got = asks("set", &[entry("horatio", "outcast"), entry("horatio", "none")]);
+        assert!(got.contains("<bad-request "), "{got}");
+        let got = asks("get", &[]);
+        assert!(got.contains(&list(&[entry("hamlet", "owner"), entry("horatio", "member")])), "{got}");
+    }
+}
+
+/// 7.1.1
+#[test]
+fn two_items_are_refused_with_the_limit() {
+    for home in HOMES {
+        let mut scene = court();
+        creates_at(&mut scene, home, &[]);
+        let publish =
+            format!("<publish node='{NODE}'>{}</publish>", "<item><a xmlns='x:y'/></item>".repeat(2));
+        let got = asks_at(&mut scene, (HAMLET, home), "set", "", &publish);
+        assert!(
+            got.contains("<bad-request ") && got.contains("one item") && !got.contains("item-required"),
+            "{got}"
+        );
+    }
+}
