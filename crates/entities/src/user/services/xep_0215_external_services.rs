@@ -70,8 +70,10 @@ fn answer(user: &User, request: &Request<'_>) -> Answer {
     let (name, asked) = match payload.name() {
         "services" => ("services", payload.root()),
         "credentials" => {
-            let service = payload.child("service", ns::EXTERNAL_SERVICES).ok_or(Condition::BadRequest)?;
-            ("credentials", service)
+            // 3.3: the request must have both.
+            let service = payload.child("service", ns::EXTERNAL_SERVICES);
+            let service = service.filter(|it| it.attribute("host").and(it.attribute("type")).is_some());
+            ("credentials", service.ok_or(Condition::BadRequest)?)
         }
         _ => return Err(Condition::BadRequest.into()),
     };

@@ -37,3 +37,16 @@ fn password_of_a_guest_lasts_an_hour() {
     let got = scene.take(GUEST).concat();
     assert!(got.contains("username='1700003600:"), "{got}");
 }
+
+/// 3.3
+#[test]
+fn request_for_credentials_needs_host_and_type() {
+    let mut scene = Scene::online(&[ALICE]);
+    for service in ["host='x'", "host='turn.a.example'", "type='turn'"] {
+        let got = ask(
+            &mut scene,
+            &format!("<credentials xmlns='urn:xmpp:extdisco:2'><service {service}/></credentials>"),
+        );
+        assert!(got.contains("<error type='modify'") && got.contains("<bad-request "), "{service}: {got}");
+    }
+}
