@@ -9,6 +9,7 @@ use crate::room::occupants::{List, Notice, Occupant, Then};
 use crate::room::requests::Request;
 use crate::stanza::answer::{Answer, Answered};
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, ns};
@@ -38,9 +39,23 @@ impl Room {
 
     /// The people with a role or an affiliation (8.5, 9.2, 9.5, 9.8, 10.5, 10.8).
     pub(crate) fn lists(&self, from: &Jid, payload: &Element) -> Result<Answer, StanzaError> {
-        let item = payload.child("item", ns::MUC_ADMIN).ok_or(Condition::BadRequest)?;
+        let items = payload.children().filter(|item| item.is("item", ns::MUC_ADMIN));
+        let asked: BTreeSet<_> =
+            items.map(|item| (item.attribute("role"), item.attribute("affiliation"))).collect();
+        asked.first().ok_or(Condition::BadRequest)?;
         let query = ElementBuilder::new("query", ns::MUC_ADMIN);
-        let query = match (item.attribute("role"), item.attribute("affiliation")) {
+        let query = asked.into_iter().try_fold(query, |query, list| self.list(from, list, query))?;
+        Ok(Answer::With(query.build()))
+    }
+
+    /// Adds the list of one role or one affiliation to an answer.
+    fn list(
+        &self,
+        from: &Jid,
+        list: (Option<&str>, Option<&str>),
+        query: ElementBuilder,
+    ) -> Result<ElementBuilder, Condition> {
+        Ok(match list {
             (Some(role), None) => {
                 let role = Role::from_name(role).ok_or(Condition::BadRequest)?;
                 self.check_reads_role(self.standing(from), role)?;
@@ -68,9 +83,8 @@ impl Room {
                     item.close()
                 })
             }
-            _ => return Err(Condition::BadRequest.into()),
-        };
-        Ok(Answer::With(query.build()))
+            _ => return Err(Condition::BadRequest),
+        })
     }
 
     fn check_reads_role(&self, actor: Standing, role: Role) -> Result<(), Condition> {

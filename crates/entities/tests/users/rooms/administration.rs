@@ -233,3 +233,19 @@ fn moderation_is_understood_as_it_was_before() {
     scene.gets(B, &[&told]);
     scene.gets(A, &[&told, &done(A)]);
 }
+
+#[test]
+fn one_request_gets_each_list_once() {
+    let mut scene = room(&[], &[]);
+    let items =
+        "<item jid='bob@b.example' affiliation='admin'/><item jid='carol@a.example' affiliation='member'/>";
+    administers(&mut scene, A, "set", items);
+    scene.clear();
+    let lists =
+        ["admin", "owner", "member", "admin"].map(|list| format!("<item affiliation='{list}'/>")).concat();
+    administers(&mut scene, A, "get", &lists);
+    assert_eq!(scene.take(A).concat().matches("<item ").count(), 3);
+    // An admin may read the members, but not the owners.
+    administers(&mut scene, B, "get", "<item affiliation='member'/><item affiliation='owner'/>");
+    scene.gets(B, &[&refused(B, "forbidden")]);
+}
