@@ -131,7 +131,7 @@ impl<'a, L: Listener> InRoom<'a, L> {
 
     /// Tells the occupants to read the room's information again.
     pub(crate) fn tell_of_change(&mut self) {
-        self.room.tell_all(Config::CHANGED, self.out.effects);
+        self.room.tell_all(&[Config::CHANGED], self.out.effects);
     }
 
     /// Changes the configuration. A room that does not exist is created with it, and has no owner.

@@ -1,10 +1,12 @@
-//! XEP-0045 Multi-User Chat, version 1.35.5: the status codes in a room's presence.
+//! XEP-0045 Multi-User Chat, version 1.35.5: the status codes in a room's presence and messages.
 
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Stanza, ns};
+use stentor_xmpp::{FullJid, Stanza, ns};
 
 /// The presence is about its recipient.
 pub(crate) const OWN: u16 = 110;
+/// The occupant has another nickname than it asked for (7.2.2). The parser adds it to a request, if it is the cause.
+pub(crate) const OTHER_NICKNAME: u16 = 210;
 /// The occupant has changed the nickname (7.6).
 pub(crate) const NEW_NICKNAME: u16 = 303;
 
@@ -13,6 +15,14 @@ pub(crate) fn codes(presence: &Stanza) -> Vec<u16> {
     let Some(x) = presence.child("x", ns::MUC_USER) else { return Vec::new() };
     let statuses = x.children().filter(|child| child.is("status", ns::MUC_USER));
     statuses.filter_map(|status| status.attribute("code")?.parse().ok()).collect()
+}
+
+/// The codes besides [`OWN`] for a client that gets `address` by this request. `others` are codes with their conditions.
+pub(crate) fn own_codes(request: &Stanza, address: &FullJid, others: &[(u16, bool)]) -> Vec<u16> {
+    let is_other = request.to().is_some_and(|to| to.as_str() != address.as_str())
+        || codes(request).contains(&OTHER_NICKNAME);
+    let all = others.iter().copied().chain([(OTHER_NICKNAME, is_other)]);
+    all.filter_map(|(code, is_so)| is_so.then_some(code)).collect()
 }
 
 /// The element `x` about somebody who is not in the room. Status codes can follow.

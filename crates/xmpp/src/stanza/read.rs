@@ -4,7 +4,9 @@ use super::content::{Content, Span};
 use super::{IqType, Kind, MessageType, PresenceType, Stanza, StanzaType};
 use crate::{Condition, Jid, JidError, StanzaError, StreamCondition, StreamError, ns};
 use std::sync::Arc;
-use stentor_xml::{Error, Frame, Framer, Limits, RawAttribute, RawElement, XML_NS, escape_attribute};
+use stentor_xml::{
+    ElementBuilder, Error, Frame, Framer, Limits, RawAttribute, RawElement, XML_NS, escape_attribute,
+};
 
 /// Why an element is no valid stanza.
 #[derive(Clone, Debug)]
@@ -57,6 +59,9 @@ impl Stanza {
         let stanza_type = header.stanza_type.unwrap_or(kind.usual_type());
         let stanza = Self { content: header.content, to, from, stanza_type };
         match fault {
+            None if stanza_type == StanzaType::Presence(PresenceType::Available) => {
+                Ok(with_changed_nickname(stanza, raw))
+            }
             None => Ok(stanza),
             Some(condition) => {
                 let mut error = StanzaError::from(condition);
@@ -101,6 +106,18 @@ impl Stanza {
         let (to, from) = (header.to.transpose().ok()?, header.from.transpose().ok()?);
         Some(Self { content: header.content, to, from, stanza_type: header.stanza_type? })
     }
+}
+
+/// Adds the status 210 of XEP-0045 7.2.2 if the preparation has changed the recipient's resourcepart. Only the parser
+/// sees both spellings, and the room may be on another member. Rooms remove the element.
+fn with_changed_nickname(mut presence: Stanza, raw: &RawElement<'_>) -> Stanza {
+    let Some(prepared) = presence.to().and_then(Jid::resource) else { return presence };
+    if raw.attribute("to").is_some_and(|to| to.split_once('/').is_some_and(|(_, it)| it != prepared)) {
+        let x = ElementBuilder::new("x", ns::MUC_USER).open("status", ns::MUC_USER);
+        presence.remove(|child| child.is("x", ns::MUC_USER));
+        presence.push(&x.attr("code", "210").build());
+    }
+    presence
 }
 
 /// The recipient without its invalid resourcepart. The error comes from this address, so that a client can tell which

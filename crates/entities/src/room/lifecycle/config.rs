@@ -326,6 +326,17 @@ impl Config {
     /// The status code that notifies occupants of a change (10.2.1).
     pub(crate) const CHANGED: u16 = 104;
 
+    /// The status codes for the change from `before` (10.2.1).
+    pub(crate) fn codes_since(&self, before: Self) -> Vec<u16> {
+        let is_non_anonymous = self.is_non_anonymous;
+        let whois =
+            (before.is_non_anonymous != is_non_anonymous).then_some(if is_non_anonymous { 172 } else { 173 });
+        whois
+            .into_iter()
+            .chain((Self { is_non_anonymous, ..before } != *self).then_some(Self::CHANGED))
+            .collect()
+    }
+
     /// The fields of the form with their current values.
     pub(crate) fn fields(&self) -> Vec<Shown> {
         let mut config = self.clone();
@@ -351,9 +362,10 @@ impl Config {
     pub(crate) fn with(&self, form: &Submitted) -> Result<Self, StanzaError> {
         let refused = |text: String| StanzaError::new(Condition::NotAcceptable).with_text(text);
         let mut config = self.clone();
-        // A password protects the room, unless the same form turns that off. Other servers have no field for that.
-        config.is_password_protected |=
-            form.value("muc#roomconfig_roomsecret").is_some_and(|it| !it.is_empty());
+        // The password turns the protection on or off, unless the same form decides that. Other servers have no such field.
+        if let Some(password) = form.values("muc#roomconfig_roomsecret") {
+            config.is_password_protected = password.first().is_some_and(|it| !it.is_empty());
+        }
         for (var, label, value) in FIELDS {
             let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));
             if let Some(values) = earlier.and_then(|name| form.values(&name)).or_else(|| form.values(var)) {

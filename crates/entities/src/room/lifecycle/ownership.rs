@@ -137,13 +137,8 @@ impl Room {
         if self.config.is_non_anonymous && !before.is_non_anonymous {
             self.reveal_addresses(effects);
         }
-        let code = match (before.is_non_anonymous, self.config.is_non_anonymous) {
-            (false, true) => 172,
-            (true, false) => 173,
-            _ => Config::CHANGED,
-        };
         if matches!(self.stage, Stage::Open) {
-            self.tell_all(code, effects);
+            self.tell_all(&self.config.codes_since(before), effects);
         }
     }
 
@@ -157,9 +152,9 @@ impl Room {
         self.end_if_left(now, effects);
     }
 
-    /// Sends all occupants a message of the room itself, with a status code.
-    pub(crate) fn tell_all(&self, code: u16, effects: &mut Effects) {
-        let x = with_codes(ElementBuilder::new("x", ns::MUC_USER), &[code]);
+    /// Sends all occupants a message of the room itself, with status codes.
+    pub(crate) fn tell_all(&self, codes: &[u16], effects: &mut Effects) {
+        let x = with_codes(ElementBuilder::new("x", ns::MUC_USER), codes);
         self.send_to_all(&self.empty_message().with(&x.build()), effects);
     }
 

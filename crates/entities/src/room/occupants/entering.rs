@@ -11,7 +11,7 @@ use crate::room::lifecycle::Stage;
 use crate::room::messages::Wanted;
 use crate::room::rights::{Affiliation, Role};
 use crate::room::{Fact, Room};
-use crate::stanza::xep_0045_status::with_codes;
+use crate::stanza::xep_0045_status::{own_codes, with_codes};
 use crate::stanza::xep_0203_delay;
 use crate::{RoomCreators, limit};
 use stentor_engine::{Effects, Key, Now};
@@ -142,7 +142,7 @@ impl Room {
                 let stay = Stay::named_in(&request, self.last_said);
                 let renewed = self.occupants.renew(&client, stay, effects);
                 let Some((renewed, occupant)) = renewed.zip(self.occupants.of(&client)) else { return };
-                let own_codes: &[u16] = if self.config.is_non_anonymous { &[100] } else { &[] };
+                let own_codes = &own_codes(&request, &address, &[(100, self.config.is_non_anonymous)]);
                 let notice =
                     Notice { own_codes, id: request.id(), newcomer: Some(&client), ..Notice::default() };
                 self.send_own(&self.presence_of(occupant, &notice, true, true), &renewed, &notice, effects);
@@ -173,9 +173,7 @@ impl Room {
             Client::new(from.clone(), Stay::named_in(stanza, self.last_said), &without_claims(stanza));
         self.occupants.put(address, (role, is_shown), client, self.secret.id_of(&person), effects);
         self.hear(stanza.from(), effects);
-        let is_renamed = stanza.to().is_some_and(|to| to.as_str() != address.as_str());
-        let codes = [(100, self.config.is_non_anonymous), (201, is_new), (210, is_renamed)];
-        let codes: Vec<u16> = codes.into_iter().filter_map(|(code, is_so)| is_so.then_some(code)).collect();
+        let codes = own_codes(stanza, address, &[(100, self.config.is_non_anonymous), (201, is_new)]);
         let notice = Notice { own_codes: &codes, id: stanza.id(), newcomer: Some(from), ..Notice::default() };
         if let Some(occupant) = self.occupants.get(address.resource()) {
             self.show(occupant, &notice, effects);
@@ -309,7 +307,8 @@ impl Room {
         let (role, id) = ((occupant.role, occupant.is_shown), occupant.id.clone());
         self.occupants.put(address, role, client, id, effects);
         if let Some(occupant) = self.occupants.get(address.resource()) {
-            let notice = Notice { id: stanza.id(), ..Notice::default() };
+            let own_codes = &own_codes(stanza, address, &[]);
+            let notice = Notice { own_codes, id: stanza.id(), ..Notice::default() };
             self.show_others(occupant, &notice, effects);
             if !is_join {
                 self.show_self(occupant, &notice, effects);
@@ -337,7 +336,8 @@ impl Room {
         let client = Client::new(from.clone(), stay, &without_claims(stanza));
         self.occupants.put(address, (role, self.should_show(role, before.is_shown)), client, id, effects);
         if let Some(occupant) = self.occupants.get(address.resource()) {
-            self.show(occupant, &Notice { id: stanza.id(), ..Notice::default() }, effects);
+            let own_codes = &own_codes(stanza, address, &[]);
+            self.show(occupant, &Notice { own_codes, id: stanza.id(), ..Notice::default() }, effects);
         }
         if let Some(occupant) = self.occupants.get(before.nick()) {
             self.show_others(occupant, &Notice::default(), effects);

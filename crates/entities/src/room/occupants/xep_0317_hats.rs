@@ -262,6 +262,6 @@ impl Room {
         for occupant in self.occupants.iter().filter(|it| changed.contains(it.person().as_str())) {
             self.show(occupant, &Notice::default(), effects);
         }
-        self.tell_all(Config::CHANGED, effects);
+        self.tell_all(&[Config::CHANGED], effects);
     }
 }

@@ -6,6 +6,7 @@
 //! ([`catch_up`](super::catch_up)).
 
 use crate::protocol::stay::{Signal, plain};
+use crate::stanza::xep_0045_status as status;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::received::{Received, Step};
@@ -71,7 +72,13 @@ impl User {
     /// The client at `index` sends directed presence. If that goes to a room, it begins, changes or ends a stay, and gets
     /// the id of the stay.
     pub(crate) fn name_stay(&mut self, now: Now, index: usize, stanza: &mut Stanza, effects: &mut Effects) {
-        let Some(to) = stanza.to().filter(|to| self.is_room(to)).cloned() else { return };
+        let Some(to) = stanza.to().filter(|to| self.is_room(to)).cloned() else {
+            // The parser's note is only for the rooms of this server.
+            if status::codes(stanza) == [status::OTHER_NICKNAME] {
+                stanza.remove(|child| child.is("x", ns::MUC_USER));
+            }
+            return;
+        };
         let Some(resource) = self.resources.get_mut(index) else { return };
         let (room, client) = (to.bare(), resource.jid.clone());
         if stanza.presence_type() == PresenceType::Unavailable {

@@ -9,6 +9,7 @@ mod foreign;
 mod large;
 mod limits;
 mod lists_abroad;
+mod nicknames;
 mod occupants;
 mod owners;
 mod passing;

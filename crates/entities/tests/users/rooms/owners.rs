@@ -181,3 +181,24 @@ fn rooms_are_created_by_whom_the_operator_allows() {
         assert_eq!(is_created(&scene.sent_away().concat()), remote, "{creators:?}");
     }
 }
+
+/// 10.2.1
+#[test]
+fn change_beside_whois_has_both_codes() {
+    let mut scene = room(&[], &[(B, "bob")]);
+    for (name, whois, code) in [("x", "anyone", 172), ("y", "moderators", 173)] {
+        configures(&mut scene, A, &[("roomname", name), ("whois", whois)]);
+        let got = scene.take(B).concat();
+        assert!(got.contains(&format!("<status code='{code}'/><status code='104'/>")), "{got}");
+    }
+}
+
+#[test]
+fn empty_password_ends_the_protection() {
+    let mut scene = room(&[("roomsecret", "sesame")], &[]);
+    configures(&mut scene, A, &[("roomsecret", ""), ("passwordprotectedroom", "1")]);
+    scene.gets(A, &["<iq …<not-acceptable …"]);
+    configures(&mut scene, A, &[("roomsecret", "")]);
+    scene.sends(B, &join("bob"));
+    assert!(scene.take(B).concat().contains("code='110'"));
+}
