@@ -1,6 +1,7 @@
 //! What is said in the room: its log, history and archive, private messages, invitations and moderation.
 
 mod chores;
+mod corrections;
 mod groupchat;
 mod history;
 mod invitations;

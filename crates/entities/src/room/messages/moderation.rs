@@ -3,6 +3,7 @@
 //! later no longer see the message. The retraction is itself a message in the log, so clients that were offline are
 //! notified too. The room also understands and sends the elements of XEP-0425 version 0.2.1.
 
+use super::corrections;
 use super::groupchat::is_subject;
 use crate::archive::aliases;
 use crate::mail::entry::{Entry, Way};
@@ -94,19 +95,19 @@ impl Room {
         } else if self.imported.is_none() || !aliases::is_valid(name) {
             return Err(Condition::ItemNotFound);
         }
-        self.wait_for(aliases::query(vec![name.into()]), LogId(0), by, effects);
+        self.wait_for(vec![aliases::query(vec![name.into()])], LogId(0), by, effects);
         Ok(())
     }
 
-    fn wait_for(&mut self, query: Query, id: LogId, by: By, effects: &mut Effects) {
+    fn wait_for(&mut self, queries: Vec<Query>, id: LogId, by: By, effects: &mut Effects) {
         let retraction = Box::new(Retraction { id, by, is_late: false });
-        self.questions.ask(Due::Retraction(retraction), vec![query], effects);
+        self.questions.ask(Due::Retraction(retraction), queries, effects);
     }
 
     /// Asks the store for the message. The caller has checked that there is room to wait.
     fn retract(&mut self, id: LogId, by: By, effects: &mut Effects) -> Result<(), Condition> {
-        let after = LogId(id.0.checked_sub(1).ok_or(Condition::ItemNotFound)?);
-        self.wait_for(Query::LogAfter { after, limit: 1 }, id, by, effects);
+        id.0.checked_sub(1).ok_or(Condition::ItemNotFound)?;
+        self.wait_for(vec![query(id)], id, by, effects);
         Ok(())
     }
 
@@ -122,11 +123,10 @@ impl Room {
         if let [Rows::Records(aliases)] = rows
             && let Some(id) = aliases.first().and_then(aliases::entry_in)
         {
-            let after = LogId(id.0.saturating_sub(1));
-            return self.wait_for(Query::LogAfter { after, limit: 1 }, id, by, effects);
+            return self.wait_for(vec![query(id)], id, by, effects);
         }
         let row = match rows {
-            [Rows::Log(rows)] => rows.first().filter(|row| row.id == id),
+            [Rows::Log(rows), ..] => rows.first().filter(|row| row.id == id),
             _ => None,
         };
         let entry = row.and_then(|row| Entry::parse(&row.value).ok());
@@ -138,20 +138,35 @@ impl Room {
             }
             return;
         }
+        // XEP-0424 5: people can only retract their own messages.
+        let said = said
+            .filter(|said| !matches!(&by, By::Author(person, _) if said.way != Way::Said(person.clone())));
+        let versions = match (&said, rows) {
+            (Some(said), [_]) => {
+                let queries = [query(id)].into_iter().chain(corrections::queries(id, said));
+                return self.wait_for(queries.collect(), id, by, effects);
+            }
+            (Some(said), [_, around @ ..]) => corrections::versions(said, around),
+            _ => Vec::new(),
+        };
         match by {
-            By::Author(person, retraction) => {
-                // XEP-0424 5: people can only retract their own messages.
-                if let Some(said) = said.filter(|said| said.way == Way::Said(person)) {
+            By::Author(_, retraction) => {
+                if let Some(said) = said {
                     let retracted = ElementBuilder::new("retracted", ns::RETRACT);
                     let retracted = retracted.attr("stamp", timestamp(now.unix));
                     let retracted = retracted.attr("id", retraction.unwrap_or_default()).build();
-                    self.entomb(id, said, &retracted, effects);
+                    for (id, said) in [(id, said)].into_iter().chain(versions) {
+                        self.entomb(id, said, &retracted, effects);
+                    }
                 }
             }
             By::Moderator(request) => {
                 let done = said.ok_or(Condition::ItemNotFound);
                 let done = done.and_then(|said| Ok((said, self.moderation_in(&request)?)));
-                let done = done.map(|(said, moderation)| self.moderated(now, id, said, &moderation, effects));
+                let done = done.map(|(said, moderation)| {
+                    let retracted = self.moderated(now, id, said, &moderation, effects);
+                    versions.into_iter().for_each(|(id, said)| self.entomb(id, said, &retracted, effects));
+                });
                 self.hosts.answer(&request, done.map(|()| Answer::Done).map_err(Into::into), effects);
             }
         }
@@ -171,7 +186,7 @@ impl Room {
         })
     }
 
-    /// Retracts a message, and announces that to everybody.
+    /// Retracts a message, and announces that to everybody. Returns the content of its tombstone.
     pub(crate) fn moderated(
         &mut self,
         now: Now,
@@ -179,7 +194,7 @@ impl Room {
         said: Entry,
         moderation: &Moderation,
         effects: &mut Effects,
-    ) {
+    ) -> Element {
         let Moderation { name: retracted_id, person, by, reason } = moderation;
         let address = by.as_ref().map_or(person.as_str(), |(address, _)| address).to_owned();
         let about = |element: ElementBuilder| {
@@ -211,6 +226,7 @@ impl Room {
         stanza.push(&before.close().build());
         self.entomb(id, said, &retracted, effects);
         self.publish(now, own_id, person, stanza, effects);
+        retracted
     }
 
     /// Replaces a message by a tombstone, which has its author, its time, and the retraction.
@@ -236,6 +252,11 @@ impl Room {
         let value = Entry { stanza, ..said }.to_bytes();
         effects.write(Write::Amend { id, value: Some(value) });
     }
+}
+
+/// The question for the message with this id.
+fn query(id: LogId) -> Query {
+    Query::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 }
 }
 
 /// The element of a request that describes the moderation: the payload itself, or its child in the older version.

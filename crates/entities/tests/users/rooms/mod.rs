@@ -4,6 +4,7 @@ mod administration;
 mod archive;
 mod blocked;
 mod catching_up;
+mod corrections;
 mod finding;
 mod foreign;
 mod large;
