@@ -39,7 +39,7 @@ pub(crate) use lifecycle::EXPORTED;
 pub use lifecycle::OWN_FIELDS;
 pub use lifecycle::room_defaults;
 use lifecycle::{Config, Subject};
-use messages::{Chore, Errands, Log, Recent, Retraction};
+use messages::{Chore, Errands, InvitedAbroad, Log, Recent, Retraction};
 use occupants::{
     Asked, Changes, Crowd, Foreign, Hats, Lists, Occupants, Owed, Passing, Renewals, Secret, Unconfirmed,
 };
@@ -133,6 +133,7 @@ pub struct Room {
     searches: VecDeque<Stanza>,
     mail: Mail,
     errands: Errands,
+    invited_abroad: InvitedAbroad,
     passing: Seldom<Passing>,
     voices: Voices,
     asked: Asked,
@@ -180,6 +181,7 @@ impl Entity for Room {
             searches: VecDeque::new(),
             mail: Mail::new(key, hosts.planted),
             errands: Errands::default(),
+            invited_abroad: InvitedAbroad::default(),
             passing: Seldom::default(),
             voices: Voices::default(),
             asked: Asked::default(),

@@ -1,7 +1,7 @@
 //! The account's side of stanzas from users of other servers.
 
 use super::User;
-use super::contacts::Item;
+use super::contacts::{Item, named_author};
 use super::received::{Received, Step, refused};
 use crate::mail::entry::Entry;
 use stentor_engine::{Delivery, Effects, Key, Now, Outcome, Reply};
@@ -83,10 +83,20 @@ impl User {
         Step::TAKEN
     }
 
-    /// Refuses a message from an unwanted stranger.
+    /// Refuses a message from an unwanted stranger. A room that sends for a contact is none.
     pub(crate) fn refuse_stranger(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
         let stanza = received.stanza;
-        if !stanza.is_error() && stanza.from().is_some_and(|from| self.is_unwanted_stranger(from)) {
+        let is_unwanted = |from: &Jid| {
+            // A room can name anybody, so only one at the author's own domain or below it is believed.
+            let is_at = |author: &Jid| {
+                from.domain()
+                    .strip_suffix(author.domain())
+                    .is_some_and(|it| it.is_empty() || it.ends_with('.'))
+            };
+            self.is_unwanted_stranger(from)
+                && named_author(stanza).filter(is_at).is_none_or(|author| self.is_unwanted_stranger(&author))
+        };
+        if !stanza.is_error() && stanza.from().is_some_and(is_unwanted) {
             return Step::Done(refused(Condition::ServiceUnavailable));
         }
         Step::Continue

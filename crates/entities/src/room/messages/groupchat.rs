@@ -32,6 +32,7 @@ impl Room {
         }
         let decided = match (stanza.message_type(), stanza.to().and_then(Jid::resource)) {
             (MessageType::Error, _) => {
+                self.refused_abroad(now, &stanza, effects);
                 self.undeliverable(now, &stanza, effects);
                 Ok(())
             }

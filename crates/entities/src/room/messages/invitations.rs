@@ -28,6 +28,9 @@ impl Room {
             return Err(limit::reached(Condition::PolicyViolation, "invitations in a message", INVITED_MAX));
         }
         if let Some(decline) = x.child("decline", ns::MUC_USER) {
+            if !invites.is_empty() {
+                return Err(Condition::BadRequest.into());
+            }
             return self.declines(now, decline, stanza, effects);
         }
         if invites.is_empty() {
@@ -50,7 +53,8 @@ impl Room {
             return Err(Condition::Forbidden.into());
         }
         // XEP-0175 2: a guest cannot reach other servers, also not by way of a room.
-        if is_guest(&occupant.person()) && matches!(self.hosts.entity_of(&invited), Some(Key::Domain(_))) {
+        let is_abroad = matches!(self.hosts.entity_of(&invited), Some(Key::Domain(_)));
+        if is_guest(&occupant.person()) && is_abroad {
             return Err(Condition::Forbidden.into());
         }
         self.check_outbox(&invited)?;
@@ -64,6 +68,9 @@ impl Room {
         protocol::rooms::name_author(&mut invitation, from, &self.hosts);
         if !self.pass_on(now, (from, &self.jid.to_jid(), stanza.id()), invitation, effects) {
             return Err(Condition::ItemNotFound.into());
+        }
+        if is_abroad {
+            self.invited_abroad.note(person.clone(), from, stanza);
         }
         if makes_member {
             let member = Affiliated { is_invited: true, ..Affiliated::new(Affiliation::Member) };
@@ -101,6 +108,13 @@ impl Room {
         // 7.8.2. For an address without an account, servers answer with `service-unavailable`.
         let is_unknown = error.condition == Condition::ServiceUnavailable;
         if is_unknown { Condition::ItemNotFound.into() } else { error }
+    }
+
+    /// Passes on an error of another server to the inviter, if it refuses an invitation.
+    pub(super) fn refused_abroad(&mut self, now: Now, error: &Stanza, effects: &mut Effects) {
+        let Some(((person, request), why)) = self.invited_abroad.take(error) else { return };
+        let why = self.invitation_failed(now, &person, why, effects);
+        request.error_reply(why).into_iter().for_each(|reply| self.hosts.send(reply, effects));
     }
 
     /// An invited person has entered, and stays a member.

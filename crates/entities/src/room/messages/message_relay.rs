@@ -66,18 +66,19 @@ impl Room {
         Ok(())
     }
 
-    /// Sends a message on behalf of the client that sent `original`. Returns whether an entity answers for the
-    /// recipient's address.
+    /// Sends a message on behalf of the client that sent `original`, with its id. Returns whether an entity answers
+    /// for the recipient's address.
     pub(crate) fn pass_on(
         &mut self,
         now: Now,
         original: (&FullJid, &Jid, Option<&str>),
-        stanza: Stanza,
+        mut stanza: Stanza,
         effects: &mut Effects,
     ) -> bool {
         let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) else { return false };
-        self.mail.post(now, target, stanza, effects);
         let (from, to, id) = original;
+        stanza.set_id(id);
+        self.mail.post(now, target, stanza, effects);
         let errand =
             Errand { v: 1, from: from.to_string(), to: to.to_string(), id: id.map(ToOwned::to_owned) };
         let place = self.mail.tail();

@@ -5,6 +5,7 @@ mod corrections;
 mod groupchat;
 mod history;
 mod invitations;
+mod invited_abroad;
 mod log;
 mod message_relay;
 mod moderation;
@@ -13,6 +14,7 @@ mod xep_0313_archive;
 
 pub(super) use chores::Chore;
 pub(super) use history::{Recent, Said, Wanted};
+pub(super) use invited_abroad::InvitedAbroad;
 pub(super) use log::{LOG_READ, Log};
 pub(super) use message_relay::Errands;
 pub(super) use moderation::{FASTEN, MODERATE_BEFORE, Retraction};

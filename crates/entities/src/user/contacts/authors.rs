@@ -8,7 +8,7 @@ use stentor_engine::Effects;
 use stentor_xmpp::{Condition, Jid, Stanza, ns};
 
 /// The author that a message of any room names: the inviter, the person who declines, or the occupant who mentions.
-pub(super) fn named_author(message: &Stanza) -> Option<Jid> {
+pub(crate) fn named_author(message: &Stanza) -> Option<Jid> {
     message.from().filter(|from| from.is_bare())?;
     let of_invitation = || {
         let x = message.child("x", ns::MUC_USER)?;

@@ -14,6 +14,7 @@ mod xep_0012_last_activity;
 mod xep_0191_blocking;
 mod xep_0379_preauth;
 
+pub(crate) use authors::named_author;
 pub(crate) use online::Online;
 pub(crate) use presence_resync::{GIVEN_LATELY, Gone, Owed, unmarked};
 pub(crate) use rfc_6121_presence::bare_presence;

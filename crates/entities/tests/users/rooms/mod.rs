@@ -7,6 +7,7 @@ mod catching_up;
 mod corrections;
 mod finding;
 mod foreign;
+mod invitations;
 mod large;
 mod limits;
 mod lists_abroad;
