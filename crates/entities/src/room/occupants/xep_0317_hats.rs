@@ -243,8 +243,7 @@ impl Room {
                 ("completed", None)
             }
         };
-        let session =
-            payload.attribute("sessionid").map_or_else(|| format!("{:x}", now.unix), ToOwned::to_owned);
+        let session = self.hosts.session_of(Some(payload));
         let answer =
             ElementBuilder::new("command", ns::COMMANDS).attr("node", node).attr("sessionid", session);
         let answer = answer.attr("status", status);
@@ -263,6 +262,6 @@ impl Room {
         for occupant in self.occupants.iter().filter(|it| changed.contains(it.person().as_str())) {
             self.show(occupant, &Notice::default(), effects);
         }
-        self.tell_all(Config::CHANGED, effects);
+        self.tell_all(&[Config::CHANGED], effects);
     }
 }

@@ -194,3 +194,24 @@ fn new_room_is_open_unless_the_host_locks_it() {
         assert!(got.contains(expected), "{got}");
     }
 }
+
+/// 10.2.1
+#[test]
+fn change_beside_whois_has_both_codes() {
+    let mut scene = room(&[], &[(B, "bob")]);
+    for (name, whois, code) in [("x", "anyone", 172), ("y", "moderators", 173)] {
+        configures(&mut scene, A, &[("roomname", name), ("whois", whois)]);
+        let got = scene.take(B).concat();
+        assert!(got.contains(&format!("<status code='{code}'/><status code='104'/>")), "{got}");
+    }
+}
+
+#[test]
+fn empty_password_ends_the_protection() {
+    let mut scene = room(&[("roomsecret", "sesame")], &[]);
+    configures(&mut scene, A, &[("roomsecret", ""), ("passwordprotectedroom", "1")]);
+    scene.gets(A, &["<iq …<not-acceptable …"]);
+    configures(&mut scene, A, &[("roomsecret", "")]);
+    scene.sends(B, &join("bob"));
+    assert!(scene.take(B).concat().contains("code='110'"));
+}

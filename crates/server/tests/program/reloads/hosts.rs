@@ -14,6 +14,7 @@ pub(super) const ROWS: &[Row] = &[
     ("host.users_invite", "true", invitation_has_an_account),
     ("host.anonymous", "true", guest_is_served),
     ("host.refuse_lookalikes", "true", lookalike_is_refused),
+    ("host.removed_name_days", "0", removed_name_is_free),
     ("host.room_creators", "'operator'", |live| !creates_room(live)),
     ("host.lock_new_rooms", "false", new_room_is_open),
     ("host.mechanisms", "['PLAIN', 'SCRAM-SHA-1']", |live| {
@@ -132,6 +133,12 @@ fn new_room_is_open(live: &Live) -> bool {
 
 fn lookalike_is_refused(live: &Live) -> bool {
     !registers(live, "lookalike", "ju1iet")
+}
+
+fn removed_name_is_free(live: &Live) -> bool {
+    live.server.account("again@example.org");
+    assert!(live.server.command(&["user", "remove", "again@example.org"]).status.success());
+    registers(live, "again", "again")
 }
 
 fn is_contact(live: &Live, kind: &str) -> bool {
