@@ -132,6 +132,7 @@ impl WebService {
             user: user.to_owned(),
             name,
             id: id.map(text),
+            issuer: "http".to_owned(),
             password_changed: password_changed.map(text),
         }))
     }

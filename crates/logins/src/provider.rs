@@ -25,6 +25,8 @@ pub struct Person {
     /// When the password last changed, in any form in which a later time is a longer or a greater text. It is empty if
     /// the provider would tell, but knows of no change.
     pub password_changed: Option<String>,
+    /// Names the source of the id. Ids of two sources are never compared. It is stored, so its form must not change.
+    pub issuer: String,
 }
 
 /// The provider gave no answer that can be trusted. This says nothing about the person.

@@ -79,6 +79,8 @@ elements! { "urn:stentor:logins:1";
     /// Creates an account without a password, for the provider's person with this id. It needs no account.
     Create = "create" {
         id: Option<String>,
+        /// The source of the id, from format level 3.
+        issuer: Option<String>,
         /// True if the person has just shown a signed token.
         is_confirmed: bool = Flag("confirm", "true"),
         is_by_operator: bool = Flag("operator", "true"),
@@ -88,6 +90,7 @@ elements! { "urn:stentor:logins:1";
     /// The provider knows the person. With `relinks`, the account takes this id in place of its own.
     Admit = "admit" -> Admission {
         id: Option<String>,
+        issuer: Option<String>,
         is_confirmed: bool = Flag("confirm", "true"),
         relinks: bool = Flag("relink", "true"),
         password_changed: Option<String> = "changed",

@@ -33,37 +33,36 @@ pub enum Admission {
 pub struct ExternalState {
     /// True if a provider has admitted it.
     pub is_external: bool,
-    /// The provider's id for its person.
-    pub id: Option<String>,
+    /// What is known of its person.
+    pub person: External,
+    /// True if the format level lets the record have the issuer, and the last change of the password.
+    pub is_level_3: bool,
     /// True if anybody has disabled it.
     pub is_disabled: bool,
     /// True if that was the provider.
     pub is_suspended: bool,
-    /// When it last showed a signed token, in milliseconds since 1970 UTC.
-    pub confirmed: u64,
-    /// The latest change of its password that is known. Below format level 3, none is stored.
-    pub password_changed: Option<String>,
-    /// False below that level.
-    pub follows_passwords: bool,
 }
 
 impl ExternalState {
     /// True if the account belongs to an earlier person with this name.
     pub fn is_of_another(&self, person: &Person) -> bool {
-        self.id.as_ref().zip(person.id.as_ref()).is_some_and(|(stored, given)| stored != given)
+        self.person.is_of_another(person.id.as_deref(), Some(&person.issuer))
+    }
+
+    /// True if the account has all that the provider says about who the person is.
+    pub(super) fn is_linked_to(&self, person: &Person) -> bool {
+        let has_issuer = !self.is_level_3 || self.person.issuer.as_ref() == Some(&person.issuer);
+        self.is_external && (person.id.is_none() || person.id == self.person.id && has_issuer)
     }
 
     /// True if the account has yet to learn of the last change of the person's password.
     pub(super) fn lags_behind(&self, person: &Person) -> bool {
-        self.follows_passwords
-            && is_later(person.password_changed.as_deref(), self.password_changed.as_deref())
+        self.is_level_3
+            && is_later(person.password_changed.as_deref(), self.person.password_changed.as_deref())
     }
 
     fn is_up_to_date(&self, person: &Person) -> bool {
-        !self.lags_behind(person)
-            && self.is_external
-            && !self.is_disabled
-            && (person.id.is_none() || person.id == self.id)
+        !self.is_disabled && self.is_linked_to(person) && !self.lags_behind(person)
     }
 }
 
@@ -83,16 +82,14 @@ impl Providers {
         let external = external.as_ref().and_then(|record| External::parse(&record.value));
         Ok(account.as_ref().map(|_| ExternalState {
             is_external: external.is_some(),
-            confirmed: external.as_ref().map_or(0, |external| external.confirmed),
-            password_changed: external.as_ref().and_then(|external| external.password_changed.clone()),
-            follows_passwords: self.follows_passwords(),
-            id: external.and_then(|external| external.id),
+            person: external.unwrap_or_default(),
+            is_level_3: self.is_level_3(),
             is_disabled: disabled.is_some(),
             is_suspended: disabled.as_ref().is_some_and(|record| is_suspension(&record.value)),
         }))
     }
 
-    fn follows_passwords(&self) -> bool {
+    fn is_level_3(&self) -> bool {
         self.administration.level() >= FormatLevel::V3
     }
 
@@ -143,7 +140,8 @@ impl Providers {
                 "the provider's id or time for the person is too long, or is no text",
             ));
         }
-        let password_changed = person.password_changed.clone().filter(|_| self.follows_passwords());
+        let password_changed = person.password_changed.clone().filter(|_| self.is_level_3());
+        let issuer = || person.id.as_ref().filter(|_| self.is_level_3()).map(|_| person.issuer.clone());
         match self.external_state(jid).await? {
             Some(state) if !is_confirmed && !relinks && state.is_up_to_date(person) => {
                 return Ok(Admission::Admitted);
@@ -155,6 +153,7 @@ impl Providers {
                     jid,
                     Create {
                         id: person.id.clone(),
+                        issuer: issuer(),
                         is_confirmed,
                         is_by_operator: false,
                         password_changed: password_changed.clone(),
@@ -175,8 +174,12 @@ impl Providers {
                 }
             },
         }
-        let Some(Reply::Answer(answer)) =
-            self.tell(jid, Admit { id: person.id.clone(), is_confirmed, relinks, password_changed }).await?
+        let Some(Reply::Answer(answer)) = self
+            .tell(
+                jid,
+                Admit { id: person.id.clone(), issuer: issuer(), is_confirmed, relinks, password_changed },
+            )
+            .await?
         else {
             return Err(no_answer());
         };
@@ -191,7 +194,16 @@ impl Providers {
     /// Creates an account for an operator, who may also give out the name of a removed one.
     pub async fn create(&self, jid: &BareJid) -> Answer<()> {
         let reply = self
-            .tell(jid, Create { id: None, is_confirmed: false, is_by_operator: true, password_changed: None })
+            .tell(
+                jid,
+                Create {
+                    id: None,
+                    issuer: None,
+                    is_confirmed: false,
+                    is_by_operator: true,
+                    password_changed: None,
+                },
+            )
             .await?;
         understood(&Key::User(jid.clone()), reply).map(drop)
     }

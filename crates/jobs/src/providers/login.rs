@@ -112,7 +112,7 @@ impl Providers {
             return Ok(self
                 .external_state(account)
                 .await?
-                .is_some_and(|it| it.confirmed >= lapsed_before(jwt)));
+                .is_some_and(|it| it.person.confirmed >= lapsed_before(jwt)));
         }
         match gate
             .standing(account.local().unwrap_or_default(), account.domain(), &mut Steps::default())
@@ -122,7 +122,7 @@ impl Providers {
                 // The permit was checked before the account learns of the new password, which ends it.
                 let known = self.external_state(account).await?;
                 let has_ended =
-                    known.is_some_and(|it| it.password_changed.is_some() && it.lags_behind(&person));
+                    known.is_some_and(|it| it.person.password_changed.is_some() && it.lags_behind(&person));
                 Ok(self.admit(account, &person).await?.obstacle().is_none() && !has_ended)
             }
             Ok(Standing::Disabled(reason)) => self.suspend(account, &reason).await.map(|()| false),

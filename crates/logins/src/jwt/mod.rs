@@ -242,6 +242,11 @@ impl Jwt {
             user: user.to_owned(),
             name: text("name").ok(),
             id: id_claim.as_deref().map(text).transpose()?,
+            issuer: format!(
+                "jwt {} {}",
+                id_claim.as_deref().unwrap_or_default(),
+                issuer.as_deref().unwrap_or_default()
+            ),
         })
     }
 }

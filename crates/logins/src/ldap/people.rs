@@ -118,7 +118,7 @@ fn without_suffix<'a>(value: &'a str, suffix: &str) -> Option<&'a str> {
 
 fn enabled(schema: &Schema, entry: &Entry, user: &str) -> Listed {
     let (dn, attribute) = (entry.dn.clone(), &schema.id_attribute);
-    let id = entry.values(attribute).next().map(|value| id_text(attribute, value));
+    let id = id_of(schema, entry);
     if id.is_none() && !attribute.is_empty() {
         return Listed::Unclear(format!("{dn} shows no {attribute} (id_attribute)"));
     }
@@ -127,10 +127,15 @@ fn enabled(schema: &Schema, entry: &Entry, user: &str) -> Listed {
     let changed = PASSWORD_CHANGED.iter().find_map(|attribute| entry.texts(attribute).next());
     let password_changed = Some(changed.unwrap_or_default().to_owned());
     Listed::Enabled {
-        person: Person { user: user.to_owned(), name, id, password_changed },
+        person: Person { user: user.to_owned(), name, id, issuer: "ldap".to_owned(), password_changed },
         dn,
         primary_group,
     }
+}
+
+/// The id of a person or a group.
+pub(super) fn id_of(schema: &Schema, entry: &Entry) -> Option<String> {
+    entry.values(&schema.id_attribute).next().map(|value| id_text(&schema.id_attribute, value))
 }
 
 /// An id as text. `objectGUID` has the form that the tools of Active Directory show. Other bytes are hexadecimal.

@@ -26,6 +26,9 @@ pub struct External {
     /// The provider's id for the person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+    /// The source of the id. Records from before format level 3 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
     /// When the person last showed a signed token, in milliseconds since 1970 UTC. Zero: never.
     #[serde(default)]
     pub confirmed: u64,
@@ -45,19 +48,33 @@ impl External {
         stored::read(value)
     }
 
+    /// True if this id is another person's. The ids of two issuers say nothing about each other.
+    pub fn is_of_another(&self, id: Option<&str>, issuer: Option<&str>) -> bool {
+        differ(self.id.as_deref(), id) && !differ(self.issuer.as_deref(), issuer)
+    }
+
     /// This record, with what a provider has just said.
-    fn updated(self, id: Option<String>, is_confirmed: bool, now: Now) -> Self {
+    fn updated(self, id: Option<String>, issuer: Option<String>, is_confirmed: bool, now: Now) -> Self {
+        let password_changed =
+            self.password_changed.filter(|_| !differ(self.issuer.as_deref(), issuer.as_deref()));
+        let (id, issuer) = if id.is_some() { (id, issuer) } else { (self.id, self.issuer) };
         Self {
             v: 1,
-            id: id.or(self.id),
+            id,
+            issuer,
             confirmed: if is_confirmed { now.unix } else { self.confirmed },
-            ..self
+            password_changed,
         }
     }
 
     pub(super) fn put(self, effects: &mut Effects) {
         effects.put(STATE, EXTERNAL, stored::write(&Self { v: 1, ..self }));
     }
+}
+
+/// True if both are known, and are not the same.
+fn differ(stored: Option<&str>, given: Option<&str>) -> bool {
+    stored.zip(given).is_some_and(|(stored, given)| stored != given)
 }
 
 /// Creates an account without a password.
@@ -73,7 +90,7 @@ pub(super) fn create(user: &mut User, now: Now, create: Create, effects: &mut Ef
     let reply = user.create(now, Credential::default().to_json().into(), effects);
     if reply == engine::Reply::Done {
         let new = External { password_changed: create.password_changed, ..External::default() };
-        new.updated(create.id, create.is_confirmed, now).put(effects);
+        new.updated(create.id, create.issuer, create.is_confirmed, now).put(effects);
     }
     reply
 }
@@ -120,8 +137,11 @@ fn with_record(
 
 /// The provider knows the person.
 fn admit(user: &mut User, now: Now, said: Admit, known: Option<External>, effects: &mut Effects) -> Answer {
-    let ids = known.as_ref().and_then(|known| known.id.as_deref()).zip(said.id.as_deref());
-    if ids.is_some_and(|(stored, given)| stored != given) && !said.relinks {
+    let (id, issuer) = (said.id.as_deref(), said.issuer.as_deref());
+    // A new issuer cannot tell which of two people has the name now.
+    let is_disputed = user.disabled.as_ref().is_some_and(|it| it.by == Some(Disabler::OtherPerson));
+    let is_of_another = |known: &External| known.is_of_another(id, issuer.filter(|_| !is_disputed));
+    if known.as_ref().is_some_and(is_of_another) && !said.relinks {
         return with_all(|user, request, records, effects| {
             if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(Disabler::Provider)) {
                 let reason = Some("the login provider has given its name to another person");
@@ -130,7 +150,7 @@ fn admit(user: &mut User, now: Now, said: Admit, known: Option<External>, effect
             with(&OtherPerson {})
         });
     }
-    let mut updated = known.clone().unwrap_or_default().updated(said.id, said.is_confirmed, now);
+    let mut updated = known.clone().unwrap_or_default().updated(said.id, said.issuer, said.is_confirmed, now);
     let is_changed = is_later(said.password_changed.as_deref(), updated.password_changed.as_deref());
     let ends_generation = said.relinks || is_changed && updated.password_changed.is_some();
     if is_changed || said.relinks {

@@ -45,10 +45,9 @@ pub(super) fn decide(listed: Option<&Listed>, account: Option<&ExternalState>) -
     match listed {
         Some(Listed::Enabled { person, .. }) if account.is_of_another(person) => disable(Cause::OtherPerson),
         Some(Listed::Enabled { .. }) if account.is_suspended => Some(Change::Enable),
-        Some(Listed::Enabled { person, .. }) => (!account.is_external
-            || account.id.is_none() && person.id.is_some()
-            || account.lags_behind(person))
-        .then_some(Change::Link),
+        Some(Listed::Enabled { person, .. }) => {
+            (!account.is_linked_to(person) || account.lags_behind(person)).then_some(Change::Link)
+        }
         Some(Listed::Disabled) => disable(Cause::Disabled),
         None if account.is_external => disable(Cause::Missing),
         None | Some(Listed::Unclear(_)) => None,
@@ -86,6 +85,7 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
+    use stentor_entities::user::External;
     use stentor_logins::Person;
 
     use super::*;
@@ -93,17 +93,21 @@ mod tests {
     #[test]
     fn accounts_follow_the_directory() {
         let person = |id: &str| {
-            let person = Person { id: Some(id.to_owned()), ..Person::default() };
+            let person = Person { id: Some(id.to_owned()), issuer: "ldap".to_owned(), ..Person::default() };
             Some(Listed::Enabled { person, dn: String::new(), primary_group: None })
         };
-        let account = |words: &str| ExternalState {
-            is_external: !words.contains("local"),
-            id: words.contains('1').then(|| "1".to_owned()),
-            password_changed: None,
-            follows_passwords: true,
-            is_disabled: words.contains("banned") || words.contains("suspended"),
-            is_suspended: words.contains("suspended"),
-            confirmed: 0,
+        let account = |words: &str| {
+            let (mut person, issuer) =
+                (External::default(), if words.contains("jwt") { "jwt" } else { "ldap" });
+            person.id = words.contains('1').then(|| "1".to_owned());
+            person.issuer = (!words.contains("old")).then(|| issuer.to_owned());
+            ExternalState {
+                is_external: !words.contains("local"),
+                person,
+                is_level_3: !words.contains("before"),
+                is_disabled: words.contains("banned") || words.contains("suspended"),
+                is_suspended: words.contains("suspended"),
+            }
         };
         let disable = |cause| Some(Change::Disable(cause));
         for (listed, words, expected) in [
@@ -115,6 +119,10 @@ mod tests {
             (person("1"), Some("1 banned"), None),
             (person("2"), Some("1"), disable(Cause::OtherPerson)),
             (person("2"), Some("1 suspended"), None),
+            (person("2"), Some("1 jwt"), Some(Change::Link)),
+            (person("2"), Some("1 old"), disable(Cause::OtherPerson)),
+            (person("1"), Some("1 old"), Some(Change::Link)),
+            (person("1"), Some("1 old before the upgrade"), None),
             (Some(Listed::Disabled), None, None),
             (Some(Listed::Disabled), Some("local"), disable(Cause::Disabled)),
             (Some(Listed::Disabled), Some("1 suspended"), None),

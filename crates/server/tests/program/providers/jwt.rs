@@ -133,6 +133,21 @@ fn token_opens_no_account_of_another_person() {
 }
 
 #[test]
+fn ids_of_two_sources_are_not_compared() {
+    let server = Server::start(&[]);
+    let log_in = |claim: &str, id: u8, expected: &str| {
+        configure(&server, &format!("{BY_SECRET}jwt.id_claim = '{claim}'"), "");
+        has(&plain(&server, JULIET, &token(json!({ "sub": "juliet", claim: id }))).1, expected);
+    };
+    log_in("old", 1, "<success");
+    log_in("new", 2, "<success");
+    log_in("new", 3, "account-disabled");
+    // A further change does not hand the account to the other person.
+    log_in("newer", 4, "account-disabled");
+    stop(server);
+}
+
+#[test]
 fn sessions_lapse_unless_the_issuer_is_down() {
     let server = Server::start(&[]);
     configure(&server, BY_SECRET, "");
