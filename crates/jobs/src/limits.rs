@@ -18,6 +18,8 @@ pub const GROUP_CHANGE_BYTES_MAX: usize = 2 << 20;
 
 /// New members of a group whose accounts are read at a time.
 pub const GROUP_ACCOUNTS_READ_AT_ONCE: usize = 32;
+/// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
+pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
 
 /// Logins that wait for one provider, or are being checked. Further ones are told to try again.
 pub const PROVIDER_QUESTIONS_MAX: usize = 4_096;

@@ -22,11 +22,13 @@ impl Administration {
         Ok(account.local().zip(created_in(&rows)).map(person))
     }
 
-    /// Adds an account to a group of its host. Returns false if that was refused, or has failed.
-    pub async fn join_group(&self, account: &BareJid, id: &str) -> bool {
+    /// Adds an account to a group of its host, as an invitation names it. Returns false if that was refused, or has failed.
+    pub async fn join_group(&self, account: &BareJid, group: &str) -> bool {
+        let (id, created) = group.split_once('/').map_or((group, None), |(id, it)| (id, it.parse().ok()));
         for _ in 0..ATTEMPTS_MAX {
             let Ok(Some(person)) = self.person(account).await else { continue };
-            let change = Change { id: id.to_owned(), is_directory: false, edit: Edit::Add(vec![person]) };
+            let change =
+                Change { id: id.to_owned(), is_directory: false, created, edit: Edit::Add(vec![person]) };
             let reply = self.ask(groups::key(account), change.command()).await;
             if let Some(verdict) = reply.as_ref().and_then(Verdict::of) {
                 return matches!(verdict, Verdict::Stored(_));

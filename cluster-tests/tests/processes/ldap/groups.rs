@@ -72,3 +72,42 @@ fn posix_groups_have_their_primary_members() {
         start(&settings(&slapd, NO_ROUNDS, "preset = 'posixGroup'\ngroup_base = 'ou=groups,dc=test'"));
     expect_contacts(&mut log_in(&server, "juliet", PASSWORD).unwrap(), &["nurse/Dear nurse/staff"]);
 }
+
+/// Waits until the room of a group has only the person with this name.
+#[track_caller]
+fn expect_room(server: &Stentor, id: &str, name: &str) {
+    let expected = serde_json::json!([{ "jid": format!("{name}@{DOMAIN}"), "affiliation": "member" }]);
+    let room = || ask(server, &format!("room show {id}@rooms.DOMAIN"));
+    eventually(room, |room| room.as_ref().is_ok_and(|room| room["people"] == expected)).unwrap();
+}
+
+#[test]
+fn room_follows_the_entry_not_its_name() {
+    let of = |name: &str, member: &str| group(&format!("cn={name},ou=groups,dc=test"), &[&dn(member)]);
+    let entries = ["juliet", "nurse", "romeo"].map(person).concat() + &of("Sales", "juliet");
+    let Some(slapd) = Slapd::start("", &entries) else { return };
+    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let moves = |from: &str, name: &str, parent: &str| {
+        slapd.change(&format!(
+            "dn: {from},dc=test\nchangetype: modrdn\nnewrdn: cn={name}\ndeleteoldrdn: 1\nnewsuperior: {parent}\n\n"
+        ));
+    };
+    ask(&server, "room create hr@rooms.DOMAIN --owner romeo@DOMAIN").unwrap();
+    moves("cn=Sales,ou=groups", "Trade", "ou=groups,dc=test");
+    slapd.change(&[of("Sales", "romeo"), of("HR", "nurse"), of("HR!", "juliet")].concat());
+    assert_eq!(names(&sync(&server), "problems"), [""; 0]);
+    for (id, name) in [("sales", "juliet"), ("sales-2", "romeo"), ("hr-2", "juliet"), ("hr-3", "nurse")] {
+        expect_room(&server, id, name);
+    }
+    assert_eq!(sync(&server)["groups_changed"]["count"], 0);
+
+    ask(&server, "room destroy sales@rooms.DOMAIN").unwrap();
+    expect_room(&server, "sales", "juliet");
+
+    // An entry that was out of sight for a round gets its room back.
+    moves("cn=Trade,ou=groups", "Trade", "dc=test");
+    assert_eq!(names(&sync(&server), "groups_removed"), ["sales"]);
+    moves("cn=Trade", "Export", "ou=groups,dc=test");
+    assert_eq!(names(&sync(&server), "groups_changed"), ["sales"]);
+    expect_room(&server, "sales", "juliet");
+}

@@ -89,7 +89,8 @@ impl Operation for Create {
         if self.room {
             context.expect_room_for(&self.group).await?;
         }
-        let edit = Edit::Put { name, has_room: self.room, members, is_new: true, imported: None };
+        let edit =
+            Edit::Put { name, has_room: self.room, members, is_new: true, imported: None, entry: None };
         GroupSize::after(context, &self.group, edit).await
     }
 

@@ -134,7 +134,7 @@ struct Venue {
 }
 
 impl Invite {
-    /// The ids of the groups, with a space between them. `None` without a group.
+    /// The groups as an invitation names them, with a space between them. `None` without a group.
     async fn group_ids(
         &self,
         context: &Context,
@@ -155,14 +155,21 @@ impl Invite {
                 "only a new account joins a group, and nobody can create one on {host}"
             )));
         }
+        let mut named = Vec::new();
         for group in &self.groups {
             if group.domain() != host.as_str() {
                 return Err(ControlError::refused(format!("an account of {host} cannot join {group}")));
-            } else if context.group(group).await?.head.is_directory {
+            }
+            let (id, head) = (group.local().unwrap_or_default(), context.group(group).await?.head);
+            if head.is_directory {
                 return Err(other_source(group, false));
             }
+            named.push(match context.has_group_identities() {
+                true => format!("{id}/{}", head.created.unwrap_or(0)),
+                false => id.to_owned(),
+            });
         }
-        Ok(Some(self.groups.iter().filter_map(|group| group.local()).collect::<Vec<_>>().join(" ")))
+        Ok(Some(named.join(" ")))
     }
 
     /// The host that is named, that of the contact or the group, that of the caller, or the first.

@@ -11,6 +11,9 @@ pub struct Change {
     pub id: String,
     /// True if a directory asks. It can change only its own groups, and nobody else can change those.
     pub is_directory: bool,
+    /// [`super::Head::created`] of the group that is meant. Without it, any group with the id is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<u64>,
     /// The change itself.
     pub edit: Edit,
 }
@@ -31,6 +34,9 @@ pub enum Edit {
         is_new: bool,
         /// The hash of the imported data, if an import asks.
         imported: Option<String>,
+        /// See [`super::Head::entry`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        entry: Option<String>,
     },
     /// Changes the properties that are given.
     Configure {

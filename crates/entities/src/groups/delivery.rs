@@ -140,6 +140,7 @@ impl Group {
         let update = RoomUpdate {
             host: sender.host.to_owned(),
             version: sender.version,
+            created: head.created,
             name: head.name.clone(),
             is_wanted: head.has_room,
             is_imported: head.imported.is_some() && head.room_since == 0,

@@ -8,7 +8,7 @@ use super::delivery::{REPEAT_AFTER, Sender};
 use super::group::Group;
 use super::records::{BUSY, Stored};
 use crate::protocol::Internal;
-use crate::protocol::groups::{Removed, RoomUpdated, Updated};
+use crate::protocol::groups::{Removed, RoomLoss, RoomUpdated, Updated};
 use crate::protocol::operators::Erase;
 use crate::state::Questions;
 use crate::stored::ROWS_MAX;
@@ -30,6 +30,8 @@ enum Task {
     Change(Ask, Change),
     /// The account that sent this mail was removed. It was created at this time.
     Removed(ForwardName, u64),
+    /// The room that sent this mail has lost the member with this localpart, or has ended.
+    RoomLoss(ForwardName, Option<String>),
     /// The group has unconfirmed changes from before the entity was loaded.
     Resume,
 }
@@ -82,14 +84,14 @@ impl Groups {
     fn carry_out(&mut self, id: &str, task: Task, effects: &mut Effects) {
         match task {
             Task::Change(ask, change) => {
-                let mut verdict = Verdict::NotFound;
+                let (mut verdict, level) = (Verdict::NotFound, self.hosts.level);
                 self.change(id, effects, |group, next, effects| {
                     if let Some(refusal) = group.refusal(&change) {
                         verdict = refusal;
                         return false;
                     }
                     let mut draft = group.draft(next);
-                    draft.apply(change);
+                    draft.apply(change, level);
                     let is_changed = draft.finish(effects);
                     verdict = Verdict::Stored(group.stored.head.size);
                     is_changed
@@ -104,6 +106,14 @@ impl Groups {
                         draft.leave(local);
                         draft.finish(effects)
                     }
+                });
+                self.confirm(name, effects);
+            }
+            Task::RoomLoss(name, local) => {
+                self.change(id, effects, |group, next, effects| {
+                    let mut draft = group.draft(next);
+                    draft.restore_room(local);
+                    draft.finish(effects)
                 });
                 self.confirm(name, effects);
             }
@@ -132,11 +142,14 @@ impl Groups {
         }
     }
 
-    /// Mail from a removed account does no harm twice, so no sender is remembered.
+    /// Mail from a removed account or a room does no harm twice, so no sender is remembered.
     fn forwarded(&mut self, forward: Forward, effects: &mut Effects) {
-        match Removed::within(&forward.stanza) {
-            Some(Removed { id, created }) => self.begin(id, Task::Removed(forward.name, created), effects),
-            None => self.confirm(forward.name, effects),
+        if let Some(Removed { id, created }) = Removed::within(&forward.stanza) {
+            self.begin(id, Task::Removed(forward.name, created), effects);
+        } else if let Some(RoomLoss { id, local }) = RoomLoss::within(&forward.stanza) {
+            self.begin(id, Task::RoomLoss(forward.name, local), effects);
+        } else {
+            self.confirm(forward.name, effects);
         }
     }
 

@@ -6,7 +6,7 @@ use super::records::{HEADS, Head, MEMBERS, Member, Stored};
 use super::{CONTACTS_MAX, MEMBERS_MAX};
 use crate::stored;
 use std::collections::BTreeSet;
-use stentor_engine::Effects;
+use stentor_engine::{Effects, FormatLevel};
 
 #[derive(Debug)]
 pub(super) struct Group {
@@ -42,6 +42,9 @@ impl Group {
     pub(super) fn refusal(&self, change: &Change) -> Option<Verdict> {
         let head = &self.stored.head;
         let size = match &change.edit {
+            _ if change.created.is_some_and(|meant| meant != head.created.unwrap_or(0)) => {
+                return Some(Verdict::NotFound);
+            }
             Edit::Put { is_new: true, .. } if head.exists => return Some(Verdict::Exists),
             _ if head.exists && head.is_directory != change.is_directory => {
                 return Some(Verdict::OtherSource);
@@ -72,7 +75,8 @@ impl Group {
             effects.delete(MEMBERS, format!("{} {local}", self.id));
         }
         self.stored.head.settled = version;
-        if self.stored.head.exists {
+        // An entry that returns to the directory finds its room by this record.
+        if self.stored.head.exists || self.stored.head.entry.is_some() && self.stored.head.room_since != 0 {
             self.put_head(effects);
         } else {
             self.stored.head = Head::default();
@@ -87,16 +91,19 @@ fn locals(people: &[Person]) -> BTreeSet<&str> {
 
 impl Draft<'_> {
     /// Applies a change that is not [refused](Group::refusal).
-    pub(super) fn apply(&mut self, change: Change) {
+    pub(super) fn apply(&mut self, change: Change, level: FormatLevel) {
         let head = &mut self.group.stored.head;
         match change.edit {
-            Edit::Put { name, has_room, members, imported, .. } => {
+            Edit::Put { name, has_room, members, imported, entry, .. } => {
                 let is_imported = imported.is_some();
+                if !head.goes_on_with(entry.as_deref()) {
+                    (head.created, head.room_since) = ((level >= FormatLevel::V3).then_some(self.version), 0);
+                }
                 if !head.exists {
                     (head.v, head.exists, head.is_directory, head.imported) =
                         (1, true, change.is_directory, imported);
                 }
-                (head.name, head.has_room) = (name, has_room);
+                (head.name, head.has_room, head.entry) = (name, has_room, entry);
                 self.keep_only(&locals(&members));
                 members.into_iter().for_each(|person| self.join(person, is_imported));
             }
@@ -154,6 +161,15 @@ impl Draft<'_> {
     /// Makes the room get all members.
     pub(super) fn fill_room(&mut self) {
         self.group.stored.head.room_changed = self.version;
+    }
+
+    /// Gives the room what it has lost, as far as that is the group's: one member, or everything.
+    pub(super) fn restore_room(&mut self, local: Option<String>) {
+        match local {
+            _ if !self.group.stored.head.has_room => {}
+            Some(local) => self.touched.extend(self.group.stored.member(&local).is_some().then_some(local)),
+            None => self.fill_room(),
+        }
     }
 
     /// The group's own record.

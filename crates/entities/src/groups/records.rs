@@ -32,13 +32,19 @@ pub struct Head {
     pub has_room: bool,
     /// True if a directory keeps it.
     pub is_directory: bool,
-    /// False once it is deleted. The record stays until all members know.
+    /// False once it is deleted. The record stays until all members know, or for an `entry` that had a room.
     pub exists: bool,
     /// The number of members.
     pub size: usize,
     /// The hash of the imported data from which it was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub imported: Option<String>,
+    /// The version that created it. It tells this group from others that had its id. `None` before format level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<u64>,
+    /// The directory's id for it, from format level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry: Option<String>,
     /// The last version that concerns all accounts.
     pub(super) changed: u64,
     /// The last version after which the room needs the name and all members.
@@ -53,6 +59,11 @@ impl Head {
     /// Decodes a record of [`HEADS`].
     pub fn parse(value: &[u8]) -> Option<Self> {
         stored::checked(value).ok()
+    }
+
+    /// True if it exists, or if this entry of the directory brings it back. Otherwise its id goes to a new group.
+    pub fn goes_on_with(&self, entry: Option<&str>) -> bool {
+        self.exists || entry.is_some() && self.entry.as_deref() == entry
     }
 
     /// True if its members are on each other's rosters.
@@ -143,14 +154,22 @@ pub(crate) struct RoomClaim {
     pub version: u64,
 }
 
+impl RoomClaim {
+    /// False if the group with this [`Head::created`] is younger than the claim, which then is an earlier group's.
+    pub(crate) fn is_of(&self, created: Option<u64>) -> bool {
+        created.is_none_or(|created| created <= self.since)
+    }
+}
+
 /// The questions to the store about a room, for [`is_room_free`].
 pub fn room_queries() -> Vec<Query> {
     ["founded", ROOM_RECORD].map(|name| Query::Record { collection: ROOM, key: name.into() }).into()
 }
 
-/// True if the room does not exist, or belongs to a group.
-pub fn is_room_free(rows: &[Rows]) -> bool {
-    !matches!(rows, [Rows::Record(Some(_)), Rows::Record(None)])
+/// True if the room does not exist, or belongs to the group with this [`Head::created`].
+pub fn is_room_free(rows: &[Rows], created: Option<u64>) -> bool {
+    let [Rows::Record(Some(_)), Rows::Record(claim)] = rows else { return true };
+    claim.as_ref().and_then(|it| stored::read::<RoomClaim>(&it.value)).is_some_and(|it| it.is_of(created))
 }
 
 /// The questions to the store about an account, for [`created_in`].

@@ -1,7 +1,10 @@
 //! The address book: it finds who answers for an address. Every entity that sends something uses it, and so does the
 //! runtime.
 
-use crate::protocol::{Internal, groups::Removed};
+use crate::protocol::{
+    Internal,
+    groups::{Removed, RoomLoss},
+};
 use crate::pubsub::model::address;
 use crate::pubsub::service::parts;
 use crate::{Hosts, Role, groups};
@@ -81,7 +84,10 @@ impl Hosts {
                 let part = || parts::key(service, parts::named_in(stanza));
                 address::named_in(service, stanza).map_or_else(part, Key::Node)
             }
-            Key::User(to) if to.local() == Some(groups::LOCALPART) && Removed::is_in(stanza) => {
+            Key::User(to)
+                if to.local() == Some(groups::LOCALPART)
+                    && (Removed::is_in(stanza) || RoomLoss::is_in(stanza)) =>
+            {
                 groups::key(to)
             }
             _ => key,

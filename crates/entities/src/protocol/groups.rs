@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 as_json! { "urn:stentor:groups:1";
     Change = "change" -> Verdict, Verdict = "verdict", Update = "update", Updated = "updated",
-    RoomUpdate = "room-update", RoomUpdated = "room-updated", Removed = "removed",
+    RoomUpdate = "room-update", RoomUpdated = "room-updated", Removed = "removed", RoomLoss = "room-loss",
 }
 
 /// Tells an account everything that a group gives it.
@@ -49,6 +49,9 @@ pub(crate) struct RoomUpdate {
     pub host: String,
     /// As in [`Update`].
     pub version: u64,
+    /// See [`crate::groups::Head::created`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<u64>,
     pub name: String,
     /// False if the group has no room any more. Then none is created.
     pub is_wanted: bool,
@@ -67,6 +70,14 @@ pub(crate) struct RoomUpdated {
     pub people: Vec<String>,
     /// The version since which the room is the group's. `None` if it is not.
     pub since: Option<u64>,
+}
+
+/// A group's room has lost something that the group may have given it. This comes by mail, from format level 3.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RoomLoss {
+    pub id: String,
+    /// The localpart of somebody who has no affiliation any more. `None` if the room has ended.
+    pub local: Option<String>,
 }
 
 /// A member's account was removed. This comes by mail.

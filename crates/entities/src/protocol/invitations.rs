@@ -18,8 +18,8 @@ elements! { "urn:stentor:invitations:1";
     Use = "use" -> () { token: String }
     /// Removes the invitations in the name of this account.
     Revoke = "revoke" -> () { contact: String }
-    /// An invitation: the localpart that it reserves, the guest's first contact, and the ids of groups with spaces
-    /// between them.
+    /// An invitation: the localpart that it reserves, the guest's first contact, and groups with spaces between them.
+    /// A group is its id. From format level 3, a slash and the version that created it follow.
     Shown = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
     /// From an account to its host: it was removed.
     Removed = "removed" {}

@@ -26,6 +26,8 @@ pub(crate) enum Fact<'a> {
     Changed,
     /// This client has entered, and has got the subject.
     Entered(&'a FullJid),
+    /// A request has ended this person's affiliation or ban.
+    Unaffiliated(&'a BareJid),
     /// A message that people read was stored and sent. It has this id, if it is archived.
     Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
     /// A message of an occupant or a backend was handled.

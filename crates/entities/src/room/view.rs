@@ -158,6 +158,12 @@ impl<'a, L: Listener> InRoom<'a, L> {
 
     /// Ends somebody's affiliation.
     pub(crate) fn remove_member(&mut self, person: &BareJid) {
-        self.room.affiliate(self.now, person, Affiliated::new(Affiliation::None), None, self.out.effects);
+        self.room.change_affiliation(
+            self.now,
+            person,
+            Affiliated::new(Affiliation::None),
+            None,
+            self.out.effects,
+        );
     }
 }

@@ -1,19 +1,21 @@
 //! The groups that a directory keeps. Every function is safe to repeat, and writes nothing if nothing has changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_entities::groups::{Edit, Person};
+use stentor_entities::groups::{Edit, Head, Person};
 use stentor_xmpp::BareJid;
 
 use super::{check_name, other_source};
-use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{Answer, Context, ControlError};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, GROUP_ROOMS_TRIED_MAX};
+use crate::{Answer, Context, ControlError, ControlErrorKind as Kind};
 
 /// A group as a directory has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryGroup {
     /// Its id: a localpart, which is also that of its room. [`group_id`] makes one.
     pub id: String,
+    /// See [`Head::entry`].
+    pub entry: Option<String>,
     /// The name that people see.
     pub name: String,
     /// All members, each with the name under which the others see it. Order and repeats do not matter. A member without
@@ -34,36 +36,80 @@ fn address(domain: &str, id: &str) -> Answer<BareJid> {
 }
 
 impl Context {
-    /// The ids of the directory's groups at a domain.
+    /// The directory's groups at a domain with their ids, also deleted ones that have left a room.
     ///
     /// # Errors
     /// The domain is not served, or the store has failed.
-    pub async fn directory_groups(&self, domain: &str) -> Answer<Vec<String>> {
-        let (mut ids, mut after) = (Vec::new(), None);
+    pub async fn directory_groups(&self, domain: &str) -> Answer<Vec<(String, Head)>> {
+        let (mut groups, mut after) = (Vec::new(), None);
         loop {
-            let page = self.groups(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX).await?;
+            let page =
+                self.heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |it| it.is_directory).await?;
             after = page.get(CONTROL_PAGE_ENTRIES_MAX - 1).map(|(id, _)| id.clone());
-            ids.extend(page.into_iter().filter(|(_, head)| head.is_directory).map(|(id, _)| id));
+            groups.extend(page);
             if after.is_none() {
-                return Ok(ids);
+                return Ok(groups);
             }
         }
     }
 
-    /// Creates a group of the directory, or makes it equal to this one. Returns true if something has changed.
+    /// The id for a new group: its own, with a suffix if that is `used`, or if another group or room has it.
+    pub(crate) async fn free_group_id(
+        &self,
+        domain: &str,
+        group: &DirectoryGroup,
+        used: &BTreeSet<String>,
+    ) -> Answer<String> {
+        let mut number = 0;
+        loop {
+            number += 1;
+            let id = if number == 1 { group.id.clone() } else { format!("{}-{number}", group.id) };
+            if used.contains(&id) {
+                continue;
+            }
+            let address = address(domain, &id)?;
+            let has_other_room = group.has_room
+                && number <= GROUP_ROOMS_TRIED_MAX
+                && self.room_refusal(&address, None).await?.is_some_and(|it| it.kind == Kind::Conflict);
+            // Another round may just have created this group, and then its room. So the group is read last.
+            let head = self.stored_group(&address).await?.head;
+            let is_same = head.is_directory && (&head.name, &head.entry) == (&group.name, &group.entry);
+            if is_same || !(has_other_room || head.exists || head.entry.is_some()) {
+                return Ok(id);
+            }
+        }
+    }
+
+    /// The reason for which a group can have no room.
+    async fn room_refusal(&self, group: &BareJid, head: Option<&Head>) -> Answer<Option<ControlError>> {
+        match self.expect_room_of(group, head).await {
+            Err(error) if matches!(error.kind, Kind::Conflict | Kind::Refused) => Ok(Some(error)),
+            other => other.map(|()| None),
+        }
+    }
+
+    /// Creates a group of the directory, or makes it equal to this one. Returns true if something has changed, and the
+    /// reason if its room was left out.
     ///
     /// # Errors
-    /// A group with this id was made by hand, another room has the address of its room, or it is beyond a limit.
-    pub async fn set_directory_group(&self, domain: &str, group: &DirectoryGroup) -> Answer<bool> {
+    /// A group with this id was made by hand, or it is beyond a limit.
+    pub async fn set_directory_group(
+        &self,
+        domain: &str,
+        group: &DirectoryGroup,
+    ) -> Answer<(bool, Option<ControlError>)> {
         let address = address(domain, &group.id)?;
         check_name(&group.name)?;
         let stored = self.stored_group(&address).await?;
         let head = &stored.head;
         if head.exists && !head.is_directory {
             return Err(other_source(&address, true));
-        } else if group.has_room && !head.has_room {
-            self.expect_room_for(&address).await?;
         }
+        let earlier = Some(head).filter(|head| head.goes_on_with(group.entry.as_deref()));
+        let refusal =
+            if group.has_room && !head.has_room { self.room_refusal(&address, earlier).await? } else { None };
+        let (name, has_room) = (group.name.clone(), group.has_room && refusal.is_none());
+        let entry = group.entry.clone().or_else(|| earlier?.entry.clone());
 
         let names: BTreeMap<&BareJid, Option<&String>> =
             group.members.iter().map(|(jid, name)| (jid, name.as_ref())).collect();
@@ -88,18 +134,18 @@ impl Context {
 
         let is_stored =
             |person: &Person| stored.member(&person.local).is_some_and(|it| it.name == person.name);
-        let is_same = (&head.name, head.has_room, head.size) == (&group.name, group.has_room, members.len());
+        let is_same =
+            (&head.name, head.has_room, head.size, &head.entry) == (&name, has_room, members.len(), &entry);
         if head.exists && is_same && members.iter().all(is_stored) {
-            return Ok(false);
+            return Ok((false, refusal));
         }
-        let (name, has_room) = (group.name.clone(), group.has_room);
         self.change_group(
             &address,
             true,
-            Edit::Put { name, has_room, members, is_new: false, imported: None },
+            Edit::Put { name, has_room, members, is_new: false, imported: None, entry },
         )
         .await?;
-        Ok(true)
+        Ok((true, refusal))
     }
 
     /// Removes a group of the directory. Returns true if it existed. Its room stays, without members.

@@ -46,6 +46,17 @@ impl Context {
 
     /// At most `limit` groups of a host, with ids that are greater than `after`.
     pub async fn groups(&self, host: &str, after: Option<&str>, limit: usize) -> Answer<Vec<(String, Head)>> {
+        self.heads(host, after, limit, |head| head.exists).await
+    }
+
+    /// The same for the records that are wanted, also those of deleted groups.
+    pub(super) async fn heads(
+        &self,
+        host: &str,
+        after: Option<&str>,
+        limit: usize,
+        is_wanted: fn(&Head) -> bool,
+    ) -> Answer<Vec<(String, Head)>> {
         self.expect_served(host)?;
         let key = groups::key(&BareJid::parse(host).map_err(ControlError::bad_request)?);
         let (mut found, mut after) = (Vec::new(), after.map(Box::from));
@@ -57,7 +68,7 @@ impl Context {
             };
             for record in &records {
                 match Head::parse(&record.value) {
-                    Some(head) if head.exists => found.push((record.key.to_string(), head)),
+                    Some(head) if is_wanted(&head) => found.push((record.key.to_string(), head)),
                     Some(_) => {}
                     None => {
                         tracing::error!(host, group = &*record.key, "the record of a group cannot be read")
@@ -75,11 +86,23 @@ impl Context {
         BareJid::new(group.local(), self.hosts().rooms_of(group.domain())?).ok()
     }
 
+    /// True if the format level lets a group be more than its id: see [`Head::created`] and [`Head::entry`].
+    pub fn has_group_identities(&self) -> bool {
+        self.administration.level() >= FormatLevel::V3
+    }
+
     /// Refuses a room for a group, if its host has no rooms, or if another room has the address.
     pub async fn expect_room_for(&self, group: &BareJid) -> Answer<()> {
+        let head = self.stored_group(group).await?.head;
+        self.expect_room_of(group, Some(&head).filter(|head| head.exists)).await
+    }
+
+    /// The same for the group with this record, or for a new one.
+    pub(super) async fn expect_room_of(&self, group: &BareJid, head: Option<&Head>) -> Answer<()> {
+        let created = head.map_or(self.has_group_identities().then_some(u64::MAX), |head| head.created);
         let room = self.room_of_group(group);
         let room = room.ok_or_else(|| ControlError::refused(format!("{} has no rooms", group.domain())))?;
-        if is_room_free(&self.read(Key::Room(room.clone()), room_queries()).await?) {
+        if is_room_free(&self.read(Key::Room(room.clone()), room_queries()).await?, created) {
             return Ok(());
         }
         Err(ControlError::conflict(format!("there is a room {room} already, which is not the group's")))
@@ -114,7 +137,7 @@ impl Context {
                 "the id of a group has at most {GROUP_NAME_BYTES_MAX} bytes"
             )));
         }
-        let command = Change { id, is_directory, edit }.command();
+        let command = Change { id, is_directory, created: None, edit }.command();
         if matches!(&command, Command::Request(request) if request.size() > GROUP_CHANGE_BYTES_MAX) {
             let message = format!(
                 "the addresses and names of the members have more than {GROUP_CHANGE_BYTES_MAX} bytes"

@@ -33,7 +33,8 @@ impl Context {
         let members =
             people.into_iter().zip(names).filter_map(|(it, name)| Some(Person { name: name.clone(), ..it? }));
         let (name, has_room, imported) = (group.name.clone(), group.has_room, Some(portion.source.clone()));
-        let edit = Edit::Put { name, has_room, members: members.collect(), is_new: true, imported };
+        let edit =
+            Edit::Put { name, has_room, members: members.collect(), is_new: true, imported, entry: None };
         self.change_group(address, group.is_directory, edit).await?;
         Ok(Progress::Finished)
     }

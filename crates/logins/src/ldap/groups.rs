@@ -8,7 +8,7 @@ use super::connection::{Connection, Failure, Search, Size};
 use super::dn::normalised;
 use super::entry::Entry;
 use super::limits::{LOOKUPS_MAX, PAGES_MAX};
-use super::people::{Listed, People};
+use super::people::{Listed, People, id_of};
 use super::schema::Schema;
 
 /// A group of a directory.
@@ -18,6 +18,8 @@ pub struct Group {
     pub dn: String,
     /// Its name. It is empty if the entry shows none.
     pub name: String,
+    /// Its `id_attribute`, which outlives its name.
+    pub id: Option<String>,
     /// The localparts of its enabled people.
     pub members: BTreeSet<String>,
 }
@@ -43,12 +45,18 @@ pub(super) async fn list(
     schema: &Schema,
     people: &People,
 ) -> Result<Vec<Group>, Failure> {
-    let attributes = &[&*schema.group_name_attribute, &schema.member_attribute, schema.primary_group().1];
+    let attributes = &[
+        &*schema.group_name_attribute,
+        &schema.member_attribute,
+        schema.primary_group().1,
+        &schema.id_attribute,
+    ];
     let (search, mut unread) =
         (Search { base: &schema.group_base, filter: &schema.group_filter, attributes }, Vec::new());
     connection.search(search, Size::Many, |entry| unread.push(entry)).await?;
     let name = |entry: &Entry| entry.texts(&schema.group_name_attribute).min().unwrap_or_default().to_owned();
-    let selected: Vec<_> = unread.iter().map(|entry| (entry.dn.clone(), name(entry))).collect();
+    let selected: Vec<_> =
+        unread.iter().map(|entry| (entry.dn.clone(), name(entry), id_of(schema, entry))).collect();
     let mut unread: Vec<_> =
         unread.into_iter().filter_map(|entry| Some((normalised(&entry.dn)?, entry))).collect();
     let mut seen: HashSet<_> = unread.iter().map(|(dn, _)| dn.clone()).collect();
@@ -72,7 +80,10 @@ pub(super) async fn list(
         groups.insert(dn, members);
         tokio::task::yield_now().await;
     }
-    Ok(selected.into_iter().map(|(dn, name)| Group { members: flattened(&groups, &dn), dn, name }).collect())
+    Ok(selected
+        .into_iter()
+        .map(|(dn, name, id)| Group { members: flattened(&groups, &dn), dn, name, id })
+        .collect())
 }
 
 /// All values of the attribute. If the entry has only a range of them, the rest is read from the server.

@@ -115,14 +115,10 @@ fn mistakes_are_refused_and_change_nothing() {
     stop(server);
 }
 
-#[test]
-fn guest_joins_and_removed_account_leaves() {
-    let server = Server::start(&[]);
-    server.account(ANNA);
-    told(&server, &format!("group create {SALES} {ANNA}"));
-    let invitation = told(&server, &format!("invite --group {SALES}"));
+/// Creates Bert's account.
+fn sign_up(server: &Server, invitation: &Value) {
     let token = invitation["uri"].as_str().unwrap().split_once("preauth=").unwrap().1;
-    let (mut guest, _) = Client::starttls(&server, address("groups"), "example.org");
+    let (mut guest, _) = Client::starttls(server, address("groups"), "example.org");
     let account = format!("<username>bert</username><password>{PASSWORD}</password>");
     for request in [
         format!("<preauth xmlns='urn:xmpp:pars:0' token='{token}'/>"),
@@ -131,6 +127,29 @@ fn guest_joins_and_removed_account_leaves() {
         guest.send(&format!("<iq type='set' id='1'>{request}</iq>"));
         guest.until("type='result'");
     }
+}
+
+#[test]
+fn later_group_inherits_no_guest_and_no_room() {
+    let server = Server::start(&[]);
+    server.account(ANNA);
+    told(&server, &format!("group create {SALES} {ANNA} --room"));
+    settled(&server, SALES);
+    let invitation = told(&server, &format!("invite --group {SALES}"));
+    told(&server, &format!("group delete {SALES}"));
+    refused(&server, &format!("group create {SALES} --room"), "which is not the group's");
+    told(&server, &format!("group create {SALES} {ANNA}"));
+    sign_up(&server, &invitation);
+    assert_eq!(settled(&server, SALES), [ANNA]);
+    stop(server);
+}
+
+#[test]
+fn guest_joins_and_removed_account_leaves() {
+    let server = Server::start(&[]);
+    server.account(ANNA);
+    told(&server, &format!("group create {SALES} {ANNA}"));
+    sign_up(&server, &told(&server, &format!("invite --group {SALES}")));
     assert_eq!(settled(&server, SALES), [ANNA, BERT]);
     assert_eq!(contacts(&server, BERT), 1);
 

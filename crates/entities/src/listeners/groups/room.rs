@@ -2,12 +2,13 @@
 //! operator names one.
 
 use crate::groups::{self, ROOM_RECORD, RoomClaim};
-use crate::protocol::groups::{RoomUpdate, RoomUpdated};
+use crate::protocol::groups::{RoomLoss, RoomUpdate, RoomUpdated};
 use crate::protocol::{Internal, json};
 use crate::room::collection::ROOM;
-use crate::room::{Affiliation, InRoom, Listener};
+use crate::room::{Affiliation, Fact, InRoom, Listener};
 use crate::stored;
 use crate::user::Recover;
+use stentor_engine::FormatLevel;
 use stentor_xmpp::{BareJid, Stanza};
 
 /// The claim of a group, if the room belongs to one.
@@ -17,6 +18,19 @@ pub(crate) struct Claimed(Option<RoomClaim>);
 impl Listener for Claimed {
     const RECORDS: &[(&str, Recover<Self>)] =
         &[(ROOM_RECORD, |claim, record| claim.0 = stored::read(record))];
+    /// The claim ends only after the group was told.
+    const OUTLIVES_ROOM: bool = true;
+
+    fn hear(room: &mut InRoom<'_, Self>, fact: Fact<'_>) {
+        match fact {
+            Fact::Unaffiliated(person) => room.report_loss(Some(person)),
+            Fact::Changed if !room.stage().exists() && room.0.is_some() => {
+                room.report_loss(None);
+                room.0 = None;
+            }
+            _ => {}
+        }
+    }
 
     fn take(room: &mut InRoom<'_, Self>, stanza: &Stanza) -> bool {
         RoomUpdate::within(stanza).map(|update| room.follow_group(update)).is_some()
@@ -28,6 +42,19 @@ impl Listener for Claimed {
 }
 
 impl InRoom<'_, Claimed> {
+    /// Asks the group to say again whether this person is a member, or to make the whole room again.
+    fn report_loss(&mut self, person: Option<&BareJid>) {
+        let Some(host) = self.0.as_ref().and_then(|claim| BareJid::parse(&claim.host).ok()) else { return };
+        let local = person.and_then(BareJid::local).map(str::to_owned);
+        let is_stranger = person.is_some_and(|person| local.is_none() || person.domain() != host.domain());
+        if is_stranger || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {
+            return;
+        }
+        let (id, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(&host));
+        let report = RoomLoss { id, local }.to_message(self.jid(), key.jid());
+        self.post(key, report);
+    }
+
     /// Applies and confirms an update of the group, unless a later one was applied.
     fn follow_group(&mut self, update: RoomUpdate) {
         let Ok(host) = BareJid::parse(&update.host) else { return };
@@ -39,8 +66,10 @@ impl InRoom<'_, Claimed> {
             if update.version < claim.version {
                 return;
             }
-            (claim.version, since) = (update.version, Some(claim.since));
-            let is_renamed = std::mem::replace(&mut claim.name, update.name.clone()) != update.name;
+            // The room of an earlier group takes nobody in. The members of that group may still have to leave.
+            let is_own = claim.is_of(update.created);
+            (claim.version, since) = (update.version, is_own.then_some(claim.since));
+            let is_renamed = is_own && std::mem::replace(&mut claim.name, update.name.clone()) != update.name;
             let record = json(claim);
             self.out.put(ROOM, ROOM_RECORD, record);
             if is_renamed {
@@ -48,7 +77,7 @@ impl InRoom<'_, Claimed> {
             }
             for (local, is_member) in &update.people {
                 let Ok(person) = BareJid::new(Some(local), &update.host) else { continue };
-                self.follow_member(&person, *is_member);
+                self.follow_member(&person, *is_member && is_own);
             }
         }
         let (id, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(&host));

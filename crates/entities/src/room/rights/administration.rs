@@ -4,9 +4,9 @@
 use super::affiliations::Affiliated;
 use super::privileges::{Affiliation, Role, Standing, may_affiliate, may_give_role};
 use crate::limit;
-use crate::room::Room;
 use crate::room::occupants::{List, Notice, Occupant, Then};
 use crate::room::requests::Request;
+use crate::room::{Fact, Room};
 use crate::stanza::answer::{Answer, Answered};
 use std::cmp::Ordering;
 use stentor_engine::{Effects, Key, Now};
@@ -252,6 +252,22 @@ impl Room {
 
     /// Gives somebody another affiliation, whether in the room or not (9.1 to 9.5, 10.3 to 10.8).
     pub(crate) fn affiliate(
+        &mut self,
+        now: Now,
+        person: &BareJid,
+        to: Affiliated,
+        actor: Option<&str>,
+        effects: &mut Effects,
+    ) {
+        let is_ended = to.affiliation == Affiliation::None;
+        self.change_affiliation(now, person, to, actor, effects);
+        if is_ended {
+            self.tell(now, Fact::Unaffiliated(person), effects);
+        }
+    }
+
+    /// The same for a change that nobody has requested. Listeners do not hear of it.
+    pub(crate) fn change_affiliation(
         &mut self,
         now: Now,
         person: &BareJid,

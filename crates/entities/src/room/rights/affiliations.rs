@@ -177,7 +177,7 @@ impl Room {
         self.take_hats(&person, effects);
         self.forget_voice(now, &person, effects);
         if self.affiliations.get(&person).is_some() {
-            self.affiliate(now, &person, Affiliated::new(Affiliation::None), None, effects);
+            self.change_affiliation(now, &person, Affiliated::new(Affiliation::None), None, effects);
         }
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Invitation {
     pub name: Option<Box<str>>,
     /// The address that becomes a contact of the account.
     pub contact: Option<Box<str>>,
-    /// The ids of the groups that the account joins, with a space between them.
+    /// The groups that the account joins, as [`crate::protocol::invitations::Shown`] has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Box<str>>,
     /// When it ends, milliseconds since 1970 UTC.

@@ -1,8 +1,10 @@
 //! Groups: their members are on each other's rosters, and in their room.
 
+mod identities;
+
 use crate::pep::personal_nodes::{comes_for, events, publish};
 use crate::scene::{Scene, bare, key};
-use stentor_engine::{Command, Event, Key, Reply};
+use stentor_engine::{Command, Event, FormatLevel, Key, Reply};
 use stentor_entities::UserLimits;
 use stentor_entities::groups::{self, Change, Edit, Person, Stored, Verdict, account_query, created_in};
 use stentor_xmpp::Stanza;
@@ -23,7 +25,7 @@ fn people(scene: &Scene, clients: &[&str]) -> Vec<Person> {
 }
 
 fn asks(scene: &mut Scene, id: &str, is_directory: bool, edit: Edit) -> Verdict {
-    let change = Change { id: id.to_owned(), is_directory, edit };
+    let change = Change { id: id.to_owned(), is_directory, created: None, edit };
     Verdict::of(&scene.commands(groups::key(&bare(ANNA)), change.command())).unwrap()
 }
 
@@ -33,7 +35,7 @@ fn edits(scene: &mut Scene, id: &str, edit: Edit) {
 }
 
 fn put(id: &str, has_room: bool, members: Vec<Person>) -> Edit {
-    Edit::Put { name: id.to_uppercase(), has_room, members, is_new: false, imported: None }
+    Edit::Put { name: id.to_uppercase(), has_room, members, is_new: false, imported: None, entry: None }
 }
 
 /// Gives the group exactly these members.
@@ -91,6 +93,13 @@ fn sets_item(scene: &mut Scene, client: &str, item: &str) -> String {
         client,
         &format!("<iq type='set' id='s'><query xmlns='jabber:iq:roster'>{item}</query></iq>"),
     )
+}
+
+/// An operator's request to the room.
+fn orders(scene: &mut Scene, part: &str, content: &str) {
+    let query = format!("<query xmlns='http://jabber.org/protocol/muc#{part}'>{content}</query>");
+    let request = format!("<iq type='set' id='1' from='rooms.a.example' to='{ROOM}'>{query}</iq>");
+    scene.commands(Key::Room(bare(ROOM)), Command::Request(Stanza::parse(&request).unwrap()));
 }
 
 fn removes(scene: &mut Scene, client: &str) {
@@ -385,11 +394,11 @@ fn room_and_bookmark_follow_the_group() {
 #[test]
 fn destroyed_room_returns_with_all_members() {
     let mut scene = Scene::online(&[ANNA, BERT]);
+    scene.hosts_mut().level = FormatLevel::V2;
     sets(&mut scene, "sales", true, &[ANNA]);
-    let destroy = "<query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query>";
-    let destroy = format!("<iq type='set' id='1' from='rooms.a.example' to='{ROOM}'>{destroy}</iq>");
-    scene.commands(Key::Room(bare(ROOM)), Command::Request(Stanza::parse(&destroy).unwrap()));
-    assert!(!enters(&mut scene, ANNA));
+    orders(&mut scene, "owner", "<destroy/>");
+    // At this level the room cannot ask, so it waits for the group's next change.
+    assert!(!enters(&mut scene, ANNA) && stored(&scene, "sales").head.created.is_none());
     sets(&mut scene, "sales", true, &[ANNA, BERT]);
     assert!(enters(&mut scene, ANNA) && enters(&mut scene, BERT));
 }

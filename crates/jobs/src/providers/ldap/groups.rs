@@ -1,46 +1,43 @@
 //! Makes the directory's groups at a domain equal to a listing.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use stentor_logins::ldap::{Group, Listed, People};
 
 use super::Round;
+use super::matching::Matching;
 use super::round::expect_open;
-use crate::Answer;
-use crate::groups::{DirectoryGroup, group_id};
+use crate::groups::{DirectoryGroup, check_name, group_id};
+use crate::limits::PERSON_ID_BYTES_MAX;
+use crate::{Answer, ControlError};
 
 impl Round<'_> {
     pub(super) async fn set_groups(&mut self, groups: &[Group], people: &People) -> Answer<()> {
-        // Lost rights to the groups, or to their members, look like this.
-        if groups.iter().all(|group| group.members.is_empty()) && !self.options.is_forced {
+        // Lost rights to the groups, or to their members, look like this. So does a move to another directory.
+        if groups.iter().flat_map(|group| &group.members).all(|name| self.taken.contains(name))
+            && !self.options.is_forced
+        {
             let problem = "no group below group_base has people, so no group is changed without --force";
             self.report.problems.add(problem.to_owned());
             return Ok(());
         }
-        let mut by_id = BTreeMap::<_, Vec<_>>::new();
-        for group in groups {
-            match group_id(&group.name) {
-                Some(id) => by_id.entry(id).or_default().push(group),
-                None => self
-                    .report
-                    .problems
-                    .add(format!("{}: {:?} cannot be the name of a group", group.dn, group.name)),
-            }
+        let mut groups = groups.to_vec();
+        let has_entries = self.context.has_group_identities();
+        for group in &mut groups {
+            group.id.take_if(|id| !has_entries || id.len() > PERSON_ID_BYTES_MAX);
         }
-        for (id, groups) in &by_id {
+        let stored = self.context.directory_groups(self.domain).await?;
+        let mut used: BTreeSet<String> = stored.iter().map(|(id, _)| id.clone()).collect();
+        let Matching { pairs, unclear, gone } = Matching::new(groups, stored, self.options.relinks);
+        for Group { dn, name, .. } in unclear {
+            self.report.problems.add(format!("{dn}: several groups have the name {name:?}"));
+        }
+        for (group, id) in pairs {
             expect_open(self.context, self.domain)?;
-            match groups[..] {
-                [group] => self.set_group(id, group, people).await?,
-                // Neither gets the id, so that the people of one never see the room of the other.
-                [one, other, ..] => self
-                    .report
-                    .problems
-                    .add(format!("both {} and {} would be the group {id}", one.dn, other.dn)),
-                [] => {}
+            if let Err(error) = self.set_group(id, &group, people, &mut used).await {
+                self.failed(&group.dn, &error)?;
             }
         }
-        let mut gone = self.context.directory_groups(self.domain).await?;
-        gone.retain(|id| !by_id.contains_key(id));
         for id in gone {
             if !self.options.is_dry_run
                 && let Err(error) = self.context.remove_directory_group(self.domain, &id).await
@@ -53,20 +50,38 @@ impl Round<'_> {
         Ok(())
     }
 
-    async fn set_group(&mut self, id: &str, group: &Group, people: &People) -> Answer<()> {
+    /// A group without an `id` is new, and gets one that is not `used`.
+    async fn set_group(
+        &mut self,
+        id: Option<String>,
+        group: &Group,
+        people: &People,
+        used: &mut BTreeSet<String>,
+    ) -> Answer<()> {
         let members = group.members.iter().filter(|name| !self.taken.contains(*name));
         let members = members.filter_map(|name| match people.by_name.get(name)? {
             Listed::Enabled { person, .. } => Some((self.jid(name)?, person.name.clone())),
             Listed::Disabled | Listed::Unclear(_) => None,
         });
-        let (name, has_room) = (group.name.clone(), self.ldap.settings().group_rooms);
-        let group = DirectoryGroup { id: id.to_owned(), name, members: members.collect(), has_room };
-        self.report.groups.add(format!("{id} ({})", group.members.len()));
+        let unfit = || ControlError::refused(format!("{:?} cannot be the name of a group", group.name));
+        let is_new = id.is_none();
+        let id = id.or_else(|| group_id(&group.name)).ok_or_else(unfit)?;
+        // A bad name must not keep those in the group who have left it.
+        let name = if is_new || check_name(&group.name).is_ok() { group.name.clone() } else { id.clone() };
+        let (entry, has_room) = (group.id.clone(), self.ldap.settings().group_rooms);
+        let mut group = DirectoryGroup { id, entry, name, members: members.collect(), has_room };
+        if is_new {
+            group.id = self.context.free_group_id(self.domain, &group, used).await?;
+            used.insert(group.id.clone());
+        }
+        self.report.groups.add(format!("{} ({})", group.id, group.members.len()));
         if !self.options.is_dry_run {
-            match self.context.set_directory_group(self.domain, &group).await {
-                Ok(true) => self.report.groups_changed.add(id.to_owned()),
-                Ok(false) => {}
-                Err(error) => self.failed(&format!("the group {id}"), &error)?,
+            let (is_changed, refusal) = self.context.set_directory_group(self.domain, &group).await?;
+            if let Some(refusal) = refusal {
+                self.report.problems.add(format!("the group {} has no room: {refusal}", group.id));
+            }
+            if is_changed {
+                self.report.groups_changed.add(group.id);
             }
         }
         Ok(())

@@ -6,6 +6,7 @@
 mod accounts;
 mod groups;
 mod limits;
+mod matching;
 mod metrics;
 mod plan;
 mod report;

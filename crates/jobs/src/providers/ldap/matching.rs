@@ -1,0 +1,122 @@
+//! Finds the stored group for each group of a listing. The directory's id decides. Names count only where one side has
+//! no such id, or where an operator says that all ids are new.
+
+use std::collections::{BTreeMap, HashMap};
+
+use stentor_entities::groups::Head;
+use stentor_logins::ldap::Group;
+
+use crate::groups::group_id;
+
+/// The groups of a listing, compared with the stored ones.
+pub(super) struct Matching {
+    /// Each listed group with the id of its stored group. A new one has none.
+    pub(super) pairs: Vec<(Group, Option<String>)>,
+    /// The groups that nothing tells apart. They are left out, so that the people of one never see the room of another.
+    pub(super) unclear: Vec<Group>,
+    /// The ids of the stored groups that the listing lacks.
+    pub(super) gone: Vec<String>,
+}
+
+/// Something by which a listed group and a stored one are known to be the same.
+type Key = (fn(&Group) -> Option<String>, fn(&str, &Head) -> Option<String>);
+
+/// The surest comes first. Only its entry brings a deleted group back.
+const KEYS: [Key; 3] = [
+    (|group| group.id.clone(), |_, head| head.entry.clone()),
+    (|group| Some(group.name.clone()), |_, head| head.exists.then(|| head.name.clone())),
+    (|group| group_id(&group.name), |id, head| head.exists.then(|| id.to_owned())),
+];
+
+impl Matching {
+    pub(super) fn new(groups: Vec<Group>, stored: Vec<(String, Head)>, relinks: bool) -> Self {
+        // An entry that changes during a listing can come twice.
+        let groups: BTreeMap<_, _> = groups.into_iter().map(|group| (group.dn.clone(), group)).collect();
+        let mut pairs: Vec<(Group, Option<String>)> = groups.into_values().map(|it| (it, None)).collect();
+        let entries = counts(pairs.iter().filter_map(|(group, _)| group.id.clone()));
+        for (group, _) in &mut pairs {
+            group.id.take_if(|id| entries.get(id) != Some(&1));
+        }
+        let mut stored: BTreeMap<_, _> = stored.into_iter().collect();
+        for (of_group, of_head) in KEYS {
+            let rest = pairs.iter().filter(|(_, id)| id.is_none());
+            let listed = counts(rest.filter_map(|(group, _)| of_group(group)));
+            // Of several stored groups with one key, the last counts. That is one that exists, if any does.
+            let mut heads: Vec<_> = stored.iter().collect();
+            heads.sort_by_key(|(_, head)| head.exists);
+            let ids: HashMap<_, _> =
+                heads.into_iter().filter_map(|(id, head)| Some((of_head(id, head)?, id.clone()))).collect();
+            for (group, id) in pairs.iter_mut().filter(|(_, id)| id.is_none()) {
+                let found =
+                    of_group(group).filter(|key| listed.get(key) == Some(&1)).and_then(|key| ids.get(&key));
+                let entry = found.and_then(|id| stored.get(id)?.entry.as_ref());
+                if relinks || entry.zip(group.id.as_ref()).is_none_or(|(stored, given)| stored == given) {
+                    *id = found.and_then(|id| stored.remove_entry(id)).map(|(id, _)| id);
+                }
+            }
+        }
+        let names = counts(pairs.iter().filter(|(_, id)| id.is_none()).map(|(group, _)| group.name.clone()));
+        let unclear = pairs.extract_if(.., |(group, id)| {
+            id.is_none() && group.id.is_none() && names.get(&group.name) != Some(&1)
+        });
+        let unclear = unclear.map(|(group, _)| group).collect();
+        Self {
+            pairs,
+            unclear,
+            gone: stored.into_iter().filter(|(_, it)| it.exists).map(|(id, _)| id).collect(),
+        }
+    }
+}
+
+fn counts(keys: impl Iterator<Item = String>) -> HashMap<String, usize> {
+    let mut counts = HashMap::new();
+    keys.for_each(|key| *counts.entry(key).or_default() += 1);
+    counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A group is `name` or `name/entry`. A stored one has `id=` before that, and `!` before all if it is deleted.
+    fn check(listed: &str, stored: &str, relinks: bool) -> String {
+        let parts = |text: &str| {
+            let mut parts = text.split('/').map(str::to_owned);
+            (parts.next().unwrap(), parts.next())
+        };
+        let listed = listed.split(' ').map(parts).enumerate();
+        let listed =
+            listed.map(|(dn, (name, id))| Group { dn: dn.to_string(), name, id, members: [].into() });
+        let stored = stored.split(' ').map(|text| {
+            let ((id, rest), mut head) = (text.split_once('=').unwrap(), Head::default());
+            ((head.name, head.entry), head.exists) = (parts(rest), !id.starts_with('!'));
+            (id.replace('!', ""), head)
+        });
+        let Matching { pairs, unclear, gone } = Matching::new(listed.collect(), stored.collect(), relinks);
+        let pairs = pairs.into_iter().map(|(_, id)| id.unwrap_or_else(|| "new".to_owned()));
+        let rest = unclear.iter().map(|_| "?".to_owned()).chain(gone.iter().map(|id| format!("-{id}")));
+        pairs.chain(rest).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn entries_decide_before_names() {
+        for (listed, stored, expected) in [
+            ("A/2 B/1", "a=A/1", "new a"),
+            ("A/2 B/1", "a=A/1 b=B/2", "b a"),
+            ("A/2", "a=A/1", "new -a"),
+            ("B/1", "!a=A/1", "a"),
+            ("A/2", "!a=A/1", "new"),
+            ("A/1", "a=A/1 !b=A/1", "a"),
+            ("A", "a=A/1", "a"),
+            ("A/1 B/1", "a=B/1 b=A/1", "b a"),
+            ("C++/2 C#/1", "c=C#", "new c"),
+            ("C++ C#", "c=C# c-2=C++", "c-2 c"),
+            ("a/1", "a=A", "a"),
+            ("A/1 A/2", "a=A", "new new -a"),
+            ("A A", "a=A", "? ? -a"),
+        ] {
+            assert_eq!(check(listed, stored, false), expected, "{listed} with {stored}");
+        }
+        assert_eq!(check("B/2", "a=B/1", true), "a");
+    }
+}
