@@ -86,16 +86,21 @@ impl Stage {
         let is_member = group.member(&local).is_some();
         let members = vec![Person { local: local.clone(), created, name: None }];
         let edit = match (group.head.exists, is_member) {
-            (false, _) => {
-                Edit::Put { name: id.to_owned(), has_room: false, members, is_new: true, imported: None }
-            }
+            (false, _) => Edit::Put {
+                name: id.to_owned(),
+                has_room: false,
+                members,
+                is_new: true,
+                imported: None,
+                entry: None,
+            },
             (true, false) => Edit::Add(members),
             (true, true) => {
                 (0..candidates).for_each(|other| self.presence.estranged(number, other));
                 Edit::Remove(vec![local])
             }
         };
-        let command = Change { id: id.to_owned(), is_directory: false, edit }.command();
+        let command = Change { id: id.to_owned(), is_directory: false, created: None, edit }.command();
         self.about(place, 0, InMember::Event(groups_key(), Event::Command(Ask(0), command)));
     }
 }

@@ -41,7 +41,6 @@ fn asks(scene: &mut Scene, kind: &str, payload: &str) -> Vec<String> {
 /// The text and the count of each chat, and the answer to the request.
 fn summed(mut got: Vec<String>) -> (Vec<String>, String) {
     let end = got.pop().unwrap();
-    eprintln!("{end}");
     let chat = |it: &String| format!("{} {}", between(it, "<body>", "<"), between(it, " unread='", "'"));
     (got.iter().map(chat).collect(), end)
 }
@@ -121,8 +120,8 @@ fn half_read_chat_counts_from_its_mark_on_all_devices() {
     // A slower device takes nothing back.
     says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
     scene.moves("alice@a.example");
-    [ALICE, LAPTOP].into_iter().for_each(|client| scene.attaches(client));
     scene.gathered("alice@a.example");
+    scene.come_online(&[ALICE, LAPTOP]);
     assert_eq!(chats(&mut scene), ["b4 2"]);
     says(
         &mut scene,
