@@ -1,7 +1,7 @@
 //! Groups: accounts of one host that are on each other's rosters, and may have a room.
 //!
 //! One entity for each host stores its groups ([`records`]), and decides each [`Change`]. Then it tells the room and
-//! the accounts how the group is now ([`messages`]). Every such message has a version, so it is safe to repeat, and an old
+//! the accounts how the group is now (`protocol/groups.rs`). Every such message has a version, so it is safe to repeat, and an old
 //! one does no harm. Decision 0037 has the reasons.
 
 mod change;

@@ -45,7 +45,7 @@ impl Senders {
     }
 }
 
-/// See the module. A value that is not stored is as in a new room.
+/// A value that is not stored is as in a new room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Config {

@@ -34,7 +34,7 @@ impl Said {
     }
 }
 
-/// See the module. Oldest first.
+/// Oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Recent {
     said: VecDeque<Said>,

@@ -20,7 +20,7 @@ use crate::{Archive, Profile};
 use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Rows};
 use stentor_xmpp::{Condition, Jid, Stanza, ns};
 
-/// See the module. Some clients look for the features at the account, some at the server.
+/// Some clients look for the features at the account, some at the server.
 pub(crate) const FEATURE: Feature = Feature {
     server_features: archive::FEATURES,
     account_features: archive::FEATURES,

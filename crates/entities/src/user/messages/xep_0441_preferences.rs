@@ -13,7 +13,7 @@ use stentor_transfer::Piece;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
 
-/// See the module. Its requests have the namespace of the archive, which passes them on.
+/// Its requests have the namespace of the archive, which passes them on.
 pub(crate) const FEATURE: Feature = Feature {
     records: &[(PREFERENCES, |user, record| user.preferences = Preferences::recover(record))],
     on_removed: |user, _, _| user.preferences = None,
