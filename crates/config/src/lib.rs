@@ -266,6 +266,9 @@ impl Config {
     ) -> Result<Loaded, ConfigError> {
         let Loaded { config, warnings } = Self::load(path, environment, now)?;
         let mut mistakes = warnings.list().to_vec();
+        for mistake in mistakes.iter_mut().filter(|mistake| mistake.severity == Severity::Unused) {
+            mistake.severity = Severity::Error;
+        }
         mistakes.extend(data::check(&config));
         mistakes.extend(s3::ask(&config.s3));
         finish(path, config, mistakes)

@@ -172,7 +172,7 @@ fn report_unused(login: &Node, reader: &mut Reader) {
             |table: &&Node| matches!(&table.value, Value::Table(table) if !table.entries.is_empty());
         let Some(table) = login.get(name).filter(has_settings) else { continue };
         reader.mistakes.push(Mistake {
-            severity: if chosen.is_some() { Severity::Warning } else { Severity::Error },
+            severity: if chosen.is_some() { Severity::Warning } else { Severity::Unused },
             place: table.place.clone(),
             setting: format!("{}.{name}", reader.setting()),
             what: format!("has no effect without the line provider = \"{name}\" in {}", reader.setting()),
@@ -266,15 +266,18 @@ mod tests {
         let parse = |login: &str| {
             let text = format!("[[host]]\ndomain = 'example.org'\n[host.login]\n{login}\n");
             let loaded = Config::parse(Path::new("s.toml"), &text, &[]);
-            loaded.map(|it| it.warnings.lines().concat()).map_err(|error| error.to_string())
+            let warnings = loaded.unwrap().warnings;
+            (warnings.lines().concat(), warnings.list().iter().any(|it| it.severity == Severity::Unused))
         };
         for (name, line) in
             [("ldap", "base = 'dc=a'"), ("jwt", "issuer = 'a'"), ("http", "protocol = 'json'")]
         {
             let hint = format!("provider = \"{name}\"");
-            assert!(parse(&format!("{name}.{line}")).unwrap_err().contains(&hint));
-            assert!(parse(&format!("provider = 'local'\n{name}.{line}")).unwrap().contains(&hint));
-            assert_eq!(parse(&format!("[host.login.{name}]")), Ok(String::new()));
+            for (chosen, fails_check) in [("", true), ("provider = 'local'\n", false)] {
+                let (told, is_unused) = parse(&format!("{chosen}{name}.{line}"));
+                assert_eq!((told.contains(&hint), is_unused), (true, fails_check), "{told}");
+            }
+            assert_eq!(parse(&format!("[host.login.{name}]")), (String::new(), false));
         }
     }
 }

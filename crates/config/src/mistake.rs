@@ -44,6 +44,9 @@ pub enum Severity {
     Error,
     /// The server runs anyway.
     Warning,
+    /// A section has no effect. `stentor check` makes an error of it. The server runs, as earlier versions did.
+    #[serde(rename = "warning")]
+    Unused,
 }
 
 /// One mistake.
@@ -117,7 +120,7 @@ impl fmt::Display for Mistakes {
                 Place::File { line, column } => write!(f, "{}:{line}:{column}: ", self.file.display())?,
                 Place::Environment(name) => write!(f, "environment {name}: ")?,
             }
-            if mistake.severity == Severity::Warning {
+            if mistake.severity != Severity::Error {
                 write!(f, "warning: ")?;
             }
             if !mistake.setting.is_empty() {
