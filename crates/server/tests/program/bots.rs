@@ -55,7 +55,12 @@ fn sendxmpp_delivers_with_the_settings_of_init() {
     juliet.send("<presence/>");
     let arguments =
         format!("-u bot -p secret -j {port} -o example.org --tls --no-tls-verify juliet@example.org");
-    run_with_input(Command::new("sendxmpp").args(arguments.split(' ')), "The disk is full.").unwrap();
+    let mut sendxmpp = Command::new("sendxmpp");
+    run_with_input(
+        sendxmpp.args(arguments.split(' ')).stdin(std::process::Stdio::piped()),
+        "The disk is full.",
+    )
+    .unwrap();
     juliet.until("The disk is full.");
 }
 

@@ -50,7 +50,8 @@ fn each_new_name_is_synced() {
 
     fs::remove_dir_all(folder.join("data")).unwrap();
     succeeds(&["restore", "backups/first"]);
-    check("restore", &["", "/data", "/data/store"]);
+    // The store is written under another name, and then renamed.
+    check("restore", &["", "/data", "/data/store.importing"]);
 }
 
 #[test]

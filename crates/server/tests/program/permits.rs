@@ -23,6 +23,7 @@ fn no_entrance_outlasts_the_end_of_its_account() {
             let words: Vec<_> = command.split('|').collect();
             server.command_with(&words, input.as_bytes()).status.success()
         };
+        server.account("nurse@example.org");
         console.run(&format!("admin grant {JULIET} --role read"), "");
         console.run(&format!("invite {JULIET}"), "");
         let form = format!("address={JULIET}&password={}", encoded(PASSWORD));

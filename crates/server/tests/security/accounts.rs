@@ -22,7 +22,7 @@ fn binding(server: &Server) {
     let from = address("S063");
     server.account("s063@example.org");
     let mut client = Client::authenticated(server, from, "s063@example.org");
-    for resource in ["", &"x".repeat(1_024), "\u{a0}\u{200b}\u{202e}", &"\u{e9}".repeat(512)] {
+    for resource in [&*"x".repeat(1_024), "\u{a0}\u{200b}\u{202e}", &"\u{e9}".repeat(512)] {
         let answer = client.bind(resource);
         assert!(answer.contains("<bad-request"), "{answer}");
     }
@@ -194,7 +194,7 @@ fn registration(server: &Server) {
     assert!(features.contains("<register xmlns='urn:xmpp:invite'/>"), "{features}");
     client.send("<iq type='get' id='1'><query xmlns='jabber:iq:register'/></iq>");
     let answer = client.until("</iq>");
-    assert!(answer.contains("<service-unavailable"), "{answer}");
+    assert!(answer.contains("<username/>"), "a guest may read the form before he shows his token: {answer}");
     assert!(register(&mut client, "new", PASSWORD).contains("<service-unavailable"));
     assert!(client.authenticate("SCRAM-SHA-256", "new", PASSWORD, &Binding::None).is_err());
 

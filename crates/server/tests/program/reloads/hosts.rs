@@ -30,6 +30,13 @@ pub(super) const ROWS: &[Row] = &[
     ("tls.version_min", "'1.3'", refuses_tls_1_2),
     ("auth.mechanisms", "['PLAIN']", |live| !live.stranger("mechanisms").1.contains(">SCRAM-SHA-256<")),
     ("auth.scram_iterations", "11_000", |live| iterations_of_new_password(live) == "11000"),
+    ("auth.password_length_min", "12", |live| {
+        !live
+            .server
+            .command(&["user", "passwd", "away@example.org", "--password", "too short"])
+            .status
+            .success()
+    }),
     ("auth.attempts_max", "1", one_failure_ends_the_stream),
     ("log.filter", "'warn,stentor=debug'", logs_details),
 ];
