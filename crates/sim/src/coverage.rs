@@ -136,7 +136,6 @@ coverage! {
     abroad_errors: Two "errors on the wire between clusters",
     abroad_stanzas: Two "stanzas on the wire between clusters",
     abroad_breaks: Two "connections between clusters that broke",
-    digest: Two "the digest of the trace",
     abroad_contacts: Two "available contacts seen at the other cluster",
 }
 

@@ -170,8 +170,6 @@ pub(crate) struct Stage {
     pub is_calm: bool,
     pub connections: u64,
     traces: bool,
-    /// The digest of the trace so far, if it is wanted.
-    pub digest: Option<std::cell::Cell<u64>>,
 }
 
 impl Stage {
@@ -208,7 +206,6 @@ impl Stage {
             is_calm: false,
             connections: 0,
             traces,
-            digest: None,
         }
     }
 
@@ -303,11 +300,7 @@ impl Stage {
 
     /// Prints an event, if tracing is on.
     pub(crate) fn trace(&self, what: impl FnOnce() -> String) {
-        if let Some(digest) = &self.digest {
-            // FNV-1a
-            let add = |sum: u64, byte| (sum ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-            digest.set(what().bytes().fold(digest.get() ^ self.queue.now(), add));
-        } else if self.traces {
+        if self.traces {
             let cluster = self.abroad.as_ref().map_or("", |abroad| abroad.name);
             eprintln!("{:>9} {cluster}{}: {}", self.queue.now(), self.here.at, what());
         }

@@ -38,8 +38,6 @@ pub struct Options {
     pub planted: Planted,
     /// True to print each event to standard error.
     pub traces: bool,
-    /// True to sum up the same events in [`Coverage::digest`].
-    pub has_digest: bool,
 }
 
 impl Default for Options {
@@ -53,7 +51,6 @@ impl Default for Options {
             has_upgrade: false,
             planted: Planted::default(),
             traces: false,
-            has_digest: false,
         }
     }
 }
@@ -124,7 +121,6 @@ pub fn run(seed: u64, options: Options) -> Result<Coverage, Failure> {
 impl World {
     fn new(seed: u64, options: Options) -> Self {
         let mut stage = Stage::new(Random::new(seed), options.members, options.traces);
-        stage.digest = options.has_digest.then(Default::default);
         stage.trace(|| format!("{:?}", stage.plan));
         stage.abroad = options.is_federated.then(Abroad::default);
         stage.devices = options.has_devices.then(Devices::default);
@@ -185,7 +181,6 @@ impl World {
         }
         let mut coverage = stage.coverage;
         stage.history.count(&mut coverage);
-        coverage.digest = stage.digest.map_or(0, |digest| digest.get() >> 8);
         Ok(coverage)
     }
 
@@ -335,11 +330,8 @@ impl World {
         let users: BTreeSet<_> =
             self.clients.iter().filter(|c| c.available().is_some()).map(Client::account).collect();
         self.stage.coverage.users += users.len() as u64;
-        // These lines show private fields, which are no behaviour. So a digest leaves them out.
-        if self.stage.digest.is_none() {
-            for member in self.processes.iter().flatten().filter_map(Process::member) {
-                self.stage.trace(|| format!("in the end: {member:?}"));
-            }
+        for member in self.processes.iter().flatten().filter_map(Process::member) {
+            self.stage.trace(|| format!("in the end: {member:?}"));
         }
     }
 

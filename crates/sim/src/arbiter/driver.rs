@@ -233,8 +233,7 @@ impl Driver for Turn<'_> {
 
 /// The event in a short form for traces.
 fn shown(event: &Event) -> String {
-    // The token of a timer means something only inside its entity.
-    let mut text = if matches!(event, Event::Timer(_)) { "Timer".to_owned() } else { format!("{event:?}") };
+    let mut text = format!("{event:?}");
     text.truncate(text.floor_char_boundary(120));
     text
 }

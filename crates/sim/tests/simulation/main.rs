@@ -1,7 +1,6 @@
 //! Runs of the simulator. `crowd.rs` counts allocations, so it is a program of its own.
 
 mod devices;
-mod digests;
 mod federated;
 mod listeners;
 mod members;
