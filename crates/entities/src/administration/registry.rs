@@ -187,11 +187,11 @@ mod tests {
     fn record_is_taken_only_once() {
         let mut registry = Registry { position: Some(LogId(0)), taking: Questions::default() };
         let change = Change::Take(vec!["a".to_owned()]);
-        assert!(matches!(ask(&mut registry, 1, &change).sent(), [Sent::Query(1, _)]));
+        assert!(matches!(ask(&mut registry, 1, &change).sent(), [Sent::Query(0, _)]));
         assert!(matches!(ask(&mut registry, 2, &change).sent(), [Sent::Reply(Ask(2), Reply::NotFound)]));
         let (record, mut effects) =
             (Record { key: "a".into(), version: 1, value: "{}".into() }, Effects::new());
-        registry.handle(Now::default(), Event::Rows(1, vec![Rows::Record(Some(record))]), &mut effects);
+        registry.handle(Now::default(), Event::Rows(0, vec![Rows::Record(Some(record))]), &mut effects);
         assert_eq!(effects.writes(), [Write::Delete { collection: RECORDS, key: "a".into() }]);
         assert!(matches!(effects.sent(), [Sent::Reply(Ask(1), Reply::Done)]));
     }
