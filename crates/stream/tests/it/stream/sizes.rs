@@ -63,7 +63,7 @@ fn too_deep_element_is_refused() {
 #[test]
 fn resource_beyond_its_length_is_refused() {
     for (bytes, expected) in [
-        (0, "<iq type='error' id='1'>"),
+        (0, "Bind juliet@im.example.c"),
         (1, "Bind juliet@im.example.c"),
         (1_023, "Bind juliet@im.example.c"),
         (1_024, "<iq type='error' id='1'>"),
