@@ -153,10 +153,15 @@ async fn only_accounts_with_old_messages_are_loaded() {
         let reader = backend.reader();
         for (days, due) in [(30, "alice"), (10, "bob")] {
             let runtime = over(Box::new(backend.clone()), Archive::Days(days)).await;
-            let all = [Query::LogAfter { after: LogId(0), limit: 9 }];
-            while reader.query(&user(due), &all) != [Rows::Log(Vec::new())] {
-                tokio::task::yield_now().await;
+            // The steps of the job `retention`.
+            let day = (now / 86_400_000) as u32 - days;
+            let list = stentor_store::List::Before { domain: "a.example".into(), day };
+            for mark in runtime.administration().marks(list, None, 9).await.expect("the list") {
+                let key = Key::from_parts(mark.owner.kind, &mark.owner.address).expect("a key");
+                runtime.administration().ask(key, Command::Expire).await;
             }
+            let all = [Query::LogAfter { after: LogId(0), limit: 9 }];
+            assert_eq!(reader.query(&user(due), &all), [Rows::Log(Vec::new())]);
             assert_eq!(runtime.administration().loaded(None, 9).await, [user(due).jid().clone()]);
             runtime.stop().await;
         }

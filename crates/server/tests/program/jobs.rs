@@ -5,7 +5,7 @@ use std::fs;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use stentor_testkit::checked::{wait_for, web};
+use stentor_testkit::checked::{Server, wait_for, web};
 use stentor_testkit::mock_service::MockService;
 
 use crate::domains::{change_file, runs, stop};
@@ -38,5 +38,38 @@ fn overview_shows_each_job_and_its_failure() {
     change_file(&server, |text| text.replace(&webhook, ""));
     runs(&server, "reload");
     wait_for("the couriers end", || jobs().len() == 5);
+    stop(server);
+}
+
+#[test]
+fn retention_removes_old_messages_without_a_login() {
+    let server = web::start();
+    let result = |id: &str, stamp: &str| {
+        format!(
+            "<result xmlns='urn:xmpp:mam:2' id='{id}'><forwarded xmlns='urn:xmpp:forward:0'>\
+             <delay xmlns='urn:xmpp:delay' stamp='{stamp}'/><message xmlns='jabber:client' type='chat' \
+             from='romeo@example.org/a' to='juliet@example.org'><body>{id}</body></message></forwarded></result>"
+        )
+    };
+    let messages = result("old", "1990-01-01T00:00:00Z") + &result("kept", "2026-01-01T00:00:00Z");
+    let user = format!(
+        "<user name='juliet' password='a password'><archive xmlns='urn:xmpp:pie:0#mam'>{messages}</archive></user>"
+    );
+    let file = server.folder().join("old.xml");
+    fs::write(
+        &file,
+        format!("<server-data xmlns='urn:xmpp:pie:0'><host jid='example.org'>{user}</host></server-data>"),
+    )
+    .unwrap();
+    runs(&server, &format!("import {}", file.display()));
+    let archive = |server: &Server| {
+        String::from_utf8(server.command(&["archive", "export", "juliet@example.org"]).stdout).unwrap()
+    };
+    assert_eq!(archive(&server).lines().count(), 2);
+
+    change_file(&server, |text| text.replacen("[[host]]\n", "[[host]]\narchive_days = 10_000\n", 1));
+    let server = server.kill_and_restart();
+    wait_for("the old message goes", || !archive(&server).contains("<body>old"));
+    assert!(archive(&server).contains("<body>kept"));
     stop(server);
 }
