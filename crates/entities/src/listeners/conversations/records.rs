@@ -82,10 +82,6 @@ fn name(last: u64) -> Box<str> {
     format!("{last:016x}").into()
 }
 
-fn json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).unwrap_or_default()
-}
-
 impl Chats<'_> {
     /// The summary, during a request.
     ///
@@ -96,7 +92,7 @@ impl Chats<'_> {
     }
 
     pub(super) fn put_summary(&mut self) {
-        if let Some(value) = self.summary.as_ref().map(json) {
+        if let Some(value) = self.summary.as_ref().map(stored::write) {
             self.out.put(STATE, SUMMARY, value);
         }
     }
@@ -116,8 +112,8 @@ impl Chats<'_> {
         match (old, new) {
             (Some(old), None) => self.out.delete(BY_ADDRESS, &*old.with),
             (_, Some(new)) if old != Some(new) => {
-                self.out.put(BY_ADDRESS, &*new.with, json(new));
-                self.out.put(BY_LAST, name(new.last), json(new));
+                self.out.put(BY_ADDRESS, &*new.with, stored::write(new));
+                self.out.put(BY_LAST, name(new.last), stored::write(new));
             }
             _ => {}
         }

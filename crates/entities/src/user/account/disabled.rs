@@ -66,7 +66,7 @@ impl User {
             return;
         }
         let generation = Generation { v: 1, since: now.unix };
-        effects.put(STATE, GENERATION, serde_json::to_vec(&generation).unwrap_or_default());
+        effects.put(STATE, GENERATION, stored::write(&generation));
         let ids: Vec<String> = self.expected_contacts(now).entries.into_iter().map(|it| it.id).collect();
         self.revoke_expected(now, &ids, effects);
         let host = self.jid.to_domain();
