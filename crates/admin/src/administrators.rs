@@ -53,7 +53,7 @@ impl Context {
         Ok(decode(ROLE, &role.value))
     }
 
-    /// Whether an account may act, and which of its permits hold.
+    /// Reads an account's standing and generation.
     pub(crate) async fn permits(&self, jid: &BareJid) -> Answer<Permits> {
         let permits = self.administration.permits(jid).await;
         permits.ok_or_else(|| ControlError::unavailable("the store did not answer; try again"))

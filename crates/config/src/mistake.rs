@@ -44,7 +44,7 @@ pub enum Severity {
     Error,
     /// The server runs anyway.
     Warning,
-    /// A section has no effect. `stentor check` makes an error of it. The server runs, as earlier versions did.
+    /// A section has no effect. `stentor check` fails. The server starts, because old files must keep working.
     #[serde(rename = "warning")]
     Unused,
 }

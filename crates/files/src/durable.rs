@@ -46,7 +46,7 @@ pub fn sync_tree(folder: &Path) -> io::Result<()> {
 pub fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
     let missing =
         path.ancestors().skip(1).take_while(|parent| !parent.as_os_str().is_empty() && !parent.exists());
-    // Whoever has created the folder itself may not have synced it yet.
+    // Another process may have created the folder, and not synced it yet.
     let unsynced: Vec<_> = missing.chain([path]).collect();
     DirBuilder::new().recursive(true).mode(mode).create(path)?;
     unsynced.into_iter().try_for_each(sync_name)

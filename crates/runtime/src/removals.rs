@@ -49,7 +49,7 @@ impl Shared {
 }
 
 impl Administration {
-    /// What the store says about an account's standing. It loads no entity. `None` if the store has failed.
+    /// Reads an account's standing from the store. It loads no entity. `None` if the store has failed.
     pub async fn permits(&self, account: &BareJid) -> Option<Permits> {
         let rows = self.read(Key::User(account.clone()), Permits::queries()).await;
         Permits::read(&rows, self.hosts().is_closed(account.domain()))

@@ -77,7 +77,7 @@ impl Operation for Invite {
         }
         let Venue { host, is_open, url } = self.venue(context, caller)?;
         if let Some(contact) = &self.contact {
-            // Whoever has the link becomes that account's contact.
+            // The guest who uses the link becomes that account's contact.
             if caller.identity != Identity::Account(contact.0.clone()) {
                 caller.expect_administrator("an invitation in another account's name")?;
             }

@@ -114,7 +114,7 @@ one_of! {
 }
 
 one_of! {
-    /// What a provider says about an existing account.
+    /// A provider's request about an existing account.
     pub(crate) OfProvider: Admit, Suspend, Lapse
 }
 

@@ -50,7 +50,7 @@ elements! { NS;
 elements! { RELATION;
     /// From a node to its owner's account: how does the roster list this person?
     AskRelation = "relation" -> Relation { jid: BareJid }
-    /// Whether somebody sees the account's presence, and in which groups. An answer leaves the address out.
+    /// A contact's subscription to the account's presence, and its roster groups. An answer has no address.
     Relation = "relation" {
         jid: Option<BareJid>,
         is_contact: bool = Flag("contact", "1"),

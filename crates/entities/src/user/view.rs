@@ -114,7 +114,7 @@ impl<'a, L: Listener> Account<'a, L> {
         (self.user.listeners.entry(), &self.user.resources, &mut self.out)
     }
 
-    /// What listeners remember about a client, as long as it has this user.
+    /// The listeners' notes about a client. They do not move with it to the next user.
     pub(crate) fn notes(&mut self, client: usize) -> Option<&mut Notes> {
         self.user.resources.get_mut(client).map(|resource| &mut resource.notes)
     }

@@ -34,7 +34,7 @@ pub enum Admission {
 pub struct ExternalState {
     /// True if a provider has admitted it.
     pub is_external: bool,
-    /// What is known of its person.
+    /// The stored record of its person.
     pub person: External,
     /// True if the format level lets the record have the issuer, and the last change of the password.
     pub is_level_3: bool,

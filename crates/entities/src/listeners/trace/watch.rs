@@ -58,7 +58,7 @@ impl Traced<'_> {
         self.out.set_timer(LASTS, 0);
     }
 
-    /// What the watch of this peer has seen.
+    /// The sightings of messages with this peer.
     pub(super) fn watched(&self, peer: &BareJid) -> &[Sighting] {
         self.watches.iter().find(|watch| watch.peer == *peer).map_or(&[], |watch| &watch.sightings)
     }

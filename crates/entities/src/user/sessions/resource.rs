@@ -78,7 +78,7 @@ pub(crate) struct Resource {
     pub heard: Option<Heard>,
 }
 
-/// What listeners remember about a client.
+/// The listeners' notes about a client.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
     /// True if it has got what an available client gets once, from this user or the previous one.

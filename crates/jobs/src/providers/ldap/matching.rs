@@ -41,7 +41,7 @@ impl Matching {
         for (of_group, of_head) in KEYS {
             let rest = pairs.iter().filter(|(_, id)| id.is_none());
             let listed = counts(rest.filter_map(|(group, _)| of_group(group)));
-            // Of several stored groups with one key, the last counts. That is one that exists, if any does.
+            // Several stored groups can have one key. An existing group then wins over a deleted one.
             let mut heads: Vec<_> = stored.iter().collect();
             heads.sort_by_key(|(_, head)| head.exists);
             let ids: HashMap<_, _> =
