@@ -135,7 +135,14 @@ impl<'a> Scene<'a> {
                 let text = self.with_addresses(text);
                 self.present(name)?.client.try_send(&text)
             }
-            Act::Leaves(name) => self.clients.remove(name).ok_or("it is not there")?.client.leave(),
+            Act::Leaves(name) => {
+                self.clients.remove(name).ok_or("it is not there")?.client.leave()?;
+                // The stream ends before the account's member knows of it, so the marks of others could overtake that.
+                let address = format!("\"{}\"", self.address_of(name));
+                self.cluster.until("its account has no such session", |cluster| {
+                    Ok(!cluster.ask(MEMBERS[0], &["session", "list"])?.to_string().contains(&address))
+                })
+            }
         }
     }
 
