@@ -47,10 +47,17 @@ fn log_in(cluster: &Cluster, member: &str, number: usize, domain: &str) -> Resul
     let authority = cluster.folder().join(format!("made/certificates/{domain}.crt"));
     let address = cluster.address_of(member, Tls::Direct);
     Client::log_in_at(domain, address, &authority, (&format!("u{number}"), PASSWORD), "x")
+        .map_err(|error| format!("u{number}@{domain} at {member}: {error}"))
 }
 
 /// Each account of the domain writes to one of `s.example`, and gets an answer. The clients are at all members.
 fn chat(cluster: &Cluster, domain: &str) -> Result {
+    // A client without stream management loses its connection if it sends while its account moves.
+    cluster.until("the slots are spread", |cluster| {
+        let status = cluster.ask("a", &["cluster", "status"])?;
+        Ok(status["members"].as_array().into_iter().flatten().all(|it| it["slots"].as_u64() > Some(1_200)))
+    })?;
+    cluster.settled(&MEMBERS)?;
     for (number, member) in (0..ACCOUNTS).zip(MEMBERS.iter().cycle()) {
         let mut clients =
             [log_in(cluster, member, number, domain)?, log_in(cluster, "a", number, "s.example")?];
@@ -58,11 +65,14 @@ fn chat(cluster: &Cluster, domain: &str) -> Result {
             clients[0].try_send(&format!(
                 "<message to='u{number}@{to}/x' type='chat'><body>{domain}</body></message>"
             ))?;
-            let got = clients[1].receive()?;
+            let got = clients[1].receive().map_err(|error| format!("u{number}@{to}: {error}"))?;
             assert_eq!(got.child("body").map(|body| &*body.text), Some(domain), "{got:?}");
             clients.reverse();
         }
-        clients.into_iter().try_for_each(Client::leave)?;
+        clients
+            .into_iter()
+            .try_for_each(Client::leave)
+            .map_err(|error| format!("u{number} leaves: {error}"))?;
     }
     Ok(())
 }

@@ -277,6 +277,7 @@ impl Entity for User {
 
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
         self.release_paced(now, effects);
+        self.confirm_all(effects);
         self.record_told(now, effects);
         self.tell(now, Fact::Retiring, effects);
         self.record_resting(now, effects);

@@ -72,6 +72,12 @@ impl User {
                 self.session(now, session, FromSession::Request { attachment }, effects);
             }
         }
+        self.confirm_all(effects);
+    }
+
+    /// Confirms all handled stanzas. A session without stream management keeps no copies of messages, so it can attach
+    /// to the next user only if none is unconfirmed.
+    pub(super) fn confirm_all(&mut self, effects: &mut Effects) {
         for index in 0..self.resources.len() {
             if self.resources.get(index).is_some_and(|resource| resource.untold.0 > 0) {
                 self.tell_handled(index, true, effects);

@@ -30,7 +30,10 @@ impl Session {
                 self.attaching = Some(uptime());
                 self.after(TIME_MAX, token::ATTACH);
             }
-            None => self.lose(),
+            None => {
+                tracing::info!(address = %self.address, "closed a connection without stream management, since its account has moved");
+                self.let_go();
+            }
         }
     }
 

@@ -352,6 +352,20 @@ impl Cluster {
     }
 }
 
+/// A test that fails by an error shows only that. The members' warnings mostly name the cause.
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for member in &self.members {
+            let log = self.whole_log_of(member.name);
+            let warnings: Vec<_> =
+                log.lines().filter(|it| it.contains("WARN") || it.contains("ERROR")).collect();
+            process::last_lines(&warnings.join("\n"), 10)
+                .lines()
+                .for_each(|it| println!("{}: {it}", member.name));
+        }
+    }
+}
+
 fn is_settled(report: &Value, names: &[&str]) -> bool {
     let Some(members) = report["members"].as_array() else { return false };
     let mut seen: Vec<_> = members.iter().filter_map(|member| member["name"].as_str()).collect();

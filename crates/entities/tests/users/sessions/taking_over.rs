@@ -340,3 +340,16 @@ fn resumable_stream_moves_with_its_user() {
     scene.passes(601);
     scene.gets(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
 }
+
+#[test]
+fn unmanaged_sender_survives_a_planned_move() {
+    let (alice, bob) = ("alice@a.example/x", "bob@b.example/x");
+    let mut scene = Scene::online(&[alice, bob]);
+    let message = format!("<message to='{bob}' type='chat'><body>hi</body></message>");
+    scene.sends(alice, &message);
+    scene.is_given("alice@a.example");
+    scene.attaches(alice);
+    scene.gathered("alice@a.example");
+    scene.sends(alice, &message);
+    scene.gets(bob, &["<message…hi…"; 2]);
+}
