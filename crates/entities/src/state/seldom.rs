@@ -1,5 +1,6 @@
 //! A place for a value that most entities never need.
 
+use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 
 /// A value that stays empty in most entities. Until somebody changes it, it takes only the memory of a pointer.
@@ -42,6 +43,10 @@ impl<T: Empty> DerefMut for Seldom<T> {
     fn deref_mut(&mut self) -> &mut T {
         self.0.get_or_insert_default()
     }
+}
+
+impl<T: 'static> Empty for BTreeSet<T> {
+    const EMPTY: &'static Self = &Self::new();
 }
 
 impl<T: 'static> Empty for Vec<T> {

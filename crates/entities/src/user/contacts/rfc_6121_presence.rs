@@ -34,9 +34,9 @@ impl User {
         resource.presence = Some(Box::new(available));
         self.ended.retain(|ended| *ended != resource.jid);
         if priority >= 0 && !took_messages {
-            resource.reached = self.mail.tail();
+            self.begin_taking(index);
         }
-        resource.show(effects);
+        self.resources.get(index).into_iter().for_each(|resource| resource.show(effects));
         self.record_online(now, index, is_initial, effects);
         self.broadcast(&stanza, effects);
         if is_initial {

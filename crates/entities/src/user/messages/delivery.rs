@@ -3,8 +3,8 @@
 //! Each resource remembers the last log entry that it has handled (`reached`). It gets every later entry, even if
 //! other resources have it. It gets an earlier entry only if no client has it. The earlier entry arrived before the
 //! resource accepted messages, or was returned by a resource that ended. So every resource gets all messages that
-//! arrive while it is online, however slowly it reads. Of the messages that waited, each goes to one resource.
-//! A stream without a connection does not keep a message from other clients ([`super::stranded`]).
+//! arrive while it is online, however slowly it reads. A stream that does not acknowledge a message does not keep it
+//! from other clients ([`super::stranded`]).
 //!
 //! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
 //! lost before their sessions have it, they get it from the next user.
@@ -98,7 +98,8 @@ impl User {
         };
         // A message to another resource is for one client, and not for each later one.
         let is_its_own = waiting.named.as_deref().is_none_or(|name| name == resource.name());
-        let is_offered = waiting.is_shared && !waiting.is_taken && resource.session.is_some();
+        let is_offered = waiting.is_shared || resource.offered.contains(&id);
+        let is_offered = is_offered && !waiting.is_taken && resource.session.is_some();
         (waiting.is_free() || is_offered || (is_its_own && id > resource.reached)) && self.is_for(id, index)
     }
 
@@ -136,6 +137,7 @@ impl User {
         let oldest = self.oldest_in_log();
         let Some(resource) = self.resources.get_mut(index) else { return };
         resource.reached = id.max(resource.reached);
+        resource.end_offer(id);
         let is_unmanaged = resource.deliver_entry(bytes, Source::Log(id), oldest, effects);
         // A client that only listens must not fill its inbox.
         let is_doubted =
@@ -305,7 +307,7 @@ impl User {
         match next {
             None => {
                 resource.reading = Reading::Live;
-                resource.reached = self.mail.tail();
+                (resource.reached, resource.offered) = (self.mail.tail(), Default::default());
                 self.settle_taken();
             }
             Some(id) if resource.session.is_some() && !resource.is_behind(&self.hosts.limits) => {

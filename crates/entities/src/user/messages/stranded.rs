@@ -1,9 +1,12 @@
 //! Messages that wait only for streams without a connection. Such a stream may wait for days, and its client may never
 //! return. So the account's other clients get these messages too. The stream keeps them, in case it is resumed.
+//!
+//! A connection can also be dead without the server's notice. So a new client gets all unacknowledged messages to the
+//! account. Otherwise it would get them when that stream ends, behind newer ones.
 
 use crate::user::User;
 use crate::user::sessions::Resource;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, LogId};
 
 /// The stranded messages that other clients get.
@@ -45,6 +48,17 @@ impl User {
         if is_any {
             self.offer_waiting(effects);
         }
+    }
+
+    /// The resource at `index` begins to take messages to the account.
+    pub(crate) fn begin_taking(&mut self, index: usize) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let waiting = self.inbox.waiting.iter().filter(|(_, it)| !it.is_taken && it.named.is_none());
+        let mut offered: BTreeSet<LogId> = waiting.map(|(id, _)| *id).collect();
+        for id in held_by(resource).chain(resource.unread.iter().copied()) {
+            offered.remove(&id);
+        }
+        (resource.reached, resource.offered) = (self.mail.tail(), offered.into());
     }
 
     /// The stream at `index` was resumed, and its client gets its messages again.

@@ -128,13 +128,13 @@ impl User {
             return Source::Passing;
         }
         self.held(id);
-        match self.resources.get_mut(index) {
-            Some(resource) if resource.management.is_none() => {
-                resource.unread.push(id);
-                Source::Passing
-            }
-            _ => Source::Page(id),
+        let Some(resource) = self.resources.get_mut(index) else { return Source::Passing };
+        resource.end_offer(id);
+        if resource.management.is_some() {
+            return Source::Page(id);
         }
+        resource.unread.push(id);
+        Source::Passing
     }
 
     /// True if the account has an archive.

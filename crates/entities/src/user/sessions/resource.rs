@@ -65,6 +65,8 @@ pub(crate) struct Resource {
     /// The last log entry that it has handled. It gets all later entries, even if another client has them. It gets
     /// earlier ones only if no client has them.
     pub reached: LogId,
+    /// Earlier entries that it gets although another client was sent them, unless that one acknowledges them first.
+    pub offered: Seldom<BTreeSet<LogId>>,
     /// Entries of which it still needs copies.
     pub missed: Option<Box<Missed>>,
     /// True if its client has sent nothing since it was bound. It may only listen, or its connection may be dead.
@@ -195,11 +197,19 @@ impl Resource {
             reading: Reading::Live,
             is_overrun: false,
             reached: LogId(0),
+            offered: Seldom::default(),
             missed: None,
             is_unheard: false,
             unread: Seldom::default(),
             switches: Switches::default(),
             heard: None,
+        }
+    }
+
+    /// It has got this entry, so that is not offered to it any more.
+    pub(crate) fn end_offer(&mut self, id: LogId) {
+        if self.offered.contains(&id) {
+            self.offered.remove(&id);
         }
     }
 

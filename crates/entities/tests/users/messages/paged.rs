@@ -99,10 +99,10 @@ fn message_that_another_client_has_not_acknowledged_is_not_delivered_again() {
         scene.take(LAPTOP);
         connects(&mut scene, is_managed);
         reads_page(&mut scene);
-        assert_eq!(appears(&mut scene), "", "the laptop may still acknowledge them");
+        assert_eq!(appears(&mut scene), "01234", "the page has the others");
         scene.closes(LAPTOP);
         scene.passes(20);
-        assert_eq!(bodies(&mut scene), "01234", "managed: {is_managed}");
+        assert_eq!(bodies(&mut scene), "", "managed: {is_managed}");
     }
 }
 

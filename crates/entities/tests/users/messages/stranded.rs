@@ -48,11 +48,12 @@ fn device_that_logs_in_gets_stranded_messages() {
 }
 
 #[test]
-fn late_noticed_loss_releases_messages_to_the_account() {
+fn login_beside_a_dead_connection_keeps_the_order() {
     let mut scene = scene();
-    assert!(logs_in(&mut scene).is_empty(), "the phone seems connected");
+    assert_eq!(logs_in(&mut scene), ["bare"], "the phone seems connected");
+    writes(&mut scene, ACCOUNT, "later");
     scene.drops(PHONE);
-    assert_eq!(bodies(&mut scene, LAPTOP), ["bare"]);
+    assert_eq!(bodies(&mut scene, LAPTOP), ["later"]);
     scene.passes(601);
     assert_eq!(bodies(&mut scene, LAPTOP), ["full"]);
 }
@@ -65,4 +66,12 @@ fn resumed_stream_gets_no_stranded_message_twice() {
     scene.resumes(PHONE, 0);
     scene.closes(LAPTOP);
     assert_eq!(bodies(&mut scene, PHONE), ["bare", "full"]);
+}
+
+#[test]
+fn client_that_is_available_again_gets_nothing_twice() {
+    let mut scene = scene();
+    scene.sends(PHONE, "<presence type='unavailable'/>");
+    scene.sends(PHONE, "<presence/>");
+    assert_eq!(bodies(&mut scene, PHONE), [""; 0]);
 }

@@ -79,7 +79,7 @@ fn check_carbons(history: &History, findings: &mut Findings) {
 
 /// Checks each arrival and each error.
 pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
-    let mut latest = HashMap::new();
+    let (mut latest, mut latest_of_device) = (HashMap::new(), HashMap::new());
     for (number, message) in history.messages.iter().enumerate() {
         check_errors(history, number, message, findings);
         for (index, arrival) in message.arrivals.iter().enumerate() {
@@ -94,11 +94,18 @@ pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
             let is_permitted = || may_repeat(history, message, site, arrival.at);
             findings.expect_once(is_repeat, is_permitted, number, || format!("{jid} got it twice"));
 
-            // Messages that waited for an earlier stream may come behind newer ones. The archive shows their order.
-            let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
-            let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
-            if is_first && ready.is_some_and(|ready| ready < message.sent) {
-                let before = latest.insert((arrival.stream, conversation(message)), (arrival.order, number));
+            // Messages that waited for an earlier stream may come behind newer ones, because the archive shows their
+            // order. No archive has notifications.
+            let (latest, reader, is_judged) = if let (Address::Node(_), Site::Cluster) = (message.to, site) {
+                let is_first = earlier.iter().all(|earlier| history.device_of(earlier.stream) != device);
+                (&mut latest_of_device, device, is_first)
+            } else {
+                let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
+                let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
+                (&mut latest, arrival.stream, is_first && ready.is_some_and(|ready| ready < message.sent))
+            };
+            if is_judged {
+                let before = latest.insert((reader, conversation(message)), (arrival.order, number));
                 let (order, other) = before.unwrap_or_default();
                 let what =
                     || format!("{jid} got it before message {other}, which the same client sent earlier");

@@ -300,6 +300,15 @@ fn acknowledged_message_comes_again_only_after_a_fault() {
 }
 
 #[test]
+fn notifications_that_waited_keep_their_order() {
+    check(&[Check::OutOfOrder], |history| {
+        let stream = history.begin_stream(BOB_PHONE, 25);
+        miss(history, ITEM, BOB_PHONE);
+        arrive(history, ITEM, stream);
+    });
+}
+
+#[test]
 fn node_has_each_publication_once_and_in_order() {
     for (items, expected) in [
         (&[0, 1, 2][..], &[][..]),
