@@ -63,6 +63,11 @@ pub trait Entity {
     /// successor needs and that is not stored yet.
     fn retire(&mut self, _now: Now, _why: Retirement, _effects: &mut Effects) {}
 
+    /// True if its move has to wait for something outside. The entity must end that wait by a timer.
+    fn is_draining(&self) -> bool {
+        false
+    }
+
     /// True if the entity can be dropped, and loaded again at its next event, without any loss.
     fn is_idle(&self) -> bool;
 

@@ -54,7 +54,7 @@ pub enum Next {
     End(Vec<(Option<SessionKey>, Attach)>),
 }
 
-/// See the module.
+/// The owner of one entity's shell, from its loading to its end.
 #[derive(Debug)]
 pub struct Keeper<E> {
     key: Key,
@@ -209,8 +209,9 @@ impl<E: Entity> Keeper<E> {
             self.rests = Some(0);
             next = Next::Rest { is_vacant };
         }
-        let is_quiet = self.stale == 0 && self.shell.as_ref().is_none_or(Shell::is_quiet);
-        if self.is_retiring && is_quiet && self.gate.close() { self.end() } else { next }
+        let is_done = |shell: &Shell<E>| shell.is_quiet() && !shell.entity().is_draining();
+        let ends = self.is_retiring && self.stale == 0 && self.shell.as_ref().is_none_or(is_done);
+        if ends && self.gate.close() { self.end() } else { next }
     }
 
     fn end(&mut self) -> Next {

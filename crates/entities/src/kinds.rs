@@ -73,6 +73,10 @@ impl Entity for Resident {
         self.0.retire(now, why, effects);
     }
 
+    fn is_draining(&self) -> bool {
+        self.0.is_draining()
+    }
+
     fn is_idle(&self) -> bool {
         self.0.is_idle()
     }

@@ -57,6 +57,10 @@ impl<D: Driver> Arbiter<'_, D> {
         if state.stalled.is_full() && event.is_gated() {
             return self.refused(NoRoom::Lease, &key, event);
         }
+        if is_of_peer(&key, &event) && state.slots.quiesces(key.slot()) {
+            let epoch = state.slots.table().owner(key.slot()).epoch;
+            return self.deliver_own(&key, epoch, event);
+        }
         match state.slots.admit(&key, event) {
             Admission::Here(epoch, event) => self.deliver(&key, epoch, event),
             Admission::There(member, epoch, event) => self.send_there(source, key, (member, epoch), event),
@@ -210,4 +214,11 @@ impl<D: Driver> Arbiter<'_, D> {
             self.0.after(GATHER_MS, Timer::Ended);
         }
     }
+}
+
+/// True if another server answers the entity of its domain. That entity may wait for the answer before it moves, and the
+/// next one has no use for it.
+fn is_of_peer(key: &Key, event: &Event) -> bool {
+    let (Key::Domain(domain), Event::Relay(stanza)) = (key, event) else { return false };
+    stanza.from().is_some_and(|from| from.domain() == domain.as_str())
 }

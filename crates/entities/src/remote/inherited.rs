@@ -5,7 +5,7 @@
 use crate::protocol::{Internal, remote::Inherited};
 use crate::stanza::xep_0045_status::{OWN, codes};
 use std::collections::{HashMap, HashSet};
-use stentor_engine::Now;
+use stentor_engine::{ForwardName, Now};
 use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
 
 /// Milliseconds after the loading of an entity in which inherited stanzas can arrive.
@@ -13,7 +13,7 @@ const ARRIVE_WITHIN: u64 = 30_000;
 /// Newer presence that is remembered. Further presence replaces nothing.
 const NEWER_MAX: usize = 10_000;
 
-/// The presence that an entity has got since it was loaded.
+/// The presence that an entity has got since it was loaded, and the messages that it must not send again.
 #[derive(Debug)]
 pub(super) struct Newer {
     /// When it is forgotten, on the monotonic clock.
@@ -22,12 +22,15 @@ pub(super) struct Newer {
     ways: HashMap<(Jid, Jid), bool>,
     /// Clients, each with a room that it has asked to enter.
     entering: HashSet<(Jid, BareJid)>,
+    /// Messages that the peer has acknowledged to the previous entity.
+    pub(super) arrived: HashSet<ForwardName>,
 }
 
 impl Newer {
     /// For an entity that was just loaded.
     pub(super) fn new(now: Now) -> Self {
-        Self { until: now.monotonic + ARRIVE_WITHIN, ways: HashMap::new(), entering: HashSet::new() }
+        let (ways, entering, arrived) = Default::default();
+        Self { until: now.monotonic + ARRIVE_WITHIN, ways, entering, arrived }
     }
 
     /// True if no inherited stanza is expected any more.

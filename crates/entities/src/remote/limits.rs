@@ -28,6 +28,8 @@ pub(super) const HOPELESS_FOR: u64 = 60_000;
 pub(super) const ANSWER_TIME: u64 = 60_000;
 /// A ping without an answer is repeated after this time. The ping or its answer can be lost inside a cluster.
 pub(super) const PING_AGAIN: u64 = 3_000;
+/// A planned move waits this long for the peer's acknowledgement. All other entities of the slot wait too.
+pub(super) const DRAIN_TIME: u64 = 2_000;
 /// Rooms keep their occupants of another server through an outage of this length.
 pub(super) const SHORT_OUTAGE: u64 = 120_000;
 /// A component that has connected twice must answer on its older connection in this time. Otherwise it loses that one.

@@ -13,12 +13,13 @@
 //! A component is a remote domain too, but connects by itself ([`component`]).
 //!
 //! This entity stores nothing. If it is lost, the senders offer their messages again. In a planned move, presence and
-//! errors go to the next entity of the domain ([`inherited`]).
+//! errors go to the next entity of the domain ([`inherited`]), and no message is sent twice ([`drain`]).
 
 mod arrival;
 mod asked;
 mod component;
 mod connections;
+mod drain;
 mod guests;
 mod incoming;
 mod inherited;
@@ -40,6 +41,7 @@ pub use incoming::{Dispatch, Incoming};
 
 use crate::protocol::{Internal, remote::Arrived};
 use crate::{Hosts, Watched};
+use drain::Drain;
 use inherited::Newer;
 use limits::LOOK_EVERY;
 use link::{Link, Open, State};
@@ -50,7 +52,7 @@ use receipts::Rounds;
 use rival::Rivals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{Command, Effects, Entity, Epoch, Event, Forward, Key, Now, Outcome};
+use stentor_engine::{Command, Effects, Entity, Epoch, Event, Forward, ForwardName, Key, Now, Outcome};
 use stentor_engine::{PeerLink, PeerOrder, Planted, Query, Reply, Retirement, Rows, SessionKey, ToSession};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
@@ -77,6 +79,7 @@ pub struct RemoteDomain {
     rounds: Rounds,
     /// Set while stanzas of the previous entity may arrive.
     newer: Option<Newer>,
+    drain: Drain,
     /// Further connections of the component, while it is not known whether the earlier ones still work.
     rivals: Rivals,
     /// When the next timer runs out, on the monotonic clock.
@@ -100,6 +103,7 @@ impl Entity for RemoteDomain {
             readers: Readers::default(),
             rounds: Rounds::default(),
             newer: None,
+            drain: Drain::default(),
             rivals: Rivals::default(),
             looks: None,
         };
@@ -157,11 +161,12 @@ impl Entity for RemoteDomain {
             }
             Event::Session(session, said) => self.session(now, session, &said, effects),
             Event::MemberGone { member, .. } => self.member_gone(member, effects),
-            Event::Confirm(_)
-            | Event::Rows(..)
-            | Event::Derived(..)
-            | Event::TakenOver(_)
-            | Event::Gathered => {}
+            Event::Confirm(arrived) => {
+                if let Some(newer) = &mut self.newer {
+                    newer.arrived.insert(ForwardName { sender: arrived.target, id: arrived.id });
+                }
+            }
+            Event::Rows(..) | Event::Derived(..) | Event::TakenOver(_) | Event::Gathered => {}
         }
         self.look(now, is_time, effects);
     }
@@ -179,7 +184,10 @@ impl Entity for RemoteDomain {
         self.links.into_values().flat_map(Link::into_unrepeated).map(Event::Relay).collect()
     }
 
-    fn retire(&mut self, _: Now, why: Retirement, effects: &mut Effects) {
+    fn retire(&mut self, now: Now, why: Retirement, effects: &mut Effects) {
+        if why == Retirement::Move && !self.drain(now, effects) {
+            return;
+        }
         self.close_all(effects);
         let links = std::mem::take(&mut self.links);
         if why == Retirement::Move {
@@ -187,6 +195,10 @@ impl Entity for RemoteDomain {
             unrepeated.for_each(|stanza| effects.send(self.key.clone(), Event::Relay(stanza)));
         }
         self.offers.clear();
+    }
+
+    fn is_draining(&self) -> bool {
+        self.has_unacknowledged()
     }
 
     fn is_idle(&self) -> bool {

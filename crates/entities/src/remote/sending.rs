@@ -56,6 +56,9 @@ impl RemoteDomain {
         }
         self.report_handled(&stanzas, effects);
         for name in arrived {
+            if self.hosts.is_clustered {
+                self.drain.note_arrived(now, name.clone());
+            }
             self.confirm(name, Outcome::Accepted, effects);
         }
     }
@@ -262,10 +265,14 @@ impl RemoteDomain {
     /// Sends waiting stanzas, and makes sure that the peer confirms them.
     fn send(&mut self, now: Now, from: &str, effects: &mut Effects) -> Option<u64> {
         let is_component = self.is_component();
-        let (mut too_large, mut told) = (Vec::new(), Vec::new());
+        let (mut too_large, mut told, mut arrived) = (Vec::new(), Vec::new(), Vec::new());
         let link = self.links.get_mut(from)?;
         while let Some(item) = link.next() {
             let State::Open(open) = &mut link.state else { break };
+            if item.name.as_ref().zip(self.newer.as_mut()).is_some_and(|(name, it)| it.arrived.remove(name)) {
+                arrived.extend(item.name);
+                continue;
+            }
             if open.stanza_bytes_max.is_some_and(|max| item.stanza.size() > max as usize) {
                 too_large.push(item);
                 continue;
@@ -296,6 +303,7 @@ impl RemoteDomain {
         if waits && silent >= ANSWER_TIME {
             open.close(effects);
         }
+        arrived.into_iter().for_each(|name| self.confirm(name, Outcome::Accepted, effects));
         // XEP-0478 4: stanzas that are too large for the peer are not sent.
         let error = StanzaError::from(Condition::PolicyViolation)
             .with_text("The message is larger than the other server accepts.");

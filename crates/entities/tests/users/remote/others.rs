@@ -182,3 +182,32 @@ fn planned_move_passes_presence_on() {
     // Juliet offers her message again. The next entity also learns that she has contacts there.
     assert_eq!(scene.retire(), ["montague.example: here", "montague.example: watches"]);
 }
+
+#[test]
+fn planned_move_waits_for_the_acknowledgement() {
+    let sending = || {
+        let mut scene = Scene::new();
+        scene.message(1, None);
+        assert_eq!(scene.ready(true), ["send 1"]);
+        assert_eq!(scene.retire(), [""; 0]);
+        scene
+    };
+    let mut scene = sending();
+    assert_eq!(scene.handled(1), ["juliet@capulet.example 1: accepted"]);
+    assert_eq!(scene.retire(), ["montague.example 1: accepted", "close"]);
+
+    let mut silent = sending();
+    silent.after(2_000);
+    assert_eq!(silent.retire(), ["close"]);
+}
+
+#[test]
+fn next_entity_skips_messages_that_have_arrived() {
+    let mut scene = Scene::new();
+    scene.message(1, None);
+    scene.message(2, Some(1));
+    let target = crate::scene::key("juliet@capulet.example");
+    let (id, outcome) = (stentor_engine::LogId(1), stentor_engine::Outcome::Accepted);
+    scene.handle(Event::Confirm(stentor_engine::Confirm { id, target, outcome }));
+    assert_eq!(scene.ready(true), ["send 2", "juliet@capulet.example 1: accepted"]);
+}

@@ -30,6 +30,7 @@ impl Scene {
         let hosts = vec![host("capulet.example"), host("verona.example")];
         let mut hosts = Hosts::new(hosts, UserLimits::default(), "0", 0);
         hosts.federation = Some(Federation { wait_milliseconds_max: LIVES, takes_strangers: true });
+        hosts.is_clustered = true;
         let component = Component {
             host: "capulet.example".into(),
             is_federated: false,
