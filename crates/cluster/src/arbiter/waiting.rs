@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use stentor_engine::{Epoch, Event, FromSession, Key, MemberId, Reply, Sent, Slot, ToSession};
-use stentor_xmpp::{Condition, Jid, Kind, PresenceType, StreamCondition, StreamError};
+use stentor_xmpp::{Condition, Jid, Kind, PresenceType, StreamCondition, StreamError, ns};
 
 #[derive(Debug)]
 struct ByVersion {
@@ -220,7 +220,9 @@ pub(crate) fn declined(event: Event, entity_of: impl FnOnce(&Jid) -> Option<Key>
             Some(Sent::Session(session, ToSession::End(error)))
         }
         Event::Relay(stanza) => {
-            let reply = stanza.error_reply(Condition::ResourceConstraint.into())?;
+            let mut reply = stanza.error_reply(Condition::ResourceConstraint.into())?;
+            // The account repeats a request to enter a room, and knows its errors by this element.
+            stanza.child("x", ns::MUC).iter().for_each(|entry| reply.push(entry));
             Some(Sent::Event(entity_of(reply.to()?)?, Event::Relay(reply)))
         }
         Event::Command(ask, _) => Some(Sent::Reply(ask, Reply::Failed)),

@@ -218,7 +218,8 @@ impl User {
                 }
                 Step::taken_if(has_no_room)
             }
-            _ => Step::Continue,
+            // One of several attempts was refused, and another one has succeeded.
+            _ => Step::taken_if(has_no_room(stanza) && stanza.has_child("x", ns::MUC)),
         }
     }
 

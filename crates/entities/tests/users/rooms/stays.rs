@@ -85,6 +85,18 @@ fn refused_entry_is_repeated_with_the_whole_list() {
 }
 
 #[test]
+fn late_refusal_of_an_earlier_attempt_is_hidden() {
+    let mut scene = scene();
+    scene.sends(B, &leave());
+    let first = sends_in_vain(&mut scene, &[join("bob")]).remove(0);
+    scene.passes(5);
+    assert!(scene.take(B).concat().contains("<subject/>"));
+    let refusal = first.error_reply(Condition::ResourceConstraint.into()).unwrap();
+    scene.give(key(B), Event::Relay(refusal.with(&first.child("x", stentor_xmpp::ns::MUC).unwrap())));
+    scene.gets(B, &[]);
+}
+
+#[test]
 fn entry_that_is_lost_with_the_account_is_repeated() {
     let mut scene = scene();
     scene.sends(B, &leave());
