@@ -17,7 +17,7 @@ use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operatio
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     Local,
-    /// At another server, or at a component.
+    /// At another server, at a component, or beyond the caller's domain.
     Remote,
 }
 
@@ -29,9 +29,7 @@ pub(super) fn origin(context: &Context, caller: &Caller, jid: &BareJid) -> Answe
         (_, None) => Err(ControlError::refused(format!(
             "{jid} is a room or a node; `stentor room show` has the address behind a nickname"
         ))),
-        (Some(own), _) if own != jid.domain() => {
-            Err(ControlError::forbidden(format!("your rights are limited to the domain {own}")))
-        }
+        (Some(own), _) if own != jid.domain() => Ok(Origin::Remote),
         _ => Ok(Origin::Local),
     }
 }
@@ -62,7 +60,10 @@ impl Operation for Unban {
 
     async fn run(self, context: &Context, caller: &Caller) -> Answer {
         let (scope, jid) = (context.scope(self.host.as_ref(), caller)?, self.jid);
-        if origin(context, caller, &jid)? == Origin::Local {
+        let hosts = context.hosts();
+        let rules = hosts.domains.rules(rules_of(scope.as_deref()));
+        let is_listed = rules.is_some_and(|rules| rules.banned.contains(jid.as_str()));
+        if !is_listed && origin(context, caller, &jid)? == Origin::Local {
             return users::Enable { jid }.run(context, caller).await;
         }
         let unban = |rules: &mut Rules| {

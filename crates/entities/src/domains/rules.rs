@@ -1,5 +1,5 @@
 //! Rules that operators set while the server runs, and that entities need at once: defaults for new rooms, and banned
-//! addresses of other servers. The catalog stores them, so every member has them in its table of domains.
+//! addresses of other servers and tenants. The catalog stores them, so every member has them in its table of domains.
 
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
@@ -64,6 +64,14 @@ impl Hosts {
                 .from()
                 .zip(stanza.to())
                 .is_some_and(|(from, to)| self.is_banned(to.bare(), from.domain()))
+    }
+
+    /// True if a ban stops a stanza of an account on its way to another domain of this server.
+    pub(crate) fn crosses_ban(&self, stanza: &Stanza) -> bool {
+        let leaves = stanza.from().zip(stanza.to()).is_some_and(|(from, to)| {
+            from.domain() != to.domain() && self.domains.find(to.domain()).is_some()
+        });
+        leaves && (self.is_of_banned(stanza) || self.informs_banned(stanza))
     }
 
     /// True if a stanza from another server is refused because of a ban. Answers and farewells pass, so that nothing

@@ -142,8 +142,11 @@ impl User {
         all.iter().filter(move |feature| host.is_some_and(feature.is_on))
     }
 
-    /// The error with which a feature refuses a stanza, if one does.
+    /// The error with which a ban or a feature refuses a stanza, if one does.
     pub(crate) fn guarded(&self, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
+        if passing == Passing::Sent && self.hosts.crosses_ban(stanza) {
+            return Some(stentor_xmpp::Condition::Forbidden.into());
+        }
         self.features(&SEEING).find_map(|feature| feature.guard?(self, passing, stanza))
     }
 

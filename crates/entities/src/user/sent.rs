@@ -294,7 +294,7 @@ impl User {
 
     /// Sends a stanza to another entity. It is dropped if nobody answers for its address.
     pub(crate) fn route(&self, mut stanza: Stanza, effects: &mut Effects) {
-        if self.hides_from(&stanza) {
+        if self.hides_from(&stanza) || self.hosts.crosses_ban(&stanza) {
             return;
         }
         if let Destination::Entity(target) = self.destination(stanza.to()) {

@@ -98,3 +98,22 @@ fn rules_end_with_their_domain() {
     record.state = State::Removed;
     assert_eq!(Change::new(vec![record], None).rules(), [Rules::none("c.example")]);
 }
+
+#[test]
+fn ban_at_one_host_stops_an_account_of_another() {
+    const SPAMMER: &str = "eve@b.example/x";
+    let mut scene = Scene::online(&[ALICE, SPAMMER, "carol@b.example/x"]);
+    scene.befriends("alice@a.example", "eve@b.example");
+    enters(&mut scene, ALICE);
+    sets(&mut scene, "a.example", |rules| rules.banned = ["eve@b.example".to_owned()].into());
+    scene.clear();
+    scene.sends(SPAMMER, &format!("<message to='{ALICE}' type='chat'><body>pills</body></message>"));
+    enters(&mut scene, SPAMMER);
+    scene.gets(SPAMMER, &["<message…<forbidden…", "<presence…<forbidden…", "<iq…<forbidden…"]);
+    for client in [SPAMMER, ALICE] {
+        scene.sends(client, "<presence><status>here</status></presence>");
+    }
+    [SPAMMER, ALICE].iter().for_each(|client| scene.gets(client, &[&format!("<presence…from='{client}'…")]));
+    scene.sends(SPAMMER, "<message to='carol@b.example' type='chat'><body>hello</body></message>");
+    scene.gets("carol@b.example/x", &["<message…hello…"]);
+}

@@ -56,7 +56,10 @@ fn tenant_learns_nothing_of_others() {
     }
     assert_eq!(call("message.send", json!({ "from": ANN, "to": "nobody@example.net", "text": "a" })).0, 404);
     for operation in ["user.ban", "user.unban"] {
-        assert_eq!(call(operation, json!({ "jid": JULIET })), call(operation, json!({ "jid": ROMEO })));
+        let answer = |jid| format!("{:?}", call(operation, json!({ "jid": jid }))).replace(jid, "");
+        let answers = [JULIET, ROMEO, "nobody@example.org"].map(answer);
+        assert!(answers.iter().all(|it| *it == answers[0] && it.starts_with("(200")), "{answers:?}");
+        assert!(!api.call("user.show", json!({ "jid": JULIET }))["disabled"].is_string());
     }
     let mut guesses = (0..1_000).map(|_| call("check.login", json!({ "jid": ANN, "password": "guess" })));
     let refusal = guesses.find(|(status, _)| *status != 200).expect("a refusal").1;
