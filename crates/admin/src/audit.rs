@@ -169,8 +169,8 @@ impl<'a> Audit<'a> {
     }
 }
 
-/// Logs an operation for which the caller lacks the rights. It is not stored, since a reader could push all other
-/// entries out of the log that way.
+/// Logs an operation for which the caller lacks the rights. It is not stored, since a reader could push the other
+/// entries of its domain out of the log that way.
 pub(crate) fn log_refusal(about: &About, caller: &Caller, error: &ControlError) {
     let (command, by) = (about.command(), caller.identity.to_string());
     tracing::info!(command, by, %error, "a command was refused");
