@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::endpoint::Failure;
 use super::limits::{BATCH_BYTES_MAX, FIGURES_REFRESH, OWNER_CHECK, PAUSES, QUEUE_ANSWER_TIME};
-use super::{Endpoints, Webhooks};
+use super::{Endpoints, Webhooks, absent};
 use crate::job::{Job, is_in_charge};
 use crate::{Answer, Context, ControlError};
 
@@ -69,7 +69,11 @@ impl Courier {
         let head = self.look().await?;
         let queries = head.batch_queries(events_max, BATCH_BYTES_MAX);
         let rows = self.webhooks.administration.read(self.key.clone(), queries).await;
-        let batch = Batch::read(&self.key, &rows, BATCH_BYTES_MAX, Context::now())?;
+        let mut batch = Batch::read(&self.key, &rows, BATCH_BYTES_MAX, Context::now())?;
+        absent::remove_stopped(&self.webhooks.administration, &mut batch.events).await?;
+        if batch.events.is_empty() {
+            return self.settle(&head, &batch).await.map(Ok);
+        }
         let Failure { reason, retry_after } = match endpoint.post(&batch.events).await {
             Ok(_) => return self.settle(&head, &batch).await.map(Ok),
             Err(failure) => failure,

@@ -4,6 +4,7 @@
 //! - `courier.rs` empties one queue, on the member that owns the queue's slot.
 //! - `figures.rs` has what the couriers of this member have seen, for the metrics.
 
+mod absent;
 mod courier;
 mod endpoint;
 mod figures;

@@ -147,6 +147,28 @@ fn each_kind_of_event_arrives_signed() {
 }
 
 #[test]
+fn room_lists_no_disabled_member() {
+    let receiver = Receiver::start(Manner::Accepts, None);
+    let server = start(&receiver, "events = ['room.message.offline']");
+    let (room, muc) = ("ball@rooms.example.org", "http://jabber.org/protocol/muc");
+    let mut juliet = juliet(&server);
+    juliet.send(&format!("<presence to='{room}/j'><x xmlns='{muc}'/></presence>"));
+    juliet.until("<subject");
+    server.account("nurse@example.org");
+    let member = |jid| format!("<item jid='{jid}' affiliation='member'/>");
+    let members =
+        format!("<query xmlns='{muc}#admin'>{}{}</query>", member(ROMEO), member("nurse@example.org"));
+    for payload in
+        [format!("<query xmlns='{muc}#owner'><x xmlns='jabber:x:data' type='submit'/></query>"), members]
+    {
+        stentor_testkit::client::ask(&mut juliet, room, "set", &payload);
+    }
+    runs(&server, "user disable nurse@example.org");
+    juliet.send(&format!("<message to='{room}' type='groupchat' id='1'><body>text</body></message>"));
+    assert_eq!(receiver.event_of("1")["data"]["absent"], serde_json::json!([ROMEO]));
+}
+
+#[test]
 fn backlog_survives_kill_and_restore() {
     let receiver = Receiver::start(Manner::Hangs, None);
     let server = start(&receiver, "events = ['message.offline']\nanswer_seconds_max = 120");

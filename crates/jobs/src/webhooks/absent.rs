@@ -1,0 +1,36 @@
+//! Takes disabled accounts out of the events that list a room's absent members. The room does not know their standing,
+//! and a backend would send its text to their phones.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use serde_json::Value;
+use stentor_entities::webhooks::Event;
+use stentor_runtime::Administration;
+use stentor_xmpp::BareJid;
+
+/// Accounts whose standing is read at once.
+const READ_AT_ONCE: usize = 200;
+
+/// Also removes the events that then list nobody. `None` if the store has failed.
+pub(super) async fn remove_stopped(administration: &Administration, events: &mut Vec<Event>) -> Option<()> {
+    let lists = events.iter().filter_map(|event| event.data.get("absent")?.as_array());
+    let named: BTreeSet<&str> = lists.flatten().filter_map(Value::as_str).collect();
+    let hosts = administration.hosts();
+    let accounts = named.into_iter().filter_map(|jid| BareJid::parse(jid).ok());
+    let accounts: Vec<BareJid> = accounts.filter(|jid| hosts.get(jid.domain()).is_some()).collect();
+    let mut stopped = BTreeSet::new();
+    for some in accounts.chunks(READ_AT_ONCE) {
+        for (jid, permits) in
+            some.iter().zip(join_all(some.iter().map(|jid| administration.permits(jid))).await)
+        {
+            stopped.extend(permits?.standing.may_act().err().map(|_| jid.as_str()));
+        }
+    }
+    events.retain_mut(|event| {
+        let Some(absent) = event.data.get_mut("absent").and_then(Value::as_array_mut) else { return true };
+        absent.retain(|jid| jid.as_str().is_none_or(|jid| !stopped.contains(jid)));
+        !absent.is_empty()
+    });
+    Some(())
+}
