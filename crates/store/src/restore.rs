@@ -124,8 +124,12 @@ fn discard(draft: &Path, config: &Config) -> Result<(), ImportError> {
 }
 
 fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Imported, ImportError> {
+    let mut lines = Lines { from, hash: Sha256::new(), line: 0 };
+    // The engine creates its files for the level that it finds.
+    let level = lines.level()?;
+    Directory::open(draft, config.engine.name()).map_err(OpenError::from)?.format().set_level(level)?;
     let mut backend = open_backend(&Config { directory: draft.to_owned(), ..config.clone() })?;
-    let summary = restore(&mut *backend, from)?;
+    let summary = restore_lanes::write(&mut *backend, |portions| read_rows(&mut lines, portions))?;
     drop(backend);
     fs::rename(draft, &config.directory)?;
     stentor_files::sync_name(&config.directory)?;
@@ -146,15 +150,7 @@ pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Imported
         return Err(ImportError::HasRows);
     }
     let mut lines = Lines { from, hash: Sha256::new(), line: 0 };
-    let level = match lines.next() {
-        Ok(Some((Line::StentorExport(version @ 1..=VERSION_MAX), _))) => VERSIONS.level(version),
-        Ok(Some((Line::StentorExport(version), _))) if version > VERSION_MAX => {
-            return Err(ImportError::Newer(version));
-        }
-        Ok(_) | Err(ImportError::Line { .. }) => return Err(ImportError::NoExport),
-        Err(error) => return Err(error),
-    };
-    backend.reader().format().set_level(level)?;
+    backend.reader().format().set_level(lines.level()?)?;
     restore_lanes::write(backend, |portions| read_rows(&mut lines, portions))
 }
 
@@ -191,6 +187,18 @@ struct Lines<R> {
 }
 
 impl<R: BufRead> Lines<R> {
+    /// Reads the first line, which names the format level.
+    fn level(&mut self) -> Result<stentor_engine::FormatLevel, ImportError> {
+        match self.next() {
+            Ok(Some((Line::StentorExport(version @ 1..=VERSION_MAX), _))) => Ok(VERSIONS.level(version)),
+            Ok(Some((Line::StentorExport(version), _))) if version > VERSION_MAX => {
+                Err(ImportError::Newer(version))
+            }
+            Ok(_) | Err(ImportError::Line { .. }) => Err(ImportError::NoExport),
+            Err(error) => Err(error),
+        }
+    }
+
     /// The next line, and the hash of all lines before it.
     fn next(&mut self) -> Result<Option<(Line, Sha256)>, ImportError> {
         let mut read = Vec::new();

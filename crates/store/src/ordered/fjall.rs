@@ -14,14 +14,17 @@ use super::{Changes, Order, Span, Table, View, journal, quarantine, salvage};
 use crate::backend::Fault;
 use crate::directory::Directory;
 use byteview::ByteView;
+use fjall::config::CompressionPolicy;
 use fjall::{
-    AbstractTree, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode, Readable, Snapshot,
+    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode,
+    Readable, Snapshot,
 };
 use std::cell::Cell;
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
+use stentor_engine::FormatLevel;
 
 /// The size at which the memtable is sealed. fjall's own limit is 64 MiB.
 const MEMTABLE_BYTES_MAX: u64 = 63 << 20;
@@ -95,7 +98,9 @@ impl Opened {
         if !journal::renew(&files)? && salvage::tables(&files)?.is_empty() {
             directory.clear()?;
         }
-        let open = || Database::builder(&files).cache_size(cache_bytes).worker_threads(1).open();
+        // `journal.rs` reads the journal, and its rows are soon in a table.
+        let builder = || Database::builder(&files).journal_compression(CompressionType::None);
+        let open = || builder().cache_size(cache_bytes).worker_threads(1).open();
         let database = match open() {
             // fjall reads the index and the metadata of each table at once.
             Err(fjall::Error::Storage(_)) => {
@@ -108,14 +113,21 @@ impl Opened {
             }
             opened => opened,
         };
-        let opened = Self::over(database?)?;
+        let opened = Self::over(database?, directory.format().level()?)?;
         // fjall does not sync the name of a new keyspace.
         stentor_files::sync_tree(&files)?;
         Ok(opened)
     }
 
-    fn over(database: Database) -> Result<Self, Fault> {
-        let rows = database.keyspace("rows", KeyspaceCreateOptions::default)?;
+    /// fjall keeps the options with which a keyspace was created. Programs before format level 3 cannot read LZ4.
+    fn over(database: Database, level: FormatLevel) -> Result<Self, Fault> {
+        let compression = match level >= FormatLevel::V3 {
+            // New tables are merged again soon, so they stay as they are.
+            true => CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]),
+            false => CompressionPolicy::disabled(),
+        };
+        let options = || KeyspaceCreateOptions::default().data_block_compression_policy(compression);
+        let rows = database.keyspace("rows", options)?;
         Ok(Self { database, rows, repair: Arc::new(Once::new()) })
     }
 

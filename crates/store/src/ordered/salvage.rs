@@ -6,15 +6,17 @@
 
 use super::{layout, quarantine};
 use crate::backend::Fault;
+use lsm_tree::coding::Decode;
 use lsm_tree::file::MAGIC_BYTES;
-use lsm_tree::table::block::BlockType;
 use lsm_tree::table::block::decoder::ParsedItem;
+use lsm_tree::table::block::{BlockType, Header};
 use lsm_tree::table::{Block, DataBlock, Writer};
-use lsm_tree::{Cache, Checksum, CompressionType, InternalValue, Table, UserKey};
+use lsm_tree::{Cache, Checksum, InternalValue, Table, UserKey};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_128;
 
 /// The files of all tables with rows, without opening the database. `files` is the engine's folder.
 pub(super) fn tables(files: &Path) -> io::Result<Vec<PathBuf>> {
@@ -112,7 +114,7 @@ fn blocks(mut rest: &[u8]) -> impl Iterator<Item = Option<Block>> {
     let found = std::iter::from_fn(move || {
         let begins = (0..rest.len()).find_map(|at| {
             let mut behind = rest.get(at..).filter(|from| from.starts_with(&MAGIC_BYTES))?;
-            Some((at, Block::from_reader(&mut behind, CompressionType::None).ok()?, behind))
+            Some((at, read_block(&mut behind)?, behind))
         });
         let Some((at, block, behind)) = begins else {
             return (!std::mem::take(&mut rest).is_empty()).then(|| vec![None]);
@@ -124,4 +126,15 @@ fn blocks(mut rest: &[u8]) -> impl Iterator<Item = Option<Block>> {
     found
         .flatten()
         .take_while(|block| block.as_ref().is_none_or(|it| it.header.block_type != BlockType::Meta))
+}
+
+/// Reads an intact block. Only the metadata names the compression, and may be damaged. So LZ4 is tried first: other
+/// bytes do not unpack to the length that the header names.
+fn read_block(from: &mut &[u8]) -> Option<Block> {
+    let header = Header::decode_from(from).ok()?;
+    let stored = from.split_off(..header.data_length as usize)?;
+    (Checksum::from_raw(xxh3_128(stored)) == header.checksum).then_some(())?;
+    let length = header.uncompressed_length as usize;
+    let unpacked = lz4_flex::decompress(stored, length).ok().filter(|it| it.len() == length);
+    Some(Block { header, data: unpacked.as_deref().unwrap_or(stored).into() })
 }
