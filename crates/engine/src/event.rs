@@ -21,8 +21,8 @@ pub enum Event {
     Peer(PeerNews),
     /// The answers to our questions to the store.
     Rows(u64, Vec<Rows>),
-    /// The derived keys of a password, as JSON. `None` if it cannot be used as a password.
-    Derived(u64, Option<Bytes>),
+    /// The derived keys of a password, as JSON. The error tells the client why it cannot be used.
+    Derived(u64, Result<Bytes, Box<str>>),
     /// One of our timers has run out.
     Timer(u64),
     /// A command of an operator, or a stanza from another server.

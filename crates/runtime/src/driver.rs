@@ -159,8 +159,10 @@ impl Driver for Local {
         let (shared, owner, arbiter) = (Arc::clone(&self.shared), owner.clone(), self.state.number());
         tokio::task::spawn_local(async move {
             let keys = match shared.check_password_length(&password.0, crate::Chooser::Program) {
-                Ok(()) => shared.derive(password.0).await,
-                Err(_) => None,
+                Ok(()) => {
+                    shared.derive(password.0).await.ok_or_else(|| "The password cannot be used.".into())
+                }
+                Err(why) => Err(format!("Too short: {why}.").into()),
             };
             shared.post(arbiter, Parcel::Own(owner, epoch, Event::Derived(token, keys)));
         });

@@ -43,7 +43,7 @@ proptest! {
 
 #[test]
 fn internal_events_cannot_be_encoded() {
-    for event in [Event::Timer(1), Event::Rows(1, Vec::new()), Event::Derived(1, None)] {
+    for event in [Event::Timer(1), Event::Rows(1, Vec::new()), Event::Derived(1, Err("".into()))] {
         let carried = stentor_cluster::wire::Carried::Event {
             source: stentor_cluster::wire::Source::Member,
             target: Key::User(BareJid::parse("juliet@capulet.example").unwrap()),

@@ -411,7 +411,7 @@ impl Scene {
             }
             Sent::Call(request) => panic!("no account here has a role: {request:?}"),
             Sent::Derive(token, _) => {
-                self.events.push_back((key.clone(), Event::Derived(token, Some("{\"new\":1}".into()))));
+                self.events.push_back((key.clone(), Event::Derived(token, Ok("{\"new\":1}".into()))));
             }
         }
     }

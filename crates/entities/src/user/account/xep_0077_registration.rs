@@ -93,13 +93,24 @@ impl User {
         Ok(Reply::Itself)
     }
 
-    /// The keys of a password are derived. `None` if it cannot be used as one.
-    pub(crate) fn derived(&mut self, now: Now, token: u64, keys: Option<Bytes>, effects: &mut Effects) {
+    /// The keys of a password are derived, or it cannot be used.
+    pub(crate) fn derived(
+        &mut self,
+        now: Now,
+        token: u64,
+        keys: Result<Bytes, Box<str>>,
+        effects: &mut Effects,
+    ) {
         let Some(Due::Password(change)) = self.questions.answered(token) else { return };
         let PasswordChange { by, request } = *change;
         let Some(index) = self.resources.iter().position(|resource| resource.jid == by) else { return };
-        let Some(credentials) = keys else {
-            return self.refuse(index, &request, Condition::NotAcceptable, effects);
+        let credentials = match keys {
+            Ok(credentials) => credentials,
+            Err(why) => {
+                let error =
+                    stentor_xmpp::StanzaError::from(Condition::NotAcceptable).with_text(why.into_string());
+                return self.refuse(index, &request, error, effects);
+            }
         };
         self.reply(index, &request.result_reply(None), effects);
         self.set_credentials(now, credentials, Some(by.resource()), effects);

@@ -232,7 +232,7 @@ impl Scene {
             Sent::Derive(token, password) => {
                 // For some passwords the server can derive no keys.
                 let keys = (!password.0.starts_with('!')).then(|| "{}".into());
-                self.events.push_back((key.clone(), Event::Derived(token, keys)));
+                self.events.push_back((key.clone(), Event::Derived(token, keys.ok_or("unfit".into()))));
             }
             Sent::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
             Sent::Call(request) => panic!("no account here has a role: {request:?}"),

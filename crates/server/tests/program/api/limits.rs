@@ -51,7 +51,9 @@ fn least_length_holds_for_every_way() {
             client.send(&format!(
                 "<iq type='set' id='chosen'><query xmlns='jabber:iq:register'>{fields}</query></iq>"
             ));
-            (client.until("id='chosen'") + &client.until(">")).contains("type='result'")
+            let is_chosen = (client.until("id='chosen'") + &client.until(">")).contains("type='result'");
+            assert!(is_chosen || client.until("</iq>").contains("at least 6 characters"));
+            is_chosen
         };
         let registered = choose(&mut Client::starttls(&api.server, address("api"), "example.net").0, name);
         let changed = choose(&mut api.online(JULIET), "juliet");
