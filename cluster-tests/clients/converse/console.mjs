@@ -64,6 +64,19 @@ async function story(step) {
   await fits(page, "banned");
   step("the account is banned, after a dry run");
 
+  await page.goto(new URL("/console/do/user.bulk", link).href);
+  const choose = (bytes) => page.$eval("[type=file]", (chooser, content) => {
+    const chosen = new DataTransfer();
+    chosen.items.add(new File([Uint8Array.from(content)], "staff.csv"));
+    chooser.files = chosen.files;
+    chooser.dispatchEvent(new Event("change"));
+  }, bytes);
+  await choose([...Buffer.from("пароль")]);
+  await page.waitForFunction(() => document.querySelector("textarea").value === "пароль");
+  await choose([0xef, 0xe0, 0xf0, 0xee, 0xeb, 0xfc]);
+  await page.waitForFunction(() => document.querySelector("textarea").value === "" && document.body.innerText.includes("Save it as UTF-8"));
+  step("a table in Windows-1251 is refused, and not guessed");
+
   for (const name of await page.$$eval("nav a", (links) => links.map((one) => one.textContent))) {
     await press(page, name);
     assert.equal(await page.$eval("nav [aria-current]", (one) => one.textContent), name);

@@ -189,6 +189,18 @@ mod tests {
     }
 
     #[test]
+    fn both_directories_name_the_change_of_a_password() {
+        for (attribute, time) in [("pwdChangedTime", "20261227101500Z"), ("pwdLastSet", "134432757000000000")]
+        {
+            let entry = Entry::with("cn=a", &[("entryUUID", b"1"), (attribute, time.as_bytes())]);
+            let listed = enabled(&Schema::of(Preset::GroupOfNames), &entry, "a");
+            assert!(
+                matches!(listed, Listed::Enabled { person, .. } if person.password_changed.as_deref() == Some(time))
+            );
+        }
+    }
+
+    #[test]
     fn ids_become_text() {
         let bytes: Vec<u8> = (0..16).collect();
         assert_eq!(id_text("objectGUID", &bytes), "03020100-0504-0706-0809-0a0b0c0d0e0f");

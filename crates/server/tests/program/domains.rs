@@ -53,7 +53,7 @@ pub(crate) fn fails(server: &Server, command: &str, expected: &str) {
 }
 
 /// Adds a domain with a certificate of its own.
-fn add(server: &Server, domain: &str, options: &str) {
+pub(crate) fn add(server: &Server, domain: &str, options: &str) {
     write_certificate(server.folder(), domain);
     assert_eq!(runs(server, format!("domain add {domain} {options}").trim_end()), "");
 }

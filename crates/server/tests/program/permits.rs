@@ -1,6 +1,8 @@
 //! Every entrance to an account, against every way of stopping it.
 
 use crate::console::{Console, JULIET, encoded};
+use crate::domains;
+use crate::providers::{by_device_token, device_token};
 use stentor_testkit::checked::{PASSWORD, address, wait_for, web};
 use stentor_testkit::client::{Client, ask};
 
@@ -34,12 +36,14 @@ fn no_entrance_outlasts_the_end_of_its_account() {
         let slots = ["a", "b"].map(|name| web::slot(&mut juliet, name, 5).0);
         let uploads = |slot: &str| web::status(&web::exchange(server, &web::put(slot, "hello"))) == "201";
         let invitations = || server.told(&["invitation", "list"]).as_array().unwrap().len();
+        let device = device_token(server, "example.org", "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+        let has_device = || by_device_token(server, "example.org", &device).contains("<success");
         let send = format!("message|send|{JULIET}|nurse@example.org|hello");
         let publish = format!("node|publish|{JULIET}|news|{ITEM}");
         let acts = || [succeeds(&send, ""), succeeds(&publish, "")];
         assert_eq!(
-            (console.is_in(&login), uploads(&slots[0]), invitations(), acts()),
-            (true, true, 1, [true; 2])
+            (console.is_in(&login), uploads(&slots[0]), has_device(), invitations(), acts()),
+            (true, true, true, 1, [true; 2])
         );
 
         for command in commands {
@@ -47,13 +51,38 @@ fn no_entrance_outlasts_the_end_of_its_account() {
             assert!(succeeds(&format!("{}|{JULIET}", command.replace(' ', "|")), PASSWORD), "{command}");
         }
         juliet.until("</stream:error>");
-        assert_eq!((console.is_in(&login), uploads(&slots[1])), (false, false), "{commands:?}");
+        assert_eq!([console.is_in(&login), uploads(&slots[1]), has_device()], [false; 3], "{commands:?}");
         wait_for("the end of the invitation", || invitations() == 0);
         assert_eq!(acts(), [may_act; 2], "{commands:?}");
         assert_eq!(console.log_in("/console/login", &form).is_some(), may_act, "{commands:?}");
         drop(juliet);
         console.stop(&[PASSWORD]);
     }
+}
+
+/// Only a stored domain can be closed.
+#[test]
+fn no_entrance_is_open_at_a_closed_domain() {
+    const ANN: &str = "ann@shop.example";
+    let console = Console::start();
+    let server = &console.server;
+    domains::change_file(server, |text| text + domains::PROFILE);
+    domains::runs(server, "reload");
+    domains::add(server, "shop.example", "");
+    server.account(ANN);
+    console.run(&format!("admin grant {ANN} --role read"), "");
+    let login = console.log_in("/console/login", &format!("address={ANN}&password={}", encoded(PASSWORD)));
+    let mut ann = Client::online(server, address("permits"), &format!("{ANN}/a"));
+    let slots = ["a", "b"].map(|name| web::slot(&mut ann, name, 5).0);
+    let entrances = |slot: &str| {
+        let uploads = web::status(&web::exchange(server, &web::put(slot, "hello"))) == "201";
+        let sends = server.command(&["message", "send", ANN, JULIET, "hello"]).status.success();
+        [console.is_in(login.as_ref().expect("a login")), uploads, sends]
+    };
+    assert_eq!(entrances(&slots[0]), [true; 3]);
+    domains::runs(server, "domain close shop.example");
+    ann.until("<host-gone");
+    assert_eq!(entrances(&slots[1]), [false; 3]);
 }
 
 #[test]

@@ -43,8 +43,9 @@ pub fn put(path: &str, body: &str) -> Vec<u8> {
 
 /// The paths to upload and to download a file of this size.
 pub fn slot(client: &mut Client, name: &str, bytes: usize) -> (String, String) {
+    let domain = client.domain.clone();
     client.send(&format!(
-        "<iq type='get' id='slot' to='upload.example.org'><request xmlns='urn:xmpp:http:upload:0' filename='{name}' \
+        "<iq type='get' id='slot' to='upload.{domain}'><request xmlns='urn:xmpp:http:upload:0' filename='{name}' \
          size='{bytes}'/></iq>"
     ));
     let answer = client.until("</iq>");

@@ -58,8 +58,8 @@ fn first_token_creates_the_account() {
 
     let server = server.kill_and_restart();
     has(&run(&server, "user list").unwrap(), JULIET);
-    let device = device_token(&server, "OAUTHBEARER", &bearer("a=juliet", &of("juliet")));
-    has(&by_device_token(&server, &device), "<success");
+    let device = device_token(&server, DOMAIN, "OAUTHBEARER", &bearer("a=juliet", &of("juliet")));
+    has(&by_device_token(&server, DOMAIN, &device), "<success");
     stop(server);
 }
 
@@ -67,13 +67,13 @@ fn first_token_creates_the_account() {
 fn existing_account_keeps_its_data_not_its_password() {
     let server = Server::start(&[]);
     [JULIET, "romeo@example.org"].into_iter().for_each(|jid| server.account(jid));
-    let old_device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    let old_device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     let mut early = connect(&server, "example.net");
     configure(&server, BY_SECRET, "");
     auth(&mut early, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     has(&answer(&mut early), TRY_LATER);
     has(&plain(&server, JULIET, PASSWORD).1, "not-authorized");
-    has(&by_device_token(&server, &old_device), "credentials-expired");
+    has(&by_device_token(&server, DOMAIN, &old_device), "credentials-expired");
 
     has(&run(&server, "user add new@example.org --no-password").unwrap_err(), "the password is missing");
     run(&server, "user add new@example.net --no-password").unwrap();
@@ -151,7 +151,7 @@ fn ids_of_two_sources_are_not_compared() {
 fn sessions_lapse_unless_the_issuer_is_down() {
     let server = Server::start(&[]);
     configure(&server, BY_SECRET, "");
-    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{}", of("juliet")));
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{}", of("juliet")));
     let mut juliet = online(&server, JULIET, &of("juliet"));
     let issuer = MockService::start();
     issuer.always(503, "");
@@ -167,7 +167,7 @@ fn sessions_lapse_unless_the_issuer_is_down() {
         &json!({ "kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode([1; 32]) }).to_string(),
     );
     has(&juliet.until("</stream:error>"), "<reset");
-    has(&by_device_token(&server, &device), "credentials-expired");
+    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     drop(juliet);
     stop(server);
 }

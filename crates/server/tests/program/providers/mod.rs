@@ -16,6 +16,7 @@ use stentor_testkit::metrics::figures;
 use stentor_testkit::scram::mac;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
+const DOMAIN: &str = "example.net";
 const JULIET: &str = "juliet@example.net";
 const ASK_TOKEN: &str = "<request-token xmlns='urn:xmpp:fast:0' mechanism='HT-SHA-256-NONE'/>";
 /// The stream ends, because apps take `temporary-auth-failure` for a wrong password.
@@ -81,9 +82,9 @@ fn online(server: &Server, jid: &str, password: &str) -> Client {
     client
 }
 
-/// Logs in at `example.net` by SASL2, and returns the answer.
-fn sasl2(server: &Server, mechanism: &str, message: &[u8], more: &str) -> String {
-    let mut client = connect(server, "example.net");
+/// Logs in by SASL2, and returns the answer.
+fn sasl2(server: &Server, domain: &str, mechanism: &str, message: &[u8], more: &str) -> String {
+    let mut client = connect(server, domain);
     client.send(&format!(
         "<authenticate xmlns='urn:xmpp:sasl:2' mechanism='{mechanism}'><initial-response>{}</initial-response>\
          <user-agent id='phone'/>{more}</authenticate>",
@@ -93,14 +94,14 @@ fn sasl2(server: &Server, mechanism: &str, message: &[u8], more: &str) -> String
 }
 
 /// Logs in, and returns the device's token.
-fn device_token(server: &Server, mechanism: &str, message: &str) -> String {
-    let answer = sasl2(server, mechanism, message.as_bytes(), ASK_TOKEN);
+pub(crate) fn device_token(server: &Server, domain: &str, mechanism: &str, message: &str) -> String {
+    let answer = sasl2(server, domain, mechanism, message.as_bytes(), ASK_TOKEN);
     attribute(answer.trim_end_matches("</success>"), "token").unwrap_or_else(|| panic!("no token: {answer}"))
 }
 
-fn by_device_token(server: &Server, token: &str) -> String {
+pub(crate) fn by_device_token(server: &Server, domain: &str, token: &str) -> String {
     let message = [b"juliet\0".as_slice(), &mac(token.as_bytes(), b"Initiator")].concat();
-    sasl2(server, "HT-SHA-256-NONE", &message, "<fast xmlns='urn:xmpp:fast:0'/>")
+    sasl2(server, domain, "HT-SHA-256-NONE", &message, "<fast xmlns='urn:xmpp:fast:0'/>")
 }
 
 fn figure(server: &Server, name: &str) -> f64 {

@@ -28,13 +28,13 @@ fn knows_all_but(service: &MockService, disabled: &'static [&str]) {
 fn disabled_person_loses_sessions_and_tokens() {
     let (server, service) = start("recheck_seconds = 1\ntimeout_seconds = 120", "");
     has(&plain(&server, JULIET, "wrong").1, "not-authorized");
-    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     let [mut juliet, mut romeo] = [JULIET, "romeo@example.net"].map(|jid| online(&server, jid, PASSWORD));
     juliet.settle();
 
     service.always(503, "");
     rechecked(&server, "failed");
-    has(&by_device_token(&server, &device), "<success");
+    has(&by_device_token(&server, DOMAIN, &device), "<success");
     juliet.settle();
 
     knows_all_but(&service, &["juliet"]);
@@ -43,12 +43,12 @@ fn disabled_person_loses_sessions_and_tokens() {
     has(&run(&server, &format!("check login {JULIET}")).unwrap_err(), "failed  the service says no");
 
     knows_all_but(&service, &[]);
-    has(&by_device_token(&server, &device), "credentials-expired");
-    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
-    has(&by_device_token(&server, &device), "<success");
+    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    has(&by_device_token(&server, DOMAIN, &device), "<success");
     // She has no session now, so no round asks about her.
     knows_all_but(&service, &["juliet"]);
-    has(&by_device_token(&server, &device), "credentials-expired");
+    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     drop((juliet, romeo));
     stop(server);
 }
@@ -59,17 +59,17 @@ fn new_password_at_the_provider_ends_sessions_and_tokens() {
     let changed =
         |time: u64| service.always(200, &json!({ "allow": true, "password_changed": time }).to_string());
     changed(99);
-    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     let mut juliet = online(&server, JULIET, PASSWORD);
     // A replica that lags changes nothing.
     changed(98);
-    has(&by_device_token(&server, &device), "<success");
+    has(&by_device_token(&server, DOMAIN, &device), "<success");
     changed(100);
-    has(&by_device_token(&server, &device), "credentials-expired");
+    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     has(&juliet.until("</stream:error>"), "the password was changed");
-    has(&by_device_token(&server, &device), "credentials-expired");
-    let device = device_token(&server, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
-    has(&by_device_token(&server, &device), "<success");
+    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
+    has(&by_device_token(&server, DOMAIN, &device), "<success");
     drop(juliet);
     stop(server);
 }
