@@ -52,6 +52,7 @@ const ELSEWHERE: &[Feature] = &[
     Feature::named("XEP-0352", "Client State Indication", "1.0.0"),
     Feature::named("XEP-0368", "SRV records for XMPP over TLS", "1.1.0"),
     Feature::named("XEP-0421", "Occupant identifiers for semi-anonymous MUCs", "1.0.1"),
+    Feature::named("XEP-0431", "Full Text Search in MAM", "0.2.0"),
     Feature::named("XEP-0433", "Extended Channel Search", "0.1.0"),
     Feature::named("XEP-0486", "MUC Avatars", "0.1.0"),
     Feature::named("XEP-0424", "Message Retraction", "0.4.2"),

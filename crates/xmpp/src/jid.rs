@@ -20,6 +20,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
+pub use self::stringprep::folded;
 pub use prepare::{
     PasswordError, compared_nickname, prepare_localpart, prepare_password, prepare_resourcepart,
     spelling_elsewhere,

@@ -10,8 +10,8 @@ mod xep_0175_guests;
 
 pub use error::{Condition, ErrorType, StanzaError, StreamCondition, StreamError};
 pub use jid::{
-    BareJid, FullJid, Jid, JidError, PasswordError, compared_nickname, prepare_domainpart, prepare_localpart,
-    prepare_password, prepare_resourcepart, spelling_elsewhere,
+    BareJid, FullJid, Jid, JidError, PasswordError, compared_nickname, folded, prepare_domainpart,
+    prepare_localpart, prepare_password, prepare_resourcepart, spelling_elsewhere,
 };
 pub use sm::{Counter, StreamManagementError, Unacknowledged};
 pub use stanza::{IqType, Kind, MessageType, PresenceType, Stanza, StanzaFault, StanzaType};

@@ -167,6 +167,8 @@ pub const CARBONS_RULES: &str = "urn:xmpp:carbons:rules:0";
 pub const ARCHIVE: &str = "urn:xmpp:mam:2";
 /// The extended features of message archives (XEP-0313).
 pub const ARCHIVE_EXTENDED: &str = "urn:xmpp:mam:2#extended";
+/// Search for words in an archive (XEP-0431).
+pub const FULLTEXT: &str = "urn:xmpp:fulltext:0";
 /// The field that includes or excludes messages of rooms in a query (XEP-0313).
 pub const ARCHIVE_GROUPCHAT_FIELD: &str = "urn:xmpp:mam:2#groupchat-field";
 /// The allowed values of a form's field (XEP-0122).

@@ -58,6 +58,6 @@ pub(super) fn named_in(query: &Element, ids: &Ids) -> Vec<Box<str>> {
 }
 
 /// The id that clients see for an entry.
-pub(super) fn name_of(row: &LogRow, ids: &Ids) -> String {
+pub(crate) fn name_of(row: &LogRow, ids: &Ids) -> String {
     Entry::alias(&row.value).map_or_else(|| ids.text(row.id), Into::into)
 }

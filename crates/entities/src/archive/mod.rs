@@ -6,9 +6,11 @@ mod edges;
 mod ids;
 mod retention;
 mod xep_0313_search;
+mod xep_0431_fulltext;
 
 pub(crate) use ids::{IDS, Ids};
 pub(crate) use retention::Expiry;
+pub use xep_0431_fulltext::Words;
 
 use crate::mail::entry::contact;
 use crate::stanza::xep_0297_forwarding::Forwarded;
@@ -20,7 +22,8 @@ use stentor_xmpp::{Condition, FullJid, IqType, Jid, MessageType, Stanza, StanzaE
 use xep_0313_search::{Search, supported};
 
 /// The features of an archive, for service discovery.
-pub(crate) const FEATURES: &[&str] = &[ns::ARCHIVE, ns::ARCHIVE_EXTENDED, ns::ARCHIVE_GROUPCHAT_FIELD];
+pub(crate) const FEATURES: &[&str] =
+    &[ns::ARCHIVE, ns::ARCHIVE_EXTENDED, ns::ARCHIVE_GROUPCHAT_FIELD, ns::FULLTEXT];
 
 /// A log that clients can query.
 pub(crate) trait Archived {
@@ -83,6 +86,15 @@ impl Found {
     pub(crate) fn carried(&self, archive: &Jid, to: &FullJid) -> Bytes {
         self.forwarded.carried_by(MessageType::Normal, archive, to, (&self.start, "</result>"))
     }
+}
+
+/// True if a request searches for words. Its results do not show a chat, so they do not count as delivered.
+pub(crate) fn has_words(payload: &Element) -> bool {
+    let mut fields = payload.child("x", ns::DATA_FORMS).into_iter().flat_map(|form| form.children());
+    fields.any(|field| {
+        field.attribute("var").is_some_and(|name| xep_0431_fulltext::FIELDS.contains(&name))
+            && field.children().any(|value| !value.text().trim().is_empty())
+    })
 }
 
 impl Question {

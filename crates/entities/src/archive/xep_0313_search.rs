@@ -2,6 +2,7 @@
 //!
 //! Log entries that are not in the archive are skipped, so a page may need several questions to the store.
 
+use super::xep_0431_fulltext::{FIELDS, Words};
 use super::{Archived, Found, Question, Step, aliases};
 use crate::mail::entry::Entry;
 use crate::mail::first_of;
@@ -30,6 +31,9 @@ pub(crate) struct Search {
     /// The address to search for, and the text by which the log finds it.
     with: Option<Jid>,
     contact: Option<Box<str>>,
+    words: Words,
+    /// For a search for words: the id of the last entry that was read. The client continues from there.
+    cursor: Option<String>,
     /// Only entries between these.
     after: LogId,
     before: LogId,
@@ -65,6 +69,8 @@ impl Search {
             query_id: payload.attribute("queryid").map(Into::into),
             with: None,
             contact: None,
+            words: Words::default(),
+            cursor: None,
             after: LogId(0),
             before: LogId::END,
             times: 0..=u64::MAX,
@@ -141,6 +147,10 @@ impl Search {
                 self.ids = values.iter().map(|id| known(id.trim())).collect::<Result<_, _>>()?;
                 self.named.extend(&self.ids);
             }
+            _ if FIELDS.contains(&name) => {
+                let refused = |text| StanzaError::from(Condition::PolicyViolation).with_text(text);
+                self.words = Words::of(value).map_err(refused)?;
+            }
             // An account's archive has no messages of rooms, so the option changes nothing.
             "FORM_TYPE" | "include-groupchat" => {}
             // 4.1.5.
@@ -189,10 +199,11 @@ impl Search {
 
     /// Adds entries to the page, and then asks for more or answers. `is_end`: there are no more entries.
     fn take(mut self: Box<Self>, archive: &impl Archived, rows: &[LogRow], is_end: bool) -> Step {
-        let (with, times) = (self.with.take(), self.times.clone());
+        let (with, times, mut words) =
+            (self.with.take(), self.times.clone(), std::mem::take(&mut self.words));
         let message = |row: &LogRow| {
             let at = Some(Entry::time(&row.value)).filter(|at| times.contains(at))?;
-            Some((archive.message(row, with.as_ref())?, at))
+            Some((archive.message(row, with.as_ref()).filter(|message| words.are_in(message))?, at))
         };
         if self.page.max == 0 {
             self.count += rows.iter().filter_map(message).count();
@@ -213,23 +224,31 @@ impl Search {
             self.found.push((row.id, aliases::name_of(row, archive.ids()), forwarded));
         }
         let Some(last) = rows.last().filter(|_| !is_end) else { return self.answer(true) };
+        if !words.is_empty() && !words.spend(rows) && self.page.max > 0 {
+            let position = rows.iter().rfind(|row| archive.is_position(row));
+            self.cursor = position.map(|row| aliases::name_of(row, archive.ids()));
+            if self.cursor.is_some() {
+                return self.answer(false);
+            }
+        }
         match self.page.is_backward {
             true => self.before = last.id,
             false => self.after = last.id,
         }
-        (self.limit, self.with) = (FURTHER, with);
+        (self.limit, self.with, self.words) = (FURTHER, with, words);
         let query = self.query();
         Step::Ask(Question::Search(self), vec![query])
     }
 
     /// 4.2, 4.3: the messages for the client, and then the result of the query.
     fn answer(self: Box<Self>, is_complete: bool) -> Step {
-        let Self { mut found, page, is_flipped, query_id, .. } = *self;
+        let Self { mut found, page, is_flipped, query_id, cursor, .. } = *self;
         if page.is_backward {
             found.reverse();
         }
         let edge = |found: Option<&(LogId, String, Forwarded)>| found.map(|(_, name, _)| name.clone());
-        let edges = edge(found.first()).zip(edge(found.last()));
+        let [first, last] = [found.first(), found.last()].map(|found| edge(found).or(cursor.clone()));
+        let edges = if page.is_backward { cursor.or(first).zip(last) } else { first.zip(cursor.or(last)) };
         if is_flipped {
             found.reverse();
         }
@@ -270,6 +289,7 @@ pub(super) fn supported() -> Element {
         ("text-single", "before-id"),
         ("text-single", "after-id"),
         ("boolean", "include-groupchat"),
+        ("text-single", FIELDS[0]),
     ];
     let form = singles.into_iter().fold(form, |form, (kind, name)| field(form, kind, name).close());
     let validate =

@@ -27,6 +27,15 @@ const ENCRYPTED: &[(&str, &str, Option<&str>)] = &[
 /// Elements that mark a message as a retraction or a reaction (XEP-0444). Its text is only for old clients.
 const NOTHING_NEW: &[(&str, &str)] = &[(ns::RETRACT, "retract"), ("urn:xmpp:reactions:0", "reactions")];
 
+/// The text of a message. `None` if it has only a substitute for old clients, as an encrypted one has.
+pub(crate) fn readable_text(message: &Stanza) -> Option<String> {
+    let is_substituted = |named: (&str, &str)| {
+        NOTHING_NEW.contains(&named)
+            || ENCRYPTED.iter().any(|(namespace, name, _)| named == (namespace, name))
+    };
+    message.text_of("body").filter(|_| !message.children().any(|it| is_substituted((it.namespace, it.name))))
+}
+
 /// Why the owner of this account wants to see the stanza. `None` if that is not so.
 pub(crate) fn notable(own: &BareJid, stanza: &Stanza) -> Option<Notable> {
     if stanza.from().is_none_or(|from| from.bare() == own.as_str()) {

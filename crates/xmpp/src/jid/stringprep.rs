@@ -13,6 +13,16 @@ pub(super) fn nodeprep(text: &str) -> Option<String> {
     prepare(text.chars().flat_map(tables::case_fold_for_nfkc)).filter(|prepared| !prepared.contains(' '))
 }
 
+/// A text without differences of case and of Unicode's forms, to compare it with another.
+pub fn folded(text: &str) -> String {
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
+    // The tables lack the scripts that came after Unicode 3.2.
+    let lower = text.chars().flat_map(char::to_lowercase).flat_map(tables::case_fold_for_nfkc);
+    ComposingNormalizerBorrowed::new_nfkc().normalize_iter(lower).collect()
+}
+
 /// Resourceprep.
 pub(super) fn resourceprep(text: &str) -> Option<String> {
     prepare(text.chars())

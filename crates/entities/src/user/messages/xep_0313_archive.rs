@@ -12,7 +12,7 @@ use crate::mail::entry::{Entry, contact};
 use crate::user::collection::STATE;
 use crate::user::feature::{Asked, Feature, Handling, Passing};
 use crate::user::iq::Next;
-use crate::user::iq::{Answer, Origin, Reply, Request};
+use crate::user::iq::{Answer, Origin, Reply, Request, in_turn};
 use crate::user::sessions::Source;
 use crate::user::timer::Timer;
 use crate::user::{Due, User};
@@ -47,8 +47,12 @@ fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answ
     if request.payload.name() == "prefs" {
         return preferences(user, request, effects);
     }
-    let step = Question::ask(request.kind, &request.payload, user)?;
-    Ok(go_on(user, request, step, effects))
+    let begin = |user: &mut User, request: &Request<'_>, effects: &mut Effects| {
+        let step = Question::ask(request.kind, &request.payload, user)?;
+        Ok(go_on(user, request, step, effects))
+    };
+    // An account runs one search at a time.
+    if archive::has_words(&request.payload) { in_turn(begin) } else { begin(user, request, effects) }
 }
 
 fn go_on(user: &mut User, request: &Request<'_>, step: Step, effects: &mut Effects) -> Reply {
@@ -61,10 +65,10 @@ fn go_on(user: &mut User, request: &Request<'_>, step: Step, effects: &mut Effec
             Reply::Ask(queries, next)
         }
         Step::Answer(found, payload) => {
-            let account = user.jid.to_jid();
+            let (account, is_search) = (user.jid.to_jid(), archive::has_words(&request.payload));
             for found in found {
                 let Origin::Client(index) = request.origin else { break };
-                let source = user.page_source(index, found.id);
+                let source = if is_search { Source::Passing } else { user.page_source(index, found.id) };
                 let Some(resource) = user.resources.get_mut(index) else { break };
                 let result = found.carried(&account, &resource.jid);
                 resource.deliver(result, source, effects);

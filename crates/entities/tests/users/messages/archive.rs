@@ -323,3 +323,51 @@ fn sleeping_account_has_no_timer() {
     scene.command(CAROL, stentor_engine::Command::Expire);
     assert_eq!(scene.timers_of(&stentor_engine::Key::User(crate::scene::bare(CAROL))), 0);
 }
+
+#[test]
+fn search_finds_words_under_each_name_of_the_field() {
+    let mut scene = conversation();
+    for field in ["{urn:xmpp:fulltext:0}fulltext", "withtext", "full-text-search"] {
+        let page = ask(&mut scene, &[(field, "7")], "", "");
+        assert!(page.bodies() == ["7"] && page.is_complete(), "{field}: {}", page.fin);
+    }
+    assert_eq!(ask(&mut scene, &[("withtext", " ")], "", "").messages.len(), 10);
+    assert!(ask(&mut scene, &[("withtext", "7")], "<max>0</max>", "").fin.contains("<count>1</count>"));
+}
+
+#[test]
+fn long_search_ends_early_and_names_its_place() {
+    let mut scene = Scene::archiving();
+    scene.come_online(&[ALICE, BOB]);
+    let filler = "x".repeat(50_000);
+    for number in 0..250 {
+        let text = if number % 249 == 0 { "Needle" } else { &filler };
+        scene.sends(BOB, &format!("<message to='{ALICE}' type='chat'><body>{text}</body></message>"));
+        scene.flushes(ALICE, number + 3);
+    }
+    for (first, edge, further) in
+        [("<max>5</max>", "last", "after"), ("<max>5</max><before/>", "first", "before")]
+    {
+        let page = ask(&mut scene, &[("withtext", "needle")], first, "");
+        assert!(page.bodies() == ["Needle"] && !page.is_complete(), "{}", page.fin);
+        let set = format!("<{further}>{}</{further}>", page.edge(edge).unwrap());
+        let next = ask(&mut scene, &[("withtext", "needle")], &set, "");
+        assert!(
+            next.is_complete() && next.messages.len() == 1 && next.messages != page.messages,
+            "{}",
+            next.fin
+        );
+    }
+}
+
+#[test]
+fn found_message_is_still_delivered() {
+    let mut scene = Scene::archiving();
+    scene.come_online(&[ALICE, BOB]);
+    scene.closes(ALICE);
+    scene.sends(BOB, "<message to='alice@a.example' type='chat'><body>needle</body></message>");
+    scene.connects(ALICE);
+    assert_eq!(ask(&mut scene, &[("withtext", "needle")], "", "").bodies(), ["needle"]);
+    scene.sends(ALICE, "<presence/>");
+    assert!(scene.take(ALICE).concat().contains("<body>needle"));
+}

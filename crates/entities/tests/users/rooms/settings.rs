@@ -111,7 +111,7 @@ fn announced_features_work() {
             }
             "jabber:iq:register" => format!("<query xmlns='{feature}'/>"),
             _ if feature.starts_with(disco) => format!("<query xmlns='{feature}'/>"),
-            // Other tests cover these: those of occupants, messages, retraction, hats and registration.
+            // Other tests cover these: those of occupants, messages, retraction, search, hats and registration.
             "http://jabber.org/protocol/muc"
             | "http://jabber.org/protocol/muc#stable_id"
             | "http://jabber.org/protocol/muc#self-ping-optimization"
@@ -124,6 +124,7 @@ fn announced_features_work() {
             | "urn:xmpp:message-moderate:0"
             | "urn:xmpp:message-moderate:1"
             | "urn:xmpp:mam:2#groupchat-field"
+            | "urn:xmpp:fulltext:0"
             | "urn:xmpp:hats:0" => continue,
             _ if feature.starts_with("muc_") => continue,
             _ => panic!("nobody has seen {feature} work"),

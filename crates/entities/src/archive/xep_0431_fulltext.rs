@@ -1,0 +1,80 @@
+//! XEP-0431 Full Text Search in MAM, version 0.2.0. There is no index: a request reads a bounded part of one archive.
+
+use crate::stanza::notable::readable_text;
+use stentor_engine::LogRow;
+use stentor_xmpp::{Stanza, folded};
+
+/// The names of the field: the specification's, ejabberd's and MongooseIM's.
+pub(super) const FIELDS: [&str; 3] = ["{urn:xmpp:fulltext:0}fulltext", "withtext", "full-text-search"];
+/// Entries that one request reads, and their bytes.
+const ENTRIES_MAX: usize = 5_000;
+const BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Words of one search.
+const WORDS_MAX: usize = 32;
+
+/// The words of a search, and how much it has read.
+#[derive(Debug, Default)]
+pub struct Words {
+    words: Vec<String>,
+    entries: usize,
+    bytes: usize,
+}
+
+impl Words {
+    /// The words of this text.
+    ///
+    /// # Errors
+    /// They are too many.
+    pub fn of(text: &str) -> Result<Self, String> {
+        let words: Vec<_> = folded(text).split_whitespace().take(WORDS_MAX + 1).map(Into::into).collect();
+        match words.len() > WORDS_MAX {
+            true => Err(format!("A search can have at most {WORDS_MAX} words.")),
+            false => Ok(Self { words, ..Self::default() }),
+        }
+    }
+
+    /// True if there is no word, so that every message matches.
+    pub fn is_empty(&self) -> bool {
+        self.words.is_empty()
+    }
+
+    /// True if the message has all words. Parts of its words count, because some scripts have no blanks.
+    pub fn are_in(&self, message: &Stanza) -> bool {
+        let has_all = |text: String| self.words.iter().all(|word| text.contains(word));
+        self.is_empty() || readable_text(message).map(|text| folded(&text)).is_some_and(has_all)
+    }
+
+    /// Counts entries that were read. Returns false once the request has read enough.
+    pub fn spend(&mut self, rows: &[LogRow]) -> bool {
+        self.entries += rows.len();
+        self.bytes += rows.iter().map(|row| row.value.len()).sum::<usize>();
+        self.entries < ENTRIES_MAX && self.bytes < BYTES_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_words_count_in_any_case_and_script() {
+        let cases = [
+            ("WORLD hello", "<body>Hello, world!</body>", true),
+            ("hello moon", "<body>Hello, world!</body>", false),
+            ("strasse", "<body>Die Straße</body>", true),
+            ("привет", "<body>ПРИВЕТ</body>", true),
+            ("ΟΔΟΣ", "<body>οδος</body>", true),
+            ("café", "<body>cafe\u{301}</body>", true),
+            ("東京", "<body>明日東京へ行く</body>", true),
+            ("omemo", "<body>OMEMO</body><encrypted xmlns='urn:xmpp:omemo:2'><payload/></encrypted>", false),
+            ("retract", "<body>retracted</body><retract xmlns='urn:xmpp:message-retract:1' id='1'/>", false),
+            ("body", "<body>text</body>", false),
+            (" ", "", true),
+        ];
+        for (words, content, expected) in cases {
+            let message = Stanza::parse(&format!("<message>{content}</message>")).unwrap();
+            assert_eq!(Words::of(words).unwrap().are_in(&message), expected, "{words} in {content}");
+        }
+        assert!(Words::of(&"a ".repeat(WORDS_MAX + 1)).is_err());
+    }
+}
