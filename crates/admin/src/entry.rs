@@ -21,6 +21,8 @@ pub struct Entry {
     lines: fn(&Value, &Value) -> Option<Vec<String>>,
     input: fn(&mut SchemaGenerator) -> Schema,
     output: fn(&mut SchemaGenerator) -> Schema,
+    /// A reference to the schema of its answer, which the generator keeps under a name.
+    pub(crate) named_output: fn(&mut SchemaGenerator) -> Schema,
 }
 
 impl Entry {
@@ -37,6 +39,7 @@ impl Entry {
             },
             input: O::json_schema,
             output: O::Output::json_schema,
+            named_output: SchemaGenerator::subschema_for::<O::Output>,
         }
     }
 

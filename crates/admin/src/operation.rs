@@ -145,7 +145,7 @@ impl Done {
 
 /// A page of a list. `P` says how to ask for the next one, and describes the page in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(description = "")]
+#[schemars(description = "", rename = "{T}Page")]
 pub struct Page<T, P = AfterLast> {
     /// The entries.
     pub entries: Vec<T>,

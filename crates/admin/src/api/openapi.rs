@@ -1,5 +1,7 @@
 //! The description of the API in OpenAPI 3.1, made from the table.
 
+use schemars::SchemaGenerator;
+use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
 use super::{IDEMPOTENCY_HEADER, takes_key};
@@ -23,12 +25,27 @@ const REFUSALS: [(&str, &str); 12] = [
 
 pub(super) fn description() -> Value {
     let offered = OPERATIONS.iter().filter(|entry| !entry.about.is_local);
+    let settings =
+        SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
+    let mut named = settings.for_serialize().into_generator();
     let paths: Map<_, _> =
-        offered.map(|entry| (format!("/api/v1/{}", entry.about.name), path(entry))).collect();
+        offered.map(|entry| (format!("/api/v1/{}", entry.about.name), path(entry, &mut named))).collect();
+    let mut schemas = named.take_definitions(true);
+    schemas.insert(
+        "Error".to_owned(),
+        json!({
+            "type": "object",
+            "required": ["error", "kind"],
+            "properties": {
+                "error": { "type": "string", "description": "The reason, for people." },
+                "kind": { "type": "string", "description": "The reason, for programs, such as not-found." },
+            },
+        }),
+    );
     let error = json!({ "$ref": "#/components/schemas/Error" });
     let refusals: Map<_, _> =
         REFUSALS.iter().map(|(status, text)| ((*status).into(), response(text, &error))).collect();
-    json!({
+    let mut description = json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Stentor",
@@ -42,30 +59,49 @@ pub(super) fn description() -> Value {
                 "token": { "type": "http", "scheme": "bearer", "description": "From `stentor token create`." },
             },
             "responses": refusals,
-            "schemas": {
-                "Error": {
-                    "type": "object",
-                    "required": ["error", "kind"],
-                    "properties": {
-                        "error": { "type": "string", "description": "The reason, for people." },
-                        "kind": { "type": "string", "description": "The reason, for programs, such as not-found." },
-                    },
-                },
-            },
+            "schemas": schemas,
         },
-    })
+    });
+    write_choices_as_enums(&mut description);
+    description
+}
+
+/// A choice of documented words is a `oneOf` of constants, at which generated clients fail.
+fn write_choices_as_enums(part: &mut Value) {
+    let word = |choice: &Value| Some((choice.get("const")?.clone(), choice.get("description").cloned()));
+    let words = part
+        .get("oneOf")
+        .and_then(Value::as_array)
+        .and_then(|it| it.iter().map(word).collect::<Option<Vec<_>>>());
+    match (part, words) {
+        (Value::Object(schema), Some(words)) => {
+            let meaning = |(word, text): &(Value, Option<Value>)| {
+                Some(format!("- {word}: {}", text.as_ref()?.as_str()?))
+            };
+            let own = schema.get("description").and_then(Value::as_str).map(str::to_owned);
+            let lines: Vec<_> = own.into_iter().chain(words.iter().filter_map(meaning)).collect();
+            schema.remove("oneOf");
+            schema.insert("type".to_owned(), "string".into());
+            schema.insert("description".to_owned(), lines.join("\n").into());
+            schema.insert("enum".to_owned(), words.into_iter().map(|(word, _)| word).collect());
+        }
+        (Value::Object(parts), None) => parts.values_mut().for_each(write_choices_as_enums),
+        (Value::Array(parts), _) => parts.iter_mut().for_each(write_choices_as_enums),
+        _ => {}
+    }
 }
 
 fn response(text: &str, schema: &Value) -> Value {
     json!({ "description": text, "content": { "application/json": { "schema": schema } } })
 }
 
-fn path(entry: &Entry) -> Value {
+fn path(entry: &Entry, named: &mut SchemaGenerator) -> Value {
     let (about, input) = (&entry.about, entry.input_schema());
     let refusal =
         |status: &str| (status.to_owned(), json!({ "$ref": format!("#/components/responses/{status}") }));
     let mut responses: Map<_, _> = REFUSALS.iter().map(|(status, _)| refusal(status)).collect();
-    responses.insert("200".to_owned(), response("Done. All changes are on disk.", &entry.output_schema()));
+    let output = (entry.named_output)(named).to_value();
+    responses.insert("200".to_owned(), response("Done. All changes are on disk.", &output));
     let key = json!({
         "name": IDEMPOTENCY_HEADER,
         "in": "header",
@@ -96,4 +132,52 @@ fn path(entry: &Entry) -> Value {
             "responses": responses,
         },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn choices_are_enums_and_answers_have_names() {
+        let description = description();
+        let (text, schemas) = (description.to_string(), &description["components"]["schemas"]);
+        assert!(!text.contains("\"const\""));
+        assert_eq!(schemas["Role"]["enum"], json!(["read", "moderate", "administer"]));
+        let answer = &description["paths"]["/api/v1/user.list"]["post"]["responses"]["200"];
+        assert_eq!(
+            answer["content"]["application/json"]["schema"]["$ref"],
+            "#/components/schemas/UserEntryPage"
+        );
+        for target in text.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next()) {
+            assert!(description.pointer(target).is_some(), "{target}");
+        }
+    }
+
+    /// After a deliberate change, write the page by `STENTOR_BLESS=1 cargo test -p stentor-admin reference`.
+    #[test]
+    fn reference_lists_each_operation() {
+        let mut page = "# Operations\n\nThis page is generated. Each operation is a call of [the API](api.md), and a command: `user.add` \
+            is `stentor user add`.\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the answers.\n"
+            .to_owned();
+        for entry in OPERATIONS.iter().filter(|entry| !entry.about.is_local) {
+            page += &format!(
+                "\n## `{}`\n\n{}. It needs the role `{}`.\n",
+                entry.about.name,
+                entry.summary(),
+                entry.about.role
+            );
+            for (index, field) in entry.fields().iter().enumerate() {
+                let (start, bold) =
+                    (if index == 0 { "\n" } else { "" }, if field.is_required { "**" } else { "" });
+                let text = field.description.replace('[', "(").replace(']', ")");
+                page += &format!("{start}- {bold}`{}`{bold}: {text}\n", field.name);
+            }
+        }
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md");
+        if std::env::var_os("STENTOR_BLESS").is_some() {
+            std::fs::write(path, &page).unwrap();
+        }
+        assert!(std::fs::read_to_string(path).unwrap() == page, "docs/operations.md is outdated");
+    }
 }
