@@ -22,6 +22,7 @@ pub mod listener;
 mod listing;
 mod logins;
 pub mod monitor;
+mod on_behalf;
 mod operation;
 pub mod operations;
 pub mod qr;

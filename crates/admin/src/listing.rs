@@ -43,6 +43,16 @@ impl<T: Send> Listing<T> {
         Self { entries, has_more: next.is_some(), position: Position { next } }
     }
 
+    /// The page behind `after` of a list that was read whole. `key` names an entry.
+    pub(crate) fn cut(all: impl Iterator<Item = T>, after: Option<String>, key: fn(&T) -> &String) -> Self {
+        let mut entries: Vec<T> = all.filter(|entry| Some(key(entry)) > after.as_ref()).collect();
+        entries.sort_by(|one, other| key(one).cmp(key(other)));
+        let has_more = entries.len() > CONTROL_PAGE_ENTRIES_MAX;
+        entries.truncate(CONTROL_PAGE_ENTRIES_MAX);
+        let next = entries.last().filter(|_| has_more).map(|last| key(last).clone());
+        Self::of(entries, next)
+    }
+
     /// A page of the lists of one host, or of all in the order of their domains.
     pub(crate) async fn read(
         context: &Context,

@@ -30,8 +30,9 @@ pub mod webhooks;
 use stanza::{limit, xep_0115_caps};
 use state::{seldom, stored};
 
-pub use administration::archived::{Archived, log_from};
+pub use administration::archived::{ArchiveIds, Archived, log_from};
 pub use administration::{keystore, registry, submission};
+pub use archive::Words;
 pub use domains::{
     Archive, DomainRecord, Domains, Host, OPERATOR, Profile, RemovalStep, Role, RoomCreators, Rules, Served,
     State, UploadLimits, catalog, erasure,

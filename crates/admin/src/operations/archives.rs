@@ -48,6 +48,14 @@ pub struct ArchiveEntry {
     pub stanza: String,
 }
 
+impl From<Archived> for ArchiveEntry {
+    fn from(Archived { time, stanza, .. }: Archived) -> Self {
+        let [from, to] = [stanza.from(), stanza.to()].map(|jid| jid.map(ToString::to_string));
+        let written = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
+        Self { time, from, to, text: stanza.text_of("body"), stanza: written }
+    }
+}
+
 impl Operation for Export {
     const ABOUT: About = About::new("archive.export", Role::Administer, Effect::Discloses).level(1);
     type Output = ArchivePage;
@@ -182,17 +190,9 @@ fn page(rows: &[LogRow], has_more: bool) -> ArchivePage {
             return page;
         }
         page.next = Some(row.id.0);
-        let Some(Archived { time, stanza }) = Archived::of(row) else { continue };
-        let address = |jid: Option<&stentor_xmpp::Jid>| jid.map(ToString::to_string);
-        let written = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
-        bytes += written.len();
-        page.entries.push(ArchiveEntry {
-            time,
-            from: address(stanza.from()),
-            to: address(stanza.to()),
-            text: stanza.text_of("body"),
-            stanza: written,
-        });
+        let Some(entry) = Archived::of(row).map(ArchiveEntry::from) else { continue };
+        bytes += entry.stanza.len();
+        page.entries.push(entry);
     }
     page.next = page.next.filter(|_| has_more);
     page

@@ -13,18 +13,23 @@ pub mod certificates;
 pub mod chats;
 pub mod cluster;
 pub mod console;
+pub mod contacts;
 pub mod devices;
 pub mod dns;
 pub mod domains;
 pub mod files;
 pub mod group_list;
 pub mod groups;
+pub mod history;
 pub mod invitation_list;
 pub mod invitations;
 pub mod ldap;
 pub mod login_check;
+pub mod memberships;
+pub mod nodes;
 pub mod overview;
 pub mod password_reset;
+pub mod profiles;
 pub mod push;
 pub mod reports;
 pub mod room_defaults;
@@ -75,6 +80,16 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<users::Befriend>(),
     Entry::of::<user_list::List>(),
     Entry::of::<user_list::Show>(),
+    Entry::of::<memberships::Rooms>(),
+    Entry::of::<memberships::Groups>(),
+    Entry::of::<profiles::Show>(),
+    Entry::of::<profiles::Change>(),
+    Entry::of::<contacts::List>(),
+    Entry::of::<contacts::Add>(),
+    Entry::of::<contacts::Remove>(),
+    Entry::of::<contacts::Blocked>(),
+    Entry::of::<contacts::Block>(),
+    Entry::of::<contacts::Unblock>(),
     Entry::of::<ldap::Synchronise>(),
     Entry::of::<ldap::Status>(),
     Entry::of::<ldap::Relink>(),
@@ -88,6 +103,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<sessions::List>(),
     Entry::of::<sessions::Kick>(),
     Entry::of::<archives::Export>(),
+    Entry::of::<history::Search>(),
     Entry::of::<archives::Delete>(),
     Entry::of::<chats::List>(),
     Entry::of::<invitations::Invite>(),
@@ -112,8 +128,16 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<rooms::Config>(),
     Entry::of::<room_defaults::Show>(),
     Entry::of::<room_defaults::Set>(),
+    Entry::of::<history::History>(),
+    Entry::of::<history::Retract>(),
     Entry::of::<sending::Post>(),
     Entry::of::<sending::Send>(),
+    Entry::of::<sending::SendStanza>(),
+    Entry::of::<nodes::Create>(),
+    Entry::of::<nodes::List>(),
+    Entry::of::<nodes::Delete>(),
+    Entry::of::<nodes::Subscribe>(),
+    Entry::of::<nodes::Unsubscribe>(),
     Entry::of::<sending::Publish>(),
     Entry::of::<webhooks::List>(),
     Entry::of::<webhooks::Test>(),
@@ -158,10 +182,13 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("domain", "Add, list, close and remove domains"),
     ("certificate", "Store, list and renew the certificates of domains"),
     ("user", "Create, change and list accounts"),
+    ("profile", "Show and change an account's name and picture"),
+    ("contact", "List and change an account's contacts"),
+    ("block", "List and change the addresses that an account has blocked"),
     ("ldap", "Follow the directory of a domain"),
     ("group", "Put people on each other's contact lists, and into a room"),
     ("session", "List and end the sessions of connected clients"),
-    ("archive", "Export or delete the messages in an account's archive"),
+    ("archive", "Export, search or delete the messages in an account's archive"),
     ("chat", "List an account's chats, with their unread counts"),
     ("client", "List an account's devices, and revoke their access"),
     ("invitation", "List and revoke invitations"),
@@ -170,7 +197,8 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("space", "Find the accounts and rooms that take the most space"),
     ("room", "Create, change and list rooms"),
     ("message", "Send messages without a client"),
-    ("node", "Publish items without a client"),
+    ("stanza", "Send any message or request without a client"),
+    ("node", "Create PubSub nodes, subscribe and publish, without a client"),
     ("webhook", "Show the state of the webhooks, and try one"),
     ("token", "Create, list and revoke the tokens of the HTTP API"),
     ("admin", "Give accounts the rights of an administrator"),

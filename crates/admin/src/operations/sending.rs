@@ -1,4 +1,4 @@
-//! `stentor message send`, `room post` and `node publish`: a backend sends without a connection of its own.
+//! `stentor message send`, `room post`, `node publish` and `stanza send`: a backend sends without a connection of its own.
 //!
 //! The stanza takes the way of a client's. The answer comes when it is on disk.
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Key};
 use stentor_entities::protocol::is_internal;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
+use stentor_xmpp::{IqType, Jid, Kind, MessageType, Stanza, ns};
 
 use super::rooms::expect_service;
 use crate::inputs::{Account, Address, Room};
@@ -149,9 +149,7 @@ impl Operation for Publish {
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<Accepted> {
         let (hosts, domain) = (context.hosts(), self.from.domain());
-        let service = hosts.nodes_of(domain).and_then(|service| BareJid::parse(service).ok());
-        let service =
-            service.ok_or_else(|| ControlError::not_found(format!("{domain} has no nodes here")))?;
+        let service = super::nodes::service(context, domain)?;
         context.expect_open(domain)?;
         self.id.iter().chain([&self.node]).try_for_each(|text| expect_text(text))?;
         let publish =
@@ -179,13 +177,87 @@ impl Operation for Publish {
     }
 }
 
+/// Send a whole stanza in an account's name
+///
+/// A message must be one that is stored, and takes the way of `stentor message send`. A request (IQ) gets its answer.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SendStanza {
+    /// The sending account
+    pub from: Account,
+    /// The message or the request, as XML
+    pub xml: String,
+    /// A text of your choice. A repeat of a message with the same one does nothing, and gets the first answer
+    #[arg(long, value_name = "KEY")]
+    pub idempotency_key: Option<String>,
+}
+
+/// A stanza that was sent.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct SentStanza {
+    /// For a message: its id, once it is on disk.
+    pub message: Option<Accepted>,
+    /// For a request: its result or its error, as XML.
+    pub answer: Option<String>,
+}
+
+impl Operation for SendStanza {
+    const ABOUT: About = About::new("stanza.send", Role::Administer, Effect::Changes).level(3);
+    type Output = SentStanza;
+
+    fn target(&self) -> Target {
+        Target::account(&self.from)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<SentStanza> {
+        let stanza = Stanza::parse(&self.xml);
+        let mut stanza =
+            stanza.map_err(|why| ControlError::bad_request(format!("xml is not one stanza: {why}")))?;
+        if stanza.children().any(|child| is_internal(child.namespace)) {
+            return Err(ControlError::bad_request("the stanza has an element of the server's own"));
+        }
+        match stanza.kind() {
+            Kind::Message if stanza.to().is_some() => {
+                let request =
+                    Repeatable::new(Key::User(self.from.0.clone()), self.idempotency_key.as_deref(), &self)?;
+                if stanza.id().is_none() {
+                    stanza.set_id(Some(&random_id()?));
+                }
+                stanza.set_from(Some(self.from.to_jid()));
+                let accepted = match request.first_answer(context).await? {
+                    Some(first) => first,
+                    None => request.submit(context, &stanza).await?,
+                };
+                Ok(SentStanza { message: Some(accepted), answer: None })
+            }
+            Kind::Iq if matches!(stanza.iq_type(), IqType::Get | IqType::Set) => {
+                let mut answer = context.exchange(&self.from, &stanza).await?;
+                answer.set_id(stanza.id());
+                let answer = String::from_utf8_lossy(&answer.to_bytes()).into_owned();
+                Ok(SentStanza { message: None, answer: Some(answer) })
+            }
+            _ => Err(ControlError::refused(
+                "without a client, an account sends only requests, and messages with `to`",
+            )),
+        }
+    }
+
+    fn lines(&self, sent: &SentStanza) -> Vec<String> {
+        sent.message.iter().flat_map(Accepted::lines).chain(sent.answer.clone()).collect()
+    }
+}
+
+fn random_id() -> Answer<String> {
+    let mut random = [0; 12];
+    getrandom::fill(&mut random).map_err(ControlError::fault)?;
+    Ok(data_encoding::HEXLOWER.encode(&random))
+}
+
 /// A message with a random id, without addresses.
 fn message(kind: MessageType, text: &str, xml: Option<&str>) -> Answer<Stanza> {
     expect_text(text)?;
-    let mut random = [0; 12];
-    getrandom::fill(&mut random).map_err(ControlError::fault)?;
     let mut message = Stanza::message(kind);
-    message.set_id(Some(&data_encoding::HEXLOWER.encode(&random)));
+    message.set_id(Some(&random_id()?));
     message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
     if let Some(xml) = xml {
         message.push(&element(xml)?);
@@ -194,7 +266,7 @@ fn message(kind: MessageType, text: &str, xml: Option<&str>) -> Answer<Stanza> {
 }
 
 /// Refuses a text that would not arrive as it is.
-fn expect_text(text: &str) -> Answer<()> {
+pub(super) fn expect_text(text: &str) -> Answer<()> {
     let is_allowed = |it: char| matches!(it, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     match text.chars().find(|character| !is_allowed(*character)) {
         _ if text.is_empty() => Err(ControlError::bad_request("a text or a name is empty")),

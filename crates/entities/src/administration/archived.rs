@@ -1,10 +1,12 @@
-//! An account's archive, as operators read it.
+//! The archive of an account or a room, as operators read it.
 
-use crate::mail::entry::Entry;
+use crate::archive::{IDS, Ids, aliases};
+use crate::mail::entry::{Entry, Way};
 use crate::mail::first_of;
 use crate::stanza::xep_0203_delay::{parse_timestamp, timestamp};
-use stentor_engine::{LogId, LogRow};
-use stentor_xmpp::Stanza;
+use crate::{protocol, room, user};
+use stentor_engine::{Key, LogId, LogRow, Query, Record};
+use stentor_xmpp::{BareJid, Stanza};
 
 /// A message in an archive.
 #[derive(Clone, Debug)]
@@ -13,13 +15,41 @@ pub struct Archived {
     pub time: String,
     /// The message, as it was sent.
     pub stanza: Stanza,
+    /// In a room: the author's own address.
+    pub author: Option<BareJid>,
 }
 
 impl Archived {
     /// The message of a log entry. `None` if the entry is not in the archive.
     pub fn of(row: &LogRow) -> Option<Self> {
         let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
-        Some(Self { time: timestamp(entry.at), stanza: entry.stanza })
+        let (mut stanza, author) =
+            (entry.stanza, if let Way::Said(by) = entry.way { Some(by) } else { None });
+        protocol::strip(&mut stanza).ok()?;
+        Some(Self { time: timestamp(entry.at), stanza, author })
+    }
+}
+
+/// The ids by which clients know the messages of one archive.
+#[derive(Debug)]
+pub struct ArchiveIds(Ids);
+
+impl ArchiveIds {
+    /// Asks for their key.
+    pub fn query(owner: &Key) -> Query {
+        let collection =
+            if matches!(owner, Key::Room(_)) { room::collection::ROOM } else { user::collection::STATE };
+        Query::Record { collection, key: IDS.into() }
+    }
+
+    /// Reads the answer.
+    pub fn read(record: Option<&Record>) -> Self {
+        Self(record.map(|record| Ids::recover(&record.value)).unwrap_or_default())
+    }
+
+    /// The id of an entry.
+    pub fn name(&self, row: &LogRow) -> String {
+        aliases::name_of(row, &self.0)
     }
 }
 

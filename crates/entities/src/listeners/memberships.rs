@@ -2,11 +2,12 @@
 //! account is removed. Otherwise, the members of an encrypted room would still encrypt for the account, and its next
 //! owner would be treated as the same person.
 
+use crate::protocol::accounts::{Addresses, ListRooms};
 use crate::protocol::rooms::{Belongs, Removed};
 use crate::protocol::{Internal, json};
 use crate::stored;
 use crate::user::collection::STATE;
-use crate::user::{Account, Fact, Gate, Listener, Recover, Step};
+use crate::user::{Account, Answer, Asked, Fact, Gate, Listener, Recover, Request, Step, with};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::Key;
@@ -36,6 +37,11 @@ impl Listener for Memberships {
                 .collect();
             account.post(notices);
         }
+    }
+
+    fn answer(account: &mut Account<'_, Self>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
+        let ListRooms {} = (asked == Asked::Operator).then(|| request.decode().ok())??;
+        Some(with(&Addresses { addresses: account.rooms.iter().map(ToString::to_string).collect() }))
     }
 
     /// Takes and stores a room's report that the account belongs to it, or does not any more.

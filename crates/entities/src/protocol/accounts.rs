@@ -132,3 +132,22 @@ elements! { "urn:stentor:directed:1";
     /// In `unavailable`: a client has directed it to the account, so it repeats nothing.
     Directed = "directed" {}
 }
+
+as_json! { "urn:stentor:memberships:1";
+    ListRooms = "rooms" -> Addresses, ListGroups = "groups" -> Addresses, Addresses = "addresses",
+}
+
+/// Asks for the rooms to which the account belongs.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct ListRooms {}
+
+/// Asks for its groups.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct ListGroups {}
+
+/// Rooms or groups.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct Addresses {
+    /// The address of each.
+    pub addresses: Vec<String>,
+}

@@ -22,6 +22,11 @@ elements! { CHORES;
     Outcome = "answer" { json: String = Text }
 }
 
+elements! { ADMIN;
+    /// A request that the account handles as its own.
+    OnBehalf = "on-behalf" { xml: String = Text }
+}
+
 elements! { TRANSFER;
     /// How far the import of an entity has come.
     Imported = "progress" { progress: Option<Progress> = SortedJson }
@@ -42,7 +47,7 @@ elements! { DOMAINS;
 
 one_of! {
     /// A request that an account, a room or a node answers by a plain reply, also if it does not exist.
-    pub(crate) Special: Erase, Portion, Submission, Create, Found
+    pub(crate) Special: Erase, Portion, Submission, Create, Found, OnBehalf
 }
 
 impl<C: Content> Internal for Entry<C> {

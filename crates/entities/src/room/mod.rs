@@ -224,6 +224,11 @@ impl Entity for Room {
             Event::Command(ask, Command::Request(it)) if Order::is_in(&it) => {
                 self.take_order(ask, it, effects);
             }
+            Event::Command(ask, Command::Request(it))
+                if it.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
+            {
+                self.moderate_for(ask, it, effects);
+            }
             Event::Command(ask, command) => {
                 let reply = self.command(now, command, effects);
                 effects.reply(ask, reply);

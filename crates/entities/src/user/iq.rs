@@ -116,8 +116,8 @@ pub(crate) struct Waiting {
     is_turn_taken: bool,
     /// Requests that wait for their turn.
     turns: VecDeque<(Origin, Stanza, Turn)>,
-    /// Requests of operators without an answer.
-    asks: Vec<Ask>,
+    /// Requests of operators without an answer, each with its recipient.
+    asks: Vec<(Ask, Option<Jid>)>,
     /// The last number that a request of a component got.
     last: u64,
 }
@@ -151,16 +151,33 @@ impl Waiting {
 
     /// Answers the open requests of operators, since the user is lost.
     pub(crate) fn give_up(&mut self, effects: &mut Effects) {
-        for ask in self.asks.drain(..) {
+        for (ask, _) in self.asks.drain(..) {
             effects.reply(ask, stentor_engine::Reply::Failed);
         }
     }
 
-    /// The operator's request to which this stanza is the answer.
-    fn take_ask(&mut self, reply: &Stanza) -> Option<Ask> {
-        let ask = Ask(reply.id()?.strip_prefix(OPERATOR)?.parse().ok()?);
-        let at = self.asks.iter().position(|waits| *waits == ask)?;
-        Some(self.asks.swap_remove(at))
+    /// Gives an operator's request the id by which its answer is known.
+    pub(crate) fn await_answer(&mut self, ask: Ask, request: &mut Stanza) {
+        request.set_id(Some(&format!("{OPERATOR}{}", ask.0)));
+        if self.asks.len() >= 2 * WAITING_MAX {
+            // Another server may never answer.
+            self.asks.remove(0);
+        }
+        self.asks.push((ask, request.to().cloned()));
+    }
+
+    /// True if no operator waits for an answer.
+    pub(crate) fn has_no_ask(&self) -> bool {
+        self.asks.is_empty()
+    }
+
+    /// Passes a stanza to the operator whose request it answers, if there is one.
+    pub(crate) fn answer_ask(&mut self, reply: &Stanza, effects: &mut Effects) {
+        let ask = reply.id().and_then(|id| id.strip_prefix(OPERATOR)?.parse().ok()).map(Ask);
+        let is_it = |(waits, to): &(Ask, Option<Jid>)| Some(*waits) == ask && to.as_ref() == reply.from();
+        if let Some(at) = self.asks.iter().position(is_it) {
+            effects.reply(self.asks.remove(at).0, stentor_engine::Reply::Answer(reply.clone()));
+        }
     }
 }
 
@@ -169,8 +186,7 @@ impl User {
     pub(crate) fn serve_operator(&mut self, now: Now, ask: Ask, mut stanza: Stanza, effects: &mut Effects) {
         stanza.set_from(Some(self.jid.to_domain().to_jid()));
         stanza.set_to(Some(self.jid.to_jid()));
-        stanza.set_id(Some(&format!("{OPERATOR}{}", ask.0)));
-        self.waiting.asks.push(ask);
+        self.waiting.await_answer(ask, &mut stanza);
         self.ask(now, Origin::Operator, Asked::Operator, &stanza, effects);
     }
 
@@ -356,11 +372,7 @@ impl User {
         let Some(reply) = reply else { return };
         match origin {
             Origin::Client(index) => self.reply(index, &reply, effects),
-            Origin::Operator => {
-                if let Some(ask) = self.waiting.take_ask(&reply) {
-                    effects.reply(ask, stentor_engine::Reply::Answer(reply));
-                }
-            }
+            Origin::Operator => self.waiting.answer_ask(&reply, effects),
             Origin::Server
                 if reply.is_error() && reply.to().is_some_and(|to| to.as_str() == self.jid.as_str()) =>
             {

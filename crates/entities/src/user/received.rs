@@ -315,8 +315,11 @@ impl User {
             }
             // RFC 6121 8.5.2.1.3: the server answers for the account.
             (Addressed::Bare, _) if is_request => self.serve_other(now, stanza, effects),
-            // Only listeners send requests in the account's name.
+            // Only listeners and operators send requests in the account's name.
             (Addressed::Bare, _) => {
+                if !self.waiting.has_no_ask() {
+                    self.waiting.answer_ask(stanza, effects);
+                }
                 self.tell(now, Fact::Answered(None, stanza), effects);
                 Outcome::Accepted
             }

@@ -2,13 +2,14 @@
 //! bookmarks.
 
 use crate::groups::{self, account_query, created_in};
+use crate::protocol::accounts::{Addresses, ListGroups};
 use crate::protocol::groups::{Membership, Removed, Update, Updated};
 use crate::protocol::nodes::Bookmark;
 use crate::protocol::{Internal, json};
 use crate::stored;
 use crate::user::collection::STATE;
 use crate::user::{Account, Answer, Asked, Fact, Gate, Listener, Origin, Recover};
-use crate::user::{Reply, Request, Sharing, Step, after, ask, in_turn};
+use crate::user::{Reply, Request, Sharing, Step, after, ask, in_turn, with};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Planted, Rows};
@@ -59,7 +60,11 @@ impl Listener for Joined {
     }
 
     /// An update takes its turn, since it changes bookmarks.
-    fn answer(_: &mut Member<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
+    fn answer(account: &mut Member<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
+        if asked == Asked::Operator && request.decode::<ListGroups>().is_ok() {
+            let address = |id| format!("{id}@{}", account.jid().domain());
+            return Some(with(&Addresses { addresses: account.groups.keys().map(address).collect() }));
+        }
         let update = (asked == Asked::Operator).then(|| request.decode().ok())??;
         Some(in_turn(|_: &mut Member<'_>, _| {
             ask(account_query(), |account, request, rows| check(account, request, update, &rows))

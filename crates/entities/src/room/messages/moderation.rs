@@ -13,7 +13,7 @@ use crate::room::rights::Role;
 use crate::room::{Due, Room};
 use crate::stanza::answer::{Answer, Answered};
 use crate::stanza::xep_0203_delay::timestamp;
-use stentor_engine::{Effects, LogId, Now, Query, Rows, Write};
+use stentor_engine::{Ask, Effects, LogId, Now, Query, Reply, Rows, Write};
 use stentor_xml::{Element, ElementBuilder, Node};
 use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, ns};
 
@@ -30,8 +30,8 @@ const WAITING_MAX: usize = 256;
 enum By {
     /// Its author, with the id of the retraction.
     Author(BareJid, Option<String>),
-    /// A moderator, with the request.
-    Moderator(Stanza),
+    /// A moderator or an operator, with the request.
+    Moderator(Stanza, Option<Ask>),
 }
 
 /// The retraction of a message by somebody else than its author.
@@ -75,8 +75,30 @@ impl Room {
         }
         let id = payload.attribute("id").ok_or(Condition::ItemNotFound)?;
         self.check_retractions()?;
-        self.retract_named(id, By::Moderator(stanza.clone()), effects)?;
+        self.retract_named(id, By::Moderator(stanza.clone(), None), effects)?;
         Ok(Answer::Itself)
+    }
+
+    /// An operator asks for the same.
+    pub(crate) fn moderate_for(&mut self, ask: Ask, request: Stanza, effects: &mut Effects) {
+        let id = request.payload().and_then(|it| it.attribute("id").map(str::to_owned)).unwrap_or_default();
+        if self.check_retractions().is_err() {
+            effects.reply(ask, Reply::Failed);
+        } else if self.retract_named(&id, By::Moderator(request, Some(ask)), effects).is_err() {
+            effects.reply(ask, Reply::NotFound);
+        }
+    }
+
+    fn answer_moderator(&self, by: &By, done: Result<(), Condition>, effects: &mut Effects) {
+        match by {
+            By::Moderator(_, Some(ask)) => {
+                effects.reply(*ask, done.map_or(Reply::NotFound, |()| Reply::Done))
+            }
+            By::Moderator(request, None) => {
+                self.hosts.answer(request, done.map(|()| Answer::Done).map_err(Into::into), effects);
+            }
+            By::Author(..) => {}
+        }
     }
 
     /// Handles a message that may retract an earlier one of the same person.
@@ -133,10 +155,7 @@ impl Room {
         let said = entry.filter(|entry| matches!(entry.way, Way::Said(_)));
         if said.as_ref().is_some_and(|said| is_late || said.stanza.has_child("retracted", ns::RETRACT)) {
             // The tombstone keeps the first retraction, with its reason.
-            if let By::Moderator(request) = by {
-                self.hosts.send(request.result_reply(None), effects);
-            }
-            return;
+            return self.answer_moderator(&by, Ok(()), effects);
         }
         // XEP-0424 5: people can only retract their own messages.
         let said = said
@@ -160,28 +179,29 @@ impl Room {
                     }
                 }
             }
-            By::Moderator(request) => {
+            By::Moderator(ref request, ask) => {
                 let done = said.ok_or(Condition::ItemNotFound);
-                let done = done.and_then(|said| Ok((said, self.moderation_in(&request)?)));
+                let done = done.and_then(|said| Ok((said, self.moderation_in(request, ask.is_some())?)));
                 let done = done.map(|(said, moderation)| {
                     let retracted = self.moderated(now, id, said, &moderation, effects);
                     versions.into_iter().for_each(|(id, said)| self.entomb(id, said, &retracted, effects));
                 });
-                self.hosts.answer(&request, done.map(|()| Answer::Done).map_err(Into::into), effects);
+                self.answer_moderator(&by, done, effects);
             }
         }
     }
 
     /// The moderation that a request asks for.
-    fn moderation_in(&self, request: &Stanza) -> Result<Moderation, Condition> {
+    fn moderation_in(&self, request: &Stanza, is_operator: bool) -> Result<Moderation, Condition> {
         let payload = request.payload().ok_or(Condition::BadRequest)?;
         let moderator = request.from().and_then(Jid::to_full);
-        let moderator = moderator.and_then(|from| self.occupants.of(&from)).ok_or(Condition::Forbidden)?;
+        let moderator = moderator.and_then(|from| self.occupants.of(&from));
+        (moderator.is_some() || is_operator).then_some(()).ok_or(Condition::Forbidden)?;
         let reason = moderation(&payload).children().find(|child| child.name() == "reason");
         Ok(Moderation {
             name: payload.attribute("id").unwrap_or_default().to_owned(),
-            person: moderator.person(),
-            by: Some((moderator.address.to_string(), moderator.id.to_string())),
+            person: moderator.map_or_else(|| self.jid.clone(), |it| it.person()),
+            by: moderator.map(|it| (it.address.to_string(), it.id.to_string())),
             reason: reason.map(|reason| reason.text()),
         })
     }

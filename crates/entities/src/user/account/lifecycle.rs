@@ -31,6 +31,7 @@ impl User {
                 // The entity of a host has no account, but handles requests about its invitations.
                 _ if self.is_vacant() => Reply::NotFound,
                 Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
+                Some(Special::OnBehalf(it)) => return self.ask_on_behalf(now, ask, &it.xml, effects),
                 _ => return self.serve_operator(now, ask, it, effects),
             },
             // XEP-0175 2: a guest's name is valid for one login only.

@@ -97,9 +97,10 @@ fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError
 fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
     match (request.payload.name(), request.kind) {
         ("blocklist", IqType::Get) => {
-            let resource = user.client_of(request).ok_or(Condition::NotAllowed)?;
-            resource.switches.set(WATCHES, Some("1"));
-            resource.show(effects);
+            if let Some(resource) = user.client_of(request) {
+                resource.switches.set(WATCHES, Some("1"));
+                resource.show(effects);
+            }
             Ok(Reply::With(list("blocklist", &user.blocked.0)))
         }
         ("block", IqType::Set) => {

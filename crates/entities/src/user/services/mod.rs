@@ -1,5 +1,6 @@
 //! Requests that the server answers without state of its own, such as service discovery and pings.
 
+mod on_behalf;
 mod xep_0030_disco;
 mod xep_0050_commands;
 mod xep_0092_version;

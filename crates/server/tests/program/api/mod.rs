@@ -1,7 +1,10 @@
 //! The HTTP API, with its tokens and the audit log.
 
+mod accounts;
 mod chats;
+mod history;
 mod limits;
+mod nodes;
 mod rights;
 mod sending;
 mod tenants;

@@ -1,0 +1,201 @@
+//! `stentor archive search`, `room history` and `room retract`. The first two read the store, and load no entity.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Command, Key, LogId, Query, Rows};
+use stentor_entities::{ArchiveIds, Archived, Words};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{IqType, ns};
+
+use super::archives::ArchiveEntry;
+use super::rooms::expect_service;
+use super::sending::expect_text;
+use crate::cli::{Failure, Terminal};
+use crate::inputs::{Account, Room};
+use crate::limits::{ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
+use crate::{
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Done, Effect, Listing, Operation, Role,
+    Target,
+};
+
+/// Entries that are read at once.
+const PORTION: u32 = 100;
+
+/// Find the messages in an account's archive that have all these words, the newest first
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Search {
+    /// The account's address
+    pub jid: Account,
+    /// The words, in any order and case
+    pub text: String,
+    /// The most entries of the page, up to 500
+    #[arg(skip)]
+    pub limit: Option<u16>,
+    /// `next` of the previous page
+    #[arg(skip)]
+    pub after: Option<String>,
+}
+
+/// A message that was found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MessageEntry {
+    /// Its id in the archive, as clients know it.
+    pub id: String,
+    /// In a room: the author's own address.
+    pub author: Option<String>,
+    /// The message.
+    #[serde(flatten)]
+    #[schemars(description = "")]
+    pub message: ArchiveEntry,
+}
+
+impl Operation for Search {
+    const ABOUT: About = About::new("archive.search", Role::Administer, Effect::Discloses);
+    type Output = Listing<MessageEntry>;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid).continued(self.after.is_some())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+        context.ask(&self.jid, Command::Describe).await?;
+        find(context, Key::User(self.jid.0), &self.text, self.limit, self.after).await
+    }
+
+    fn lines(&self, page: &Self::Output) -> Vec<String> {
+        lines(page)
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_listing(self, |list| &mut list.after)
+    }
+}
+
+/// List or search the messages in a room's archive, the newest first
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct History {
+    /// The room's address
+    pub room: Room,
+    /// List only the messages that have all these words
+    #[arg(long)]
+    pub text: Option<String>,
+    /// The most entries of the page, up to 500
+    #[arg(skip)]
+    pub limit: Option<u16>,
+    /// `next` of the previous page
+    #[arg(skip)]
+    pub after: Option<String>,
+}
+
+impl Operation for History {
+    const ABOUT: About = About::new("room.history", Role::Moderate, Effect::Discloses);
+    type Output = Listing<MessageEntry>;
+
+    fn target(&self) -> Target {
+        Target::room(&self.room)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+        expect_service(context, &self.room)?;
+        let room = Key::Room(self.room.0);
+        context.request(room.clone(), IqType::Get, &ElementBuilder::new("ping", ns::PING).build()).await?;
+        find(context, room, &self.text.unwrap_or_default(), self.limit, self.after).await
+    }
+
+    fn lines(&self, page: &Self::Output) -> Vec<String> {
+        lines(page)
+    }
+
+    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
+        terminal.show_listing(self, |list| &mut list.after)
+    }
+}
+
+/// Remove a message from a room's history, and from the clients that show it
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Retract {
+    /// The room's address
+    pub room: Room,
+    /// The message's id, as `stentor room history` shows it
+    #[arg(allow_hyphen_values = true)]
+    pub id: String,
+    /// A text for the room's occupants
+    #[arg(long)]
+    pub reason: Option<String>,
+}
+
+impl Operation for Retract {
+    const ABOUT: About = About::new("room.retract", Role::Moderate, Effect::Destroys).level(3);
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::room(&self.room).detail(self.id.clone())
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        expect_service(context, &self.room)?;
+        self.reason.iter().chain([&self.id]).try_for_each(|text| expect_text(text))?;
+        let moderate = ElementBuilder::new("moderate", ns::MODERATE).attr("id", &self.id);
+        let moderate = moderate.open("retract", ns::RETRACT).close();
+        let moderate = self.reason.iter().fold(moderate, |it, why| it.open("reason", ns::MODERATE).text(why));
+        match context.request(Key::Room(self.room.0.clone()), IqType::Set, &moderate.build()).await {
+            Err(error) if error.kind == ControlErrorKind::NotFound => {
+                Err(ControlError::not_found(format!("there is no message {:.64} in {}", self.id, self.room)))
+            }
+            answer => answer.and(Done::OK),
+        }
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the message is removed".to_owned()]
+    }
+}
+
+/// A page of the messages with these words. It is short, or empty, if the request has read enough.
+async fn find(
+    context: &Context,
+    owner: Key,
+    text: &str,
+    limit: Option<u16>,
+    after: Option<String>,
+) -> Answer<Listing<MessageEntry>> {
+    let mut words = Words::of(text).map_err(ControlError::refused)?;
+    let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
+    let before = after.map_or(Ok(LogId::END.0), |after| after.parse());
+    let before = before.map_err(|_| ControlError::refused("`after` must be `next` of an earlier page"))?;
+    let (mut before, mut entries, mut bytes) = (LogId(before).min(LogId::END), Vec::new(), 0);
+    loop {
+        let log =
+            Query::LogBetween { contact: None, after: LogId(0), before, is_backward: true, limit: PORTION };
+        let answers = context.read(owner.clone(), vec![ArchiveIds::query(&owner), log]).await?;
+        let [Rows::Record(key), Rows::Log(rows)] = &answers[..] else { return Err(ControlError::failed()) };
+        let ids = ArchiveIds::read(key.as_ref());
+        for row in rows {
+            if entries.len() >= limit || bytes > ARCHIVE_PAGE_BYTES {
+                return Ok(Listing::of(entries, Some(before.0.to_string())));
+            }
+            before = row.id;
+            if let Some(found) = Archived::of(row).filter(|found| words.are_in(&found.stanza)) {
+                let author = found.author.as_ref().map(ToString::to_string);
+                entries.push(MessageEntry { id: ids.name(row), author, message: found.into() });
+                bytes += row.value.len();
+            }
+        }
+        let is_end = rows.len() < PORTION as usize;
+        if is_end || !words.spend(rows) {
+            return Ok(Listing::of(entries, (!is_end).then(|| before.0.to_string())));
+        }
+    }
+}
+
+fn lines(page: &Listing<MessageEntry>) -> Vec<String> {
+    let row = |MessageEntry { id, message, .. }: &MessageEntry| {
+        let shown = [&message.from, &message.text].map(|text| text.clone().unwrap_or_default());
+        [message.time.clone(), id.clone()].into_iter().chain(shown).collect()
+    };
+    crate::cli::table(&["TIME", "ID", "FROM", "TEXT"], &page.entries.iter().map(row).collect::<Vec<_>>())
+}

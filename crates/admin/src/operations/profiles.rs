@@ -1,0 +1,147 @@
+//! `stentor profile`: the name and the picture that others see of an account.
+
+use clap::Args;
+use data_encoding::BASE64;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, IqType, ns, ns::VCARD};
+
+use super::sending::expect_text;
+use crate::inputs::Account;
+use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+
+/// The node of XEP-0172, in which newer clients look for the name.
+const NICK: &str = "http://jabber.org/protocol/nick";
+/// The kinds of picture, by their first bytes.
+const PICTURES: [(&[u8], &str); 4] = [
+    (b"\x89PNG", "image/png"),
+    (b"\xff\xd8\xff", "image/jpeg"),
+    (b"GIF8", "image/gif"),
+    (b"RIFF", "image/webp"),
+];
+
+/// Show an account's name and picture
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Show {
+    /// The account's address
+    pub jid: Account,
+}
+
+/// The name and the picture of an account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Profile {
+    /// The name.
+    pub name: Option<String>,
+    /// The picture, in base64.
+    pub picture: Option<String>,
+    /// Its media type.
+    pub picture_type: Option<String>,
+}
+
+impl Operation for Show {
+    const ABOUT: About = About::new("profile.show", Role::Moderate, Effect::Reads).level(3);
+    type Output = Profile;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer<Profile> {
+        let card = card(context, &self.jid).await?;
+        let items = nick("items").attr("max_items", "1").build();
+        let nickname = match context.request_as((&self.jid, None), IqType::Get, &items).await {
+            Err(error) if error.kind == crate::ControlErrorKind::NotFound => None,
+            items => items?
+                .and_then(|it| Some(it.children().next()?.children().next()?.child("nick", NICK)?.text())),
+        };
+        let named = ["NICKNAME", "FN"].into_iter().filter_map(|field| Some(card.child(field, VCARD)?.text()));
+        let photo = |part| Some(card.child("PHOTO", VCARD)?.child(part, VCARD)?.text());
+        Ok(Profile {
+            name: nickname.into_iter().chain(named).find(|name| !name.is_empty()),
+            picture: photo("BINVAL").map(|text| text.split_whitespace().collect()),
+            picture_type: photo("TYPE"),
+        })
+    }
+
+    fn lines(&self, profile: &Profile) -> Vec<String> {
+        let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
+        vec![
+            format!("name:    {}", shown(&profile.name)),
+            format!("picture: {}", shown(&profile.picture_type)),
+        ]
+    }
+}
+
+/// Change an account's name or picture. Its contacts see the change
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Change {
+    /// The account's address
+    pub jid: Account,
+    /// The name. An empty one removes it
+    #[arg(long)]
+    pub name: Option<String>,
+    /// The picture: PNG, JPEG, GIF or WebP, in base64. An empty one removes it
+    #[arg(long, value_name = "BASE64")]
+    pub picture: Option<String>,
+}
+
+impl Operation for Change {
+    const ABOUT: About = About::new("profile.change", Role::Administer, Effect::Changes).level(3).large();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        let old = card(context, &self.jid).await?;
+        let is_kept = |field: &stentor_xml::Node<'_>| match field.name() {
+            "FN" | "NICKNAME" => self.name.is_none(),
+            "PHOTO" => self.picture.is_none(),
+            _ => true,
+        };
+        let mut card =
+            old.children().filter(is_kept).fold(ElementBuilder::new("vCard", VCARD), ElementBuilder::child);
+        if let Some(name) = self.name.as_deref().filter(|name| !name.is_empty()) {
+            expect_text(name)?;
+            card = card.open("FN", VCARD).text(name).close().open("NICKNAME", VCARD).text(name).close();
+        }
+        if let Some(picture) = self.picture.as_deref().filter(|picture| !picture.is_empty()) {
+            let picture: String = picture.split_whitespace().collect();
+            let photo = card.open("PHOTO", VCARD).open("TYPE", VCARD).text(media_type(&picture)?).close();
+            card = photo.open("BINVAL", VCARD).text(&picture).close().close();
+        }
+        context.request_as((&self.jid, None), IqType::Set, &card.build()).await?;
+        if let Some(name) = &self.name {
+            let item = nick("publish").open("item", ns::PUBSUB).attr("id", "current");
+            context
+                .request_as((&self.jid, None), IqType::Set, &item.open("nick", NICK).text(name).build())
+                .await?;
+        }
+        Done::OK
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the profile is changed".to_owned()]
+    }
+}
+
+async fn card(context: &Context, account: &BareJid) -> Answer<Element> {
+    let empty = ElementBuilder::new("vCard", VCARD).build();
+    Ok(context.request_as((account, None), IqType::Get, &empty).await?.unwrap_or(empty))
+}
+
+fn nick(verb: &str) -> ElementBuilder {
+    ElementBuilder::new("pubsub", ns::PUBSUB).open(verb, ns::PUBSUB).attr("node", NICK)
+}
+
+fn media_type(picture: &str) -> Answer<&'static str> {
+    let bytes = BASE64
+        .decode(picture.as_bytes())
+        .map_err(|_| ControlError::bad_request("the picture is not base64"))?;
+    let kind = PICTURES.iter().find(|(start, _)| bytes.starts_with(start)).map(|(_, kind)| *kind);
+    kind.ok_or_else(|| ControlError::refused("the picture is no PNG, JPEG, GIF or WebP"))
+}
