@@ -3,7 +3,7 @@
 
 use std::{fmt, mem};
 
-use stentor_xmpp::BareJid;
+use stentor_xmpp::{BareJid, spelling_elsewhere};
 
 use crate::limits::{MESSAGE_BYTES_MAX, PROVIDER_MESSAGE_BYTES_MAX};
 use crate::{
@@ -71,6 +71,17 @@ pub(crate) enum State {
     BearerRefused,
     /// Nothing: the exchange has ended.
     Done,
+}
+
+impl State {
+    /// The account that is being looked up, if a user has typed its name.
+    fn typed_identity(&mut self) -> Option<&mut BareJid> {
+        match self {
+            Self::ScramLookUp(look_up) => Some(&mut look_up.identity),
+            Self::PlainLookUp(look_up) => Some(&mut look_up.identity),
+            _ => None,
+        }
+    }
 }
 
 impl Exchange {
@@ -153,6 +164,12 @@ impl Exchange {
     /// and fails at the end.
     pub fn credentials(&mut self, found: Result<Found, Fault>) -> Step {
         let Ok(found) = found else { return self.fail(SaslFailure::TemporaryAuthFailure) };
+        if let (Found::Nobody(_), Some(identity)) = (&found, self.state.typed_identity())
+            && let Some(other) = other_spelling(identity)
+        {
+            identity.clone_from(&other);
+            return Step::NeedCredentials { identity: other };
+        }
         self.is_disabled = matches!(found, Found::Disabled(_));
         let next = match mem::replace(&mut self.state, State::Done) {
             State::ScramLookUp(look_up) => Ok(look_up.credentials(found)),
@@ -224,6 +241,15 @@ impl fmt::Debug for Exchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Exchange").field("mechanism", &self.mechanism).finish_non_exhaustive()
     }
+}
+
+/// The address under which a server of RFC 6122 has stored an account, if it differs: `strasse` for `straße`. Users of
+/// an imported account may type either, so a login tries this one if the first has no account.
+pub fn other_spelling(account: &BareJid) -> Option<BareJid> {
+    let local = spelling_elsewhere(account.local().filter(|local| !local.is_ascii())?)?;
+    // A name that changes again would be looked up without end.
+    let other = BareJid::new(Some(&local), account.domain()).ok()?;
+    other.local().and_then(spelling_elsewhere).is_none().then_some(other)
 }
 
 /// The account for a simple user name (RFC 6120 6.3.7) at a domain. An authorization identity must be the account's

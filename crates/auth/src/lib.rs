@@ -46,7 +46,7 @@ pub use component::ComponentSecret;
 pub use credential::{Credential, CredentialError, Iterations, Salts, ServerSecret};
 pub use credentials::{ClientLookup, Credentials, Decoy, Found, Lookup};
 pub use dialback::DialbackSecret;
-pub use exchange::{Exchange, Step};
+pub use exchange::{Exchange, Step, other_spelling};
 pub use failure::{Fault, NS_SASL, SaslFailure};
 pub use hash::Hash;
 pub use hashed_token::TokenProof;

@@ -21,7 +21,7 @@ pub(crate) struct Start {
 /// The state while the keys are looked up.
 pub(crate) struct LookUp {
     start: Start,
-    identity: BareJid,
+    pub(crate) identity: BareJid,
     password: Zeroizing<String>,
 }
 

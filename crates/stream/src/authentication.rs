@@ -15,6 +15,7 @@ use stentor_xmpp::{
 
 use crate::action::{Action, Postponed};
 use crate::binding::Binding;
+use crate::features::is_name_of;
 use crate::settings::Host;
 use crate::stage::{Layer, Next, Shared, Stage};
 use crate::xep_0388::{self, Inline};
@@ -376,7 +377,7 @@ impl Authenticating {
     }
 
     fn is_another(&self, identity: &BareJid) -> bool {
-        self.named.as_ref().is_some_and(|named| named != identity)
+        self.named.as_ref().is_some_and(|named| !is_name_of(named, identity))
     }
 
     /// For a failed authentication (6.4.5).

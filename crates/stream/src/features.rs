@@ -3,9 +3,9 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use stentor_auth::{Offer, Security};
+use stentor_auth::{Offer, Security, other_spelling};
 use stentor_xml::{Limits, RawElement};
-use stentor_xmpp::{StreamCondition, StreamError, ns};
+use stentor_xmpp::{BareJid, StreamCondition, StreamError, ns};
 
 use crate::authentication::Authenticating;
 use crate::binding::Binding;
@@ -78,7 +78,7 @@ pub(crate) fn header(
             if host.domain != first.domain {
                 return Err(another_host());
             }
-            if header.from.is_some_and(|from| from != account) {
+            if header.from.is_some_and(|from| !is_name_of(&from, &account)) {
                 return Err(StreamCondition::InvalidFrom.into());
             }
             authenticated(&host, Offered::Binding, shared, out);
@@ -141,6 +141,11 @@ pub(crate) enum Offered {
     Management,
     /// It has done both.
     Rest,
+}
+
+/// True if the `from` of a header names this account, in either spelling that a login accepts.
+pub(crate) fn is_name_of(from: &BareJid, account: &BareJid) -> bool {
+    from == account || other_spelling(from).as_ref() == Some(account)
 }
 
 /// Appends the features of an authenticated client.

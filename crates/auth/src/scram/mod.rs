@@ -53,7 +53,7 @@ pub(crate) struct Start {
 /// The state while the keys are looked up.
 pub(crate) struct LookUp {
     start: Start,
-    identity: BareJid,
+    pub(crate) identity: BareJid,
     /// The value that the client must send in `c=`: `gs2-header` and the channel binding data.
     binding_input: Key,
     client_first_bare: String,
@@ -182,5 +182,25 @@ mod tests {
         };
         assert!(check(true));
         assert!(!check(false));
+    }
+
+    #[test]
+    fn name_without_account_tries_its_stringprep_form() {
+        for (typed, found, account) in [
+            ("straße", vec![Found::nobody()], "strasse"),
+            ("οδος", vec![Found::nobody()], "οδοσ"),
+            ("straße", Vec::new(), "straße"),
+        ] {
+            let client_first = format!("n,,n={typed},r=abc");
+            let mut exchange = start(&tls(Default::default()), "SCRAM-SHA-1", "srv");
+            exchange.response(client_first.as_bytes());
+            for found in found {
+                assert!(matches!(exchange.credentials(Ok(found)), Step::NeedCredentials { .. }));
+            }
+            let server_first = challenge(exchange.credentials(Ok(Found::Account(pencil()))));
+            let last = client_final(Hash::Sha1, "pencil", &client_first, &server_first, b"");
+            let Step::Success { identity, .. } = exchange.response(last.as_bytes()) else { panic!() };
+            assert_eq!(identity.local(), Some(account));
+        }
     }
 }
