@@ -166,6 +166,7 @@ modules:
   mod_caps: {{}}
   mod_disco: {{}}
   mod_http_upload: {{put_url: "http://127.0.0.1:{self.web_port}/upload", docroot: {folder}/upload, access: all}}
+  mod_last: {{}}
   mod_mam: {{default: always}}
   mod_muc: {{default_room_options: {{mam: true}}}}
   mod_offline: {{}}

@@ -32,12 +32,20 @@ pub(crate) struct Collector<'a> {
     /// The owner and the position of the last message that came in the order of its archive.
     last: RefCell<Option<(Owner, u64)>>,
     progress: &'a dyn Fn(u64),
+    /// True if the server cannot take last logouts yet.
+    pub skips_logouts: bool,
 }
 
 impl<'a> Collector<'a> {
     /// `progress` gets the number of pieces so far.
     pub(crate) fn new(progress: &'a dyn Fn(u64)) -> Result<Self> {
-        Ok(Self { spool: Spool::new()?, report: RefCell::default(), last: RefCell::default(), progress })
+        Ok(Self {
+            spool: Spool::new()?,
+            report: RefCell::default(),
+            last: RefCell::default(),
+            progress,
+            skips_logouts: false,
+        })
     }
 
     /// Notes a thing that does not come. This never fails.
@@ -60,6 +68,10 @@ impl<'a> Collector<'a> {
     pub(crate) fn add_at(&self, owner: &Owner, position: u64, piece: Piece) -> Result {
         let is_account = matches!(owner, Owner::Account(_));
         match piece {
+            Piece::LastLogout { at: 0, .. } => self.leave_out(owner, "last logouts: its time cannot be read"),
+            Piece::LastLogout { .. } if self.skips_logouts => {
+                self.leave_out(owner, "last logouts: they need `stentor cluster upgrade finish`")
+            }
             Piece::Private(xml) => self.private(owner, &xml),
             Piece::Card(xml) if is_account => self.card(owner, &xml),
             // The server makes this node from the bookmarks.
@@ -78,6 +90,12 @@ impl<'a> Collector<'a> {
 
     fn put(&self, owner: &Owner, piece: Piece, placing: Placing<'_>) -> Result {
         let (json, kind) = (json_of(&piece), Report::kind(owner, &piece));
+        if matches!(piece, Piece::Message(Message { at: 0, .. })) {
+            self.change(
+                owner,
+                &format!("{kind}: its time is missing or cannot be read, so it gets that of the import"),
+            );
+        }
         if json.len() > PIECE_BYTES_MAX {
             return self.leave_out(
                 Report::name(owner, &piece),
@@ -252,8 +270,13 @@ impl<'a> Collector<'a> {
             let own_avatar =
                 format!("rank = {} AND node = '{AVATAR_METADATA}' AND part = {}", rank::NODES, rank::ITEMS);
             let reason = match next {
-                Owner::Account(_) if !has(&format!("rank < {}", rank::FILES))? => {
-                    "files: their owner has no account"
+                Owner::Account(_)
+                    if !has(&format!("rank NOT IN ({}, {})", rank::LAST_LOGOUT, rank::FILES))? =>
+                {
+                    match has(&format!("rank = {}", rank::FILES))? {
+                        true => "files: their owner has no account",
+                        false => "last logouts: there is no such account",
+                    }
                 }
                 Owner::Account(_) if has(&format!("{own_avatar} AND NOT is_derived"))? => {
                     let sql =

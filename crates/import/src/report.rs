@@ -1,5 +1,6 @@
 //! What an import brings, and what it does not.
 
+use crate::error::{Error, Result};
 use crate::limits::{NAMES_MAX, REASONS_MAX};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -16,6 +17,9 @@ pub struct Report {
     pub left_out: BTreeMap<String, Finding>,
     /// The things that come, but differ from before, by the reason.
     pub changed: BTreeMap<String, Finding>,
+    /// The files that are cut or damaged, each with its reason. [`Report::check_damage`] names them.
+    #[serde(skip)]
+    pub(crate) damaged: Finding,
 }
 
 /// The things with one reason.
@@ -27,7 +31,27 @@ pub struct Finding {
     pub names: Vec<String>,
 }
 
+impl Finding {
+    /// Counts a thing, and keeps its name.
+    pub(crate) fn add(&mut self, name: String) {
+        self.count += 1;
+        if self.names.len() < NAMES_MAX && self.names.last() != Some(&name) {
+            self.names.push(name);
+        }
+    }
+}
+
 impl Report {
+    /// Checks that the sources were whole. A damaged file may hold a ban or a block list, so no import may begin.
+    ///
+    /// # Errors
+    /// Files are cut or damaged. The error names them.
+    pub fn check_damage(&self) -> Result {
+        let Finding { count, names } = &self.damaged;
+        let reason = format!("{count}. Repair or remove them before the import:\n{}", names.join("\n"));
+        if *count == 0 { Ok(()) } else { Err(Error::unreadable("damaged files", reason)) }
+    }
+
     /// Notes a thing that does not come.
     pub fn leave_out(&mut self, name: impl ToString, reason: &str) {
         add(&mut self.left_out, name, reason);
@@ -77,6 +101,7 @@ impl Report {
         match piece {
             Piece::Credentials(_) => "passwords",
             Piece::Disabled { .. } => "disabled accounts",
+            Piece::LastLogout { .. } => "last logouts",
             Piece::Contact(_) => "contacts",
             Piece::Request { .. } => "contact requests",
             Piece::Blocked(_) => "blocked addresses",
@@ -127,9 +152,5 @@ fn add(findings: &mut BTreeMap<String, Finding>, name: impl ToString, reason: &s
     let has_room = findings.len() < REASONS_MAX || findings.contains_key(reason);
     let finding =
         findings.entry(format!("{:.400}", if has_room { reason } else { "further reasons" })).or_default();
-    let name = name.to_string();
-    finding.count += 1;
-    if finding.names.len() < NAMES_MAX && finding.names.last() != Some(&name) {
-        finding.names.push(name);
-    }
+    finding.add(name.to_string());
 }

@@ -16,13 +16,15 @@ pub enum Source {
     Database(Box<dyn Database>),
 }
 
-/// The facts that a source may lack.
+/// The facts that are not in the sources.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The folder of the old server's uploaded files.
     pub uploads: Option<PathBuf>,
     /// The domain of the accounts, for the schema of ejabberd that does not store it.
     pub domain: Option<String>,
+    /// True if the server's format level is too low for last logouts.
+    pub skips_logouts: bool,
 }
 
 /// The kinds of sources.
@@ -64,7 +66,7 @@ impl Kind {
                  lists and waiting messages."
             }
             Self::Export => {
-                "an export of Stentor. It never holds login tokens, invitations, or hats and voices in rooms."
+                "an export of Stentor. It never holds login tokens, invitations, last logouts, or hats and voices in rooms."
             }
         }
     }
@@ -73,9 +75,11 @@ impl Kind {
 /// Reads all sources into one spool. `progress` gets the number of pieces so far.
 ///
 /// # Errors
-/// A source is of an unknown kind, cut, damaged or empty, or cannot be read.
+/// A source is of an unknown kind, cut, damaged or empty, or cannot be read. The damaged files of a folder are no error
+/// here, so that one run finds all of them: call [`Report::check_damage`].
 pub fn read(sources: Vec<Source>, options: &Options, progress: &dyn Fn(u64)) -> Result<(Spool, Report)> {
-    let collector = Collector::new(progress)?;
+    let mut collector = Collector::new(progress)?;
+    collector.skips_logouts = options.skips_logouts;
     let mut has_files = false;
     for source in sources {
         let before = collector.spool.added();
@@ -86,6 +90,7 @@ pub fn read(sources: Vec<Source>, options: &Options, progress: &dyn Fn(u64)) -> 
             }
         };
         if collector.spool.added() == before {
+            collector.report.borrow().check_damage()?;
             let hint = match kind {
                 Kind::EjabberdDump => ". If ejabberd uses SQL, name its database instead",
                 Kind::ProsodyGroups => ". Name a groups file behind the source that has its accounts",
@@ -144,7 +149,8 @@ fn read_path(path: &Path, options: &Options, collector: &Collector<'_>) -> Resul
         [b'[', ..] => prosody::read_groups(path, collector).map(|()| Kind::ProsodyGroups),
         [b'{' | b'%', ..] => ejabberd::read_dump(path, collector).map(|()| Kind::EjabberdDump),
         start if start.starts_with(b"SQLite format 3\0") => {
-            let uploads = options.uploads.clone().or_else(|| path.parent().map(Into::into));
+            let beside = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
+            let uploads = Some(options.uploads.clone().unwrap_or_else(|| beside.to_owned()));
             read_database(&mut Sqlite::open(path)?, &Options { uploads, ..options.clone() }, collector)
         }
         _ => refuse(
@@ -154,6 +160,10 @@ fn read_path(path: &Path, options: &Options, collector: &Collector<'_>) -> Resul
     }
 }
 
+/// The servers whose databases have no reader, each with a table that only it has.
+const REFUSED: &[(&str, &str)] =
+    &[("mongoose_cluster_id", "MongooseIM"), ("ofUser", "Openfire"), ("tig_users", "Tigase")];
+
 fn read_database(database: &mut dyn Database, options: &Options, collector: &Collector<'_>) -> Result<Kind> {
     let mut tables = Vec::new();
     database.rows(database.tables_statement(), &mut |row| {
@@ -161,9 +171,23 @@ fn read_database(database: &mut dyn Database, options: &Options, collector: &Col
         Ok(())
     })?;
     let has = |table: &str| tables.iter().any(|name| name == table);
+    let is_there = |table: &str| tables.iter().any(|name| name.eq_ignore_ascii_case(table));
+    let mut refused = REFUSED.iter().find(|(table, _)| is_there(table)).map(|(_, server)| *server);
+    if has("users") && has("rosterusers") {
+        // Older versions of MongooseIM have only tables with the names of ejabberd's.
+        database.rows("SELECT * FROM users LIMIT 1", &mut |row| {
+            refused = refused.or(row.columns.iter().any(|it| it == "pass_details").then_some("MongooseIM"));
+            Ok(())
+        })?;
+    }
     if has("prosody") {
         let uploads = options.uploads.as_deref().unwrap_or(Path::new(""));
         prosody::read_database(database, has("prosodyarchive"), uploads, collector).map(|()| Kind::ProsodySql)
+    } else if let Some(server) = refused {
+        Err(Error::unreadable(
+            database.place(),
+            format!("this is the database of {server}, which cannot be read"),
+        ))
     } else if has("users") && has("rosterusers") {
         ejabberd::read_database(database, &tables, options.domain.as_deref(), collector)
             .map(|()| Kind::EjabberdSql)

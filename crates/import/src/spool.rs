@@ -11,6 +11,7 @@ use stentor_transfer::{Owner, Piece, Portion};
 
 /// The places of some kinds of pieces within their owner. `Portion` explains the order.
 pub(crate) mod rank {
+    pub(crate) const LAST_LOGOUT: u8 = 0;
     pub(crate) const NODES: u8 = 7;
     pub(crate) const MESSAGES: u8 = 10;
     pub(crate) const FILES: u8 = 16;
@@ -48,6 +49,7 @@ pub(crate) struct Placing<'a> {
 fn place<'a>(owner: &Owner, piece: &'a Piece) -> (u8, &'a str, u8, Option<String>) {
     let single = Some(String::new());
     match piece {
+        Piece::LastLogout { .. } => (rank::LAST_LOGOUT, "", 0, single),
         Piece::Contact(contact) => (1, "", 0, Some(contact.jid.clone())),
         Piece::Request { jid, .. } => (2, "", 0, Some(jid.clone())),
         Piece::Blocked(_) => (3, "", 0, single),
@@ -99,6 +101,9 @@ fn merge(first: &mut Piece, second: &mut Piece) -> Merged {
             (second.is_to, second.is_from) = (first.is_to || second.is_to, first.is_from || second.is_from);
             (second.asks, second.is_approved) =
                 (first.asks || second.asks, first.is_approved || second.is_approved);
+        }
+        (Piece::LastLogout { at: first, .. }, Piece::LastLogout { at: second, .. }) if *first > *second => {
+            return Merged::First;
         }
         (Piece::Group(first), Piece::Group(second)) => second.members.append(&mut first.members),
         (Piece::Blocked(first), Piece::Blocked(second)) => {

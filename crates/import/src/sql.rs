@@ -20,6 +20,11 @@ impl Row<'_> {
         let value = self.columns.iter().zip(self.values).find(|(name, _)| *name == column);
         value.and_then(|(_, value)| value.as_deref()).unwrap_or_default()
     }
+
+    /// True if a boolean column is set. Each engine writes that in its own way.
+    pub(crate) fn is_true(&self, column: &str) -> bool {
+        matches!(self.get(column), "t" | "true" | "1")
+    }
 }
 
 /// A database that is only read. All answers are from the same moment.

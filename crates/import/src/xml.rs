@@ -61,9 +61,30 @@ pub(crate) fn request(status: &str) -> String {
     format!("<presence type='subscribe'>{status}</presence>")
 }
 
-/// A time of XEP-0082 in milliseconds since 1970 UTC.
+/// A time of XEP-0082, or of Java, in milliseconds since 1970 UTC.
 pub(crate) fn milliseconds(stamp: &str) -> Option<u64> {
-    u64::try_from(stamp.trim().parse::<Timestamp>().ok()?.as_millisecond()).ok()
+    u64::try_from(stamp.trim().parse().ok().or_else(|| java_time(stamp))?.as_millisecond()).ok()
+}
+
+/// A time as older exports of Openfire have it: `Thu Jan 21 14:17:35 CET 2016`.
+fn java_time(stamp: &str) -> Option<Timestamp> {
+    let [_, month, day, time, zone, year] = *stamp.split_whitespace().collect::<Vec<_>>() else {
+        return None;
+    };
+    // Names such as CST and IST stand for several zones.
+    let hours = match zone {
+        "PST" => -8,
+        "PDT" | "MST" => -7,
+        "MDT" => -6,
+        "EST" => -5,
+        "EDT" => -4,
+        "UTC" | "GMT" | "WET" => 0,
+        "CET" | "WEST" => 1,
+        "CEST" | "EET" => 2,
+        "EEST" => 3,
+        _ => return None,
+    };
+    Timestamp::strptime("%Y %b %d %T %z", format!("{year} {month} {day} {time} {hours:+03}00")).ok()
 }
 
 /// The reverse.

@@ -23,6 +23,13 @@ pub enum Piece {
         /// The reason, which its user sees.
         reason: Option<String>,
     },
+    /// The end of the account's last session (XEP-0012). Members below format level 3 do not know this piece.
+    LastLogout {
+        /// Its time.
+        at: u64,
+        /// The status text of its last presence.
+        status: String,
+    },
     /// An item of the roster.
     Contact(Contact),
     /// A subscription request that waits for the user's answer.

@@ -106,7 +106,7 @@ impl Importer for User {
             (None, Roster::default(), Inbox::default(), Ids::default());
         self.mail.outlive_erasure(effects);
         self.mail.keep_tail(effects);
-        (self.imported, self.blocked, self.preferences) = Default::default();
+        (self.imported, self.blocked, self.preferences, self.last_activity) = Default::default();
         self.reset_listeners();
     }
 
@@ -124,6 +124,10 @@ impl Importer for User {
                 let record = json!({ "v": 1, "since": now.unix, "reason": reason }).to_string();
                 self.disabled = Some(Box::new(Disabled::recover(record.as_bytes())));
                 effects.put(STATE, DISABLED, record);
+                Ok(())
+            }
+            (Piece::LastLogout { at, status }, _) => {
+                self.put_last_activity(now.unix.min(*at), status, effects);
                 Ok(())
             }
             (Piece::Contact(contact), _) => self.import_contact(now, contact, effects),

@@ -10,6 +10,19 @@ use stentor_transfer::{Contact, Message, Owner, Piece};
 /// The reason for a rule of a privacy list that is no block.
 pub(crate) const OTHER_RULE: &str = "rules of privacy lists that do not block an address completely";
 
+/// Names each field of a row that has a value, and is not among the `known` ones, which spaces separate. A later version
+/// may keep a ban or an access rule there.
+pub(super) fn unread<'a>(
+    (table, name): (&str, &str),
+    known: &str,
+    filled: impl Iterator<Item = &'a String>,
+    collector: &Collector<'_>,
+) -> Result {
+    filled.filter(|field| !known.split(' ').any(|it| it == *field)).try_for_each(|field| {
+        collector.leave_out(name, &format!("the field {field} of ejabberd's table {table} is not read"))
+    })
+}
+
 /// Takes a row of the roster. `ask` is `out` if the user has asked, `in` if the contact has, or `both`.
 pub(super) fn contact(
     owner: &Owner,
@@ -24,7 +37,12 @@ pub(super) fn contact(
         collector.add(owner, Piece::Request { jid: contact.jid.clone(), xml: xml::request(status) })?;
     }
     // A request alone is no contact yet.
-    if ask == "in" && !contact.is_to && contact.name.is_none() && contact.groups.is_empty() {
+    if ask == "in"
+        && !contact.is_to
+        && !contact.is_approved
+        && contact.name.is_none()
+        && contact.groups.is_empty()
+    {
         return Ok(());
     }
     collector.add(owner, Piece::Contact(contact))

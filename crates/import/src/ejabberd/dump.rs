@@ -18,6 +18,26 @@ use stentor_transfer::{Contact, Keys, Owner, Piece};
 const TECHNICAL: &[&str] =
     &["caps_features", "pubsub_index", "pubsub_last_item", "roster_version", "vcard_search"];
 
+/// The tables that are read, each with the fields that are read or have no data of their own.
+const READ: &[(&str, &str)] = &[
+    ("passwd", "us password"),
+    ("last_activity", "us timestamp status"),
+    ("roster", "usj us jid name subscription approved ask groups askmessage"),
+    ("privacy", "us default lists"),
+    ("private_storage", "usns xml"),
+    ("vcard", "us vcard"),
+    ("push_session", "us timestamp service node xml"),
+    ("archive_prefs", "us default always never"),
+    ("offline_msg", "us timestamp expire from to packet"),
+    ("archive_msg", "us id timestamp peer bare_peer packet nick type origin_id"),
+    ("muc_room", "name_host opts"),
+    ("pubsub_node", "nodeid id parents type owners options"),
+    ("pubsub_state", "stateid nodeidx items affiliation subscriptions"),
+    ("pubsub_item", "itemid nodeidx creation modification payload"),
+    ("sr_group", "group_host opts"),
+    ("sr_user", "us group_host"),
+];
+
 /// A row, with the names of its table's fields.
 #[derive(Clone, Copy)]
 struct Row<'a> {
@@ -33,6 +53,12 @@ impl<'a> Row<'a> {
     fn text(self, field: &str) -> String {
         text(self.get(field))
     }
+
+    /// The fields that have a value.
+    fn filled(self) -> impl Iterator<Item = &'a String> {
+        let is_empty = move |field: &str| matches!(self.get(field).text(), Some("" | "false" | "undefined"));
+        self.fields.iter().filter(move |field| !is_empty(field))
+    }
 }
 
 /// Reads a dump.
@@ -47,6 +73,9 @@ pub(crate) fn read_dump(path: &Path, collector: &Collector<'_>) -> Result {
     while let Some(term) = next()? {
         let table = text(term.at(0));
         let row = Row { fields: tables.get(&table).map_or(&[], Vec::as_slice), term: &term };
+        if let Some((_, known)) = READ.iter().find(|(name, _)| *name == table) {
+            accounts::unread((&table, &account(term.at(1))), known, row.filled(), collector)?;
+        }
         let group = || [0, 1].map(|at| text(row.get("group_host").at(at)));
         match (&*table, group()) {
             _ if row.fields.len() + 1 != term.parts().len() => {
@@ -75,10 +104,14 @@ fn of_account(table: &str, row: Row<'_>, collector: &Collector<'_>) -> Result {
     };
     match table {
         "passwd" => password(owner, row.get("password"), collector),
+        "last_activity" => {
+            let at = row.get("timestamp").number().unwrap_or(0).saturating_mul(1_000);
+            collector.add(owner, Piece::LastLogout { at, status: row.text("status") })
+        }
         "roster" => {
             let contact = Contact::new(&address(row.get("jid")), &row.text("subscription"));
-            let contact =
-                Contact { name: Some(row.text("name")), groups: values(row.get("groups")), ..contact };
+            let (name, groups) = (Some(row.text("name")), values(row.get("groups")));
+            let contact = Contact { name, groups, is_approved: row.get("approved").is("true"), ..contact };
             accounts::contact(owner, contact, &row.text("ask"), &row.text("askmessage"), collector)
         }
         "privacy" => privacy(owner, row, collector),

@@ -10,27 +10,33 @@ use crate::groups::SharedGroups;
 use crate::sql::{Database, Row};
 use stentor_transfer::{Contact, Keys, Owner, Piece};
 
-/// The tables that are read, each with the order that makes two runs alike. A table comes after those that it names.
-const READ: &[(&str, &str)] = &[
-    ("users", ""),
-    ("rosterusers", ""),
-    ("rostergroups", ""),
-    ("privacy_default_list", ""),
-    ("privacy_list", ""),
-    ("privacy_list_data", ""),
-    ("private_storage", ""),
-    ("vcard", ""),
-    ("push_session", ""),
-    ("archive_prefs", ""),
-    ("spool", "ORDER BY seq"),
-    ("archive", ""),
-    ("muc_room", ""),
-    ("pubsub_node", ""),
-    ("pubsub_node_option", ""),
-    ("pubsub_state", ""),
-    ("pubsub_item", "ORDER BY nodeid, itemid"),
-    ("sr_group", ""),
-    ("sr_user", ""),
+/// The tables that are read, each with the order that makes two runs alike, and with the columns that are read or have
+/// no data of their own. A table comes after those that it names.
+const READ: &[(&str, &str, &str)] = &[
+    ("users", "", "type password serverkey salt iterationcount"),
+    ("last", "", "seconds state"),
+    ("rosterusers", "", "jid nick subscription approved ask askmessage server subscribe type"),
+    ("rostergroups", "", "jid grp"),
+    ("privacy_default_list", "", "name"),
+    ("privacy_list", "", "name id"),
+    (
+        "privacy_list_data",
+        "",
+        "id t value action ord match_all match_iq match_message match_presence_in match_presence_out",
+    ),
+    ("private_storage", "", "namespace data"),
+    ("vcard", "", "vcard"),
+    ("push_session", "", "timestamp service node xml"),
+    ("archive_prefs", "", "def always never"),
+    ("spool", "ORDER BY seq", "xml seq"),
+    ("archive", "", "timestamp peer bare_peer xml txt id kind nick origin_id"),
+    ("muc_room", "", "name host opts"),
+    ("pubsub_node", "", "host node parent plugin nodeid"),
+    ("pubsub_node_option", "", "nodeid name val"),
+    ("pubsub_state", "", "nodeid jid affiliation subscriptions stateid"),
+    ("pubsub_item", "ORDER BY nodeid, itemid", "nodeid itemid publisher creation modification payload"),
+    ("sr_group", "", "name opts"),
+    ("sr_user", "", "jid grp"),
 ];
 /// Tables without data of users: indexes, caches, and the state of a running server.
 const TECHNICAL: &[&str] = &[
@@ -62,8 +68,11 @@ pub(crate) fn read_database(
             Error::unreadable(&place, "its schema does not store the domain: name it with --domain")
         })
     };
-    for (table, order) in READ.iter().filter(|(table, _)| tables.iter().any(|name| name == table)) {
-        database.rows(&format!("SELECT * FROM {table} {order}"), &mut |row| {
+    for (table, order, known) in READ.iter().filter(|(table, ..)| tables.iter().any(|name| name == table)) {
+        let known = format!("username server_host created_at {known}");
+        database.rows(&format!("SELECT * FROM \"{table}\" {order}"), &mut |row| {
+            let filled = row.columns.iter().filter(|it| !matches!(row.get(it), "" | "f" | "false" | "0"));
+            accounts::unread((table, name_of(table, &row)), &known, filled, collector)?;
             match *table {
                 "sr_group" => groups.group(row.get("name"), &host_of(row)?, &term(row, "opts")),
                 "sr_user" => groups.member(row.get("grp"), &host_of(row)?, row.get("jid")),
@@ -77,16 +86,19 @@ pub(crate) fn read_database(
             Ok(())
         })?;
     }
-    let is_known = |table: &str| TECHNICAL.contains(&table) || READ.iter().any(|(read, _)| *read == table);
+    let is_known = |table: &str| TECHNICAL.contains(&table) || READ.iter().any(|(read, ..)| *read == table);
     for table in tables.iter().filter(|table| !is_known(table)) {
         database.rows(&format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")), &mut |row| {
-            let name =
-                ["username", "jid"].map(|column| row.get(column)).into_iter().find(|name| !name.is_empty());
-            collector.leave_out(name.unwrap_or(table), &format!("ejabberd's table {table} is not read"))
+            collector.leave_out(name_of(table, &row), &format!("ejabberd's table {table} is not read"))
         })?;
     }
     Nodes(collector).finish()?;
     groups.finish(collector)
+}
+
+/// The name of a row in the report.
+fn name_of<'a>(table: &'a str, row: &'a Row<'_>) -> &'a str {
+    [row.get("username"), row.get("jid")].into_iter().find(|name| !name.is_empty()).unwrap_or(table)
 }
 
 /// The term in a column. Any other text is bytes.
@@ -112,11 +124,16 @@ fn of_account(table: &str, jid: &str, row: Row<'_>, collector: &Collector<'_>) -
             }
             _ => collector.password(owner, row.get("password")),
         },
+        "last" => {
+            let at = row.get("seconds").parse().unwrap_or(0_u64).saturating_mul(1_000);
+            collector.add(owner, Piece::LastLogout { at, status: text("state") })
+        }
         "rosterusers" => {
             let contact =
                 Contact::new(row.get("jid"), word(row.get("subscription"), &["both", "to", "from"]));
             let ask = word(row.get("ask"), &["both", "in", "out", "subscribe"]);
-            let contact = Contact { name: Some(text("nick")), ..contact };
+            let contact =
+                Contact { name: Some(text("nick")), is_approved: row.is_true("approved"), ..contact };
             accounts::contact(owner, contact, ask, row.get("askmessage"), collector)
         }
         "rostergroups" => collector.add(
@@ -158,8 +175,7 @@ fn archived(owner: &Owner, row: Row<'_>, collector: &Collector<'_>) -> Result {
 }
 
 fn privacy_rule(row: Row<'_>, collector: &Collector<'_>) -> Result {
-    let is_block =
-        (row.get("t"), row.get("action")) == ("j", "d") && matches!(row.get("match_all"), "t" | "true" | "1");
+    let is_block = (row.get("t"), row.get("action")) == ("j", "d") && row.is_true("match_all");
     match collector.noted::<(Owner, bool)>(&format!("list {}", row.get("id")))? {
         Some((owner, true)) if is_block => {
             collector.add(&owner, Piece::Blocked(vec![row.get("value").to_owned()]))

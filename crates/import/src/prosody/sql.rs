@@ -1,5 +1,6 @@
 //! The database: `prosody` has a row for each key of a value, and `prosodyarchive` one for each entry of a list.
 
+use super::folder::read_older_uploads;
 use super::stores::{Entry, Place, Stores, milliseconds};
 use crate::collector::Collector;
 use crate::error::Result;
@@ -15,29 +16,46 @@ pub(crate) fn read_database(
     uploads: &Path,
     collector: &Collector<'_>,
 ) -> Result {
-    let stores = Stores { collector, uploads };
-    let (mut place, mut pairs) = (<[String; 3]>::default(), Vec::new());
-    let take = |[host, store, user]: &[String; 3], pairs: Vec<_>| match pairs.is_empty() {
-        true => Ok(()),
-        false => stores.value(Place { host, store, user }, &Value::Table(Vec::new(), pairs)),
+    let stores = Stores::new(collector, uploads);
+    read_values(database, &stores)?;
+    if has_archive {
+        read_entries(database, &stores)?;
+    }
+    read_older_uploads(uploads, uploads, collector)?;
+    stores.finish()
+}
+
+fn read_values(database: &mut dyn Database, stores: &Stores<'_>) -> Result {
+    let (mut place, mut list, mut pairs) = (<[String; 3]>::default(), Vec::new(), Vec::new());
+    let take = |[host, store, user]: &[String; 3], list: Vec<_>, pairs: Vec<_>| match list.len() + pairs.len()
+    {
+        0 => Ok(()),
+        _ => stores.value(Place { host, store, user }, &Value::Table(list, pairs)),
     };
     database.rows(r#"SELECT * FROM prosody ORDER BY host, "user", store"#, &mut |row| {
         let next = ["host", "store", "user"].map(|column| row.get(column).to_owned());
         if next != place {
-            take(&std::mem::replace(&mut place, next), std::mem::take(&mut pairs))?;
+            take(
+                &std::mem::replace(&mut place, next),
+                std::mem::take(&mut list),
+                std::mem::take(&mut pairs),
+            )?;
         }
         match (row.get("key"), value_in(row)) {
-            (_, None) => collector.leave_out(place.join(" "), "a value in the database is damaged")?,
-            // This row has the keys that are no strings.
-            ("", Some(Value::Table(_, others))) => pairs.extend(others),
+            (_, None) => stores.collector.leave_out(place.join(" "), "a value in the database is damaged")?,
+            // This row has the values by position, such as the children of an element, and the keys that are no strings.
+            ("", Some(Value::Table(values, others))) => {
+                list.extend(values);
+                pairs.extend(others);
+            }
             (key, Some(value)) => pairs.push((text(key), value)),
         }
         Ok(())
     })?;
-    take(&place, pairs)?;
-    if !has_archive {
-        return Ok(());
-    }
+    take(&place, list, pairs)
+}
+
+fn read_entries(database: &mut dyn Database, stores: &Stores<'_>) -> Result {
     database.rows(r#"SELECT * FROM prosodyarchive ORDER BY host, "user", store, sort_id"#, &mut |row| {
         let place = Place { host: row.get("host"), store: row.get("store"), user: row.get("user") };
         let xml = match row.get("type") {

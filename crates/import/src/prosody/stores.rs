@@ -5,10 +5,12 @@ use super::rooms;
 use super::stanzas::xml_of;
 use crate::collector::Collector;
 use crate::error::Result;
+use crate::groups::SharedGroups;
 use crate::lua::Value;
 use crate::xml::{self, INVALID};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use std::cell::RefCell;
 use std::path::Path;
 use stentor_transfer::{Contact, Fields, Item, Keys, Message, Owner, Piece};
 
@@ -27,6 +29,22 @@ const TECHNICAL: &[&str] = &[
 /// The options of a service's node that Prosody does not store, because they are its defaults.
 const SERVICE_DEFAULTS: &[(&str, &str)] =
     &[("access_model", "open"), ("max_items", "20"), ("send_last_published_item", "never")];
+
+/// The keys of an account that are read, or only say when it was written.
+const ACCOUNT_KEYS: &[&str] = &[
+    "created",
+    "disabled",
+    "disabled_meta",
+    "iteration_count",
+    "password",
+    "salt",
+    "server_key",
+    "stored_key",
+    "updated",
+];
+
+/// The role of Snikket's limited users, who are often children.
+const RESTRICTED: &str = "prosody:restricted";
 
 /// Where data is stored. The user is empty for a host's own data.
 #[derive(Clone, Copy)]
@@ -59,15 +77,39 @@ pub(super) fn milliseconds(seconds: f64) -> u64 {
 pub(super) struct Stores<'a> {
     pub collector: &'a Collector<'a>,
     /// The data folder that has the uploaded files.
-    pub uploads: &'a Path,
+    uploads: &'a Path,
+    /// Snikket's circles.
+    groups: RefCell<SharedGroups>,
 }
 
-impl Stores<'_> {
+impl<'a> Stores<'a> {
+    pub(super) fn new(collector: &'a Collector<'a>, uploads: &'a Path) -> Self {
+        Self { collector, uploads, groups: RefCell::default() }
+    }
+
+    /// Adds the groups, once all stores are read.
+    pub(super) fn finish(self) -> Result {
+        self.groups.into_inner().finish(self.collector)
+    }
+
     /// Takes the value of a user in a store.
     pub(super) fn value(&self, place: Place<'_>, value: &Value) -> Result {
         let (collector, account) = (self.collector, &Owner::Account(place.address()));
         match place.store {
             "accounts" => self.account(account, value),
+            "account_roles" | "roles"
+                if value.get("_default").text() == Some(RESTRICTED) || value.get(RESTRICTED).is_true() =>
+            {
+                let reason = "accounts: it was restricted, and no account here has such limits. So it is disabled \
+                              until `stentor user enable`";
+                collector.change(account, reason);
+                collector.add(account, Piece::Disabled { reason: None })
+            }
+            "account_activity" | "lastlog" | "lastlog2" => collector.add(account, last_logout(value)),
+            "group_info" | "groups" => {
+                self.circle(place, value);
+                Ok(())
+            }
             "roster" => self.roster(account, value),
             "blocklist" => collector.add(account, Piece::Blocked(sorted(value.named().map(|(jid, _)| jid)))),
             "private" => {
@@ -140,7 +182,27 @@ impl Stores<'_> {
         }
     }
 
+    /// Takes the name or the members of a group of mod_groups_internal. The place's user is the group's id.
+    fn circle(&self, place: Place<'_>, value: &Value) {
+        let (key, mut groups) = (place.address(), self.groups.borrow_mut());
+        let group = groups.entry(&key);
+        (group.host, group.displayed) = (Some(place.host.to_owned()), vec![key.clone()]);
+        if place.store == "groups" {
+            return value.named().for_each(|(user, _)| group.add(&format!("{user}@{}", place.host), None));
+        }
+        group.label = value.get("name").text().unwrap_or(place.user).to_owned();
+        group.name.clone_from(&group.label);
+        if value.get("muc_jid").is_true() || !value.get("mucs").list().is_empty() {
+            self.collector
+                .change(&key, "groups: its rooms keep their members, but new members do not join them");
+        }
+    }
+
     fn account(&self, owner: &Owner, account: &Value) -> Result {
+        for (key, _) in account.named().filter(|(key, _)| !ACCOUNT_KEYS.contains(&&**key)) {
+            self.collector
+                .leave_out(owner, &format!("the key {key} of Prosody's store accounts is not read"))?;
+        }
         if account.get("disabled").is_true() {
             let reason = account.get("disabled_meta").get("reason").text().map(Into::into);
             self.collector.add(owner, Piece::Disabled { reason })?;
@@ -235,6 +297,13 @@ pub(super) fn values(value: &Value) -> Vec<String> {
             sorted(list.iter().filter_map(Value::text).map(Into::into).chain(set))
         }
     }
+}
+
+/// The latest time in a store of activity. mod_lastlog2 has one for each kind of event.
+fn last_logout(value: &Value) -> Piece {
+    let events = [value, value.get("login"), value.get("logout"), value.get("registered")];
+    let times = events.into_iter().filter_map(|event| event.get("timestamp").number());
+    Piece::LastLogout { at: times.map(milliseconds).max().unwrap_or(0), status: String::new() }
 }
 
 fn preferences(value: &Value) -> Piece {

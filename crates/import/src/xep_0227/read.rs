@@ -17,6 +17,9 @@ use stentor_transfer::{Contact, Credentials, Fields, Item, KeyPair, Keys, Messag
 use stentor_xml::{Element, Node};
 
 const XINCLUDE: &str = "http://www.w3.org/2001/XInclude";
+/// The namespaces in which Tigase and Prosody write the state of an account.
+const TIGASE: &str = "tigase:xep-0227:user:0";
+const PROSODY: &str = "http://prosody.im/protocol/extended-xep0227";
 
 /// The elements that can be large, and are read a child at a time.
 enum Within {
@@ -75,7 +78,10 @@ impl Export<'_> {
 
     /// The path that a document names, if it is in the export's folder.
     fn path(&self, document: &Document, name: &str) -> Result<PathBuf> {
-        let path = document.path.with_file_name("").join(name);
+        let beside = document.path.with_file_name("").join(name);
+        // Tigase's paths begin at the top folder.
+        let path =
+            Some(self.folder.join(name)).filter(|it| !beside.exists() && it.exists()).unwrap_or(beside);
         let path = path.canonicalize().map_err(Error::of_file(&path))?;
         if path.starts_with(&self.folder) {
             Ok(path)
@@ -101,6 +107,11 @@ impl Export<'_> {
             (Within::Top, "server-data", PIE | "http://www.xmpp.org/extensions/xep-0227.html#ns") => {
                 self.is_own.set(tag.scope.values().any(|namespace| namespace == OWN));
                 (Within::Server, owner.clone())
+            }
+            (Within::Top, "Openfire", _) => {
+                return Err(
+                    document.unreadable("this is Openfire's own format. Let its plugin write XEP-0227")
+                );
             }
             (Within::Top, ..) => {
                 return Err(document.unreadable("this is no XEP-0227: its root is not server-data"));
@@ -135,6 +146,19 @@ impl Export<'_> {
     fn user(&self, user: &Element, host: &str) -> Result<Owner> {
         let (name, password) = (user.attribute("name").unwrap_or_default(), user.attribute("password"));
         let owner = Owner::Account(format!("{name}@{host}"));
+        for attribute in user.root().attributes() {
+            match (attribute.namespace, attribute.name, attribute.value) {
+                ("", "name" | "password", _) | (TIGASE, "status", "active" | "vip" | "paid") => {}
+                (TIGASE, "status", status) => {
+                    self.collector.add(&owner, Piece::Disabled { reason: Some(status.to_owned()) })?;
+                }
+                (PROSODY, "disabled", _) => self.collector.add(&owner, Piece::Disabled { reason: None })?,
+                (_, name, _) => {
+                    self.collector
+                        .leave_out(&owner, &format!("the attribute {name} of an account is not read"))?;
+                }
+            }
+        }
         // Openfire writes the name if it does not know the password.
         if password == Some(name) {
             self.collector

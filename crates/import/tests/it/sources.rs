@@ -6,21 +6,38 @@ use stentor_import::{Error, Options, Report, Source, read};
 
 /// Reads `source` among these files. Returns each owner with each of its pieces as JSON.
 fn pieces(files: &[(&str, &str)], source: &str) -> Result<(Vec<(String, Value)>, Report), Error> {
+    pieces_of(&folder_with(files).path().join(source))
+}
+
+fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     for (name, content) in files {
         let path = folder.path().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, content).unwrap();
     }
-    pieces_of(&folder.path().join(source))
+    folder
+}
+
+/// Reads an SQLite file that these statements fill, among these files.
+fn pieces_in_sql(statements: &str, files: &[(&str, &str)]) -> Result<(Vec<(String, Value)>, Report), Error> {
+    let folder = folder_with(files);
+    let path = folder.path().join("old.sqlite");
+    rusqlite::Connection::open(&path).unwrap().execute_batch(statements).unwrap();
+    pieces_of(&path)
 }
 
 fn pieces_of(source: &Path) -> Result<(Vec<(String, Value)>, Report), Error> {
     let (spool, report) = read(vec![Source::Path(source.to_owned())], &Options::default(), &|_| {})?;
+    report.check_damage()?;
     let (mut all, mut last) = (Vec::new(), None);
     while let Some(owner) = spool.owner_after(last.as_ref())? {
         spool.portions(&owner, |portion| {
             all.extend(portion.pieces.iter().map(|piece| (owner.to_string(), json!(piece))));
+            Ok::<_, Error>(())
+        })?;
+        spool.files(&owner, |slot, _| {
+            all.push((owner.to_string(), json!({ "file": slot })));
             Ok::<_, Error>(())
         })?;
         last = Some(owner);
@@ -53,6 +70,7 @@ fn cut_and_empty_sources_are_errors() {
         ("a.sql", "insert into users", "a.sql", "postgresql://"),
         ("a.xml", user, "a.xml", "it is cut"),
         ("a.xml", "<server-data xmlns='urn:xmpp:pie:0'/>", "", "it is empty"),
+        ("a.xml", "<Openfire/>", "a.xml", "Openfire's own format"),
         ("in/a.xml", include, "in", "outside its folder"),
     ] {
         let error = pieces(&[(name, content), ("other", "<a/>")], source).unwrap_err().to_string();
@@ -70,6 +88,7 @@ fn prosody_folder_and_sqlite_give_the_same() {
             [false] = { pending = { ["f@g"] = true } } }"#,
         ),
         ("a%2eexample/private/b%2ec.dat", &format!("return {{ note = {note} }}")),
+        ("a%2eexample/vcard/b%2ec.dat", r#"return { { "B"; name = "FN" }; name = "vCard" }"#),
         ("a%2eexample/roles/b%2ec.dat", "return { admin = true }"),
     ];
     let (of_folder, report) = pieces(&files, "").unwrap();
@@ -77,15 +96,14 @@ fn prosody_folder_and_sqlite_give_the_same() {
     assert_eq!(xml, ["<note xmlns='urn:n' xmlns:ns0='urn:x' ns0:mood='é'>a&lt;</note>"]);
     assert_eq!(report.left_out["Prosody's store roles is not read"].names, ["b.c@a.example"]);
 
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("prosody.sqlite");
     let rows = r#"CREATE TABLE prosody (host, user, store, key, type, value); INSERT INTO prosody VALUES
         ('a.example', 'b.c', 'roster', 'd@e', 'json', '{"subscription":"to","groups":{"G":true}}'),
         ('a.example', 'b.c', 'private', 'note', 'json',
             '{"name":"note","attr":{"xmlns":"urn:n","urn:x\u0001mood":"é"},"__array":["a<"]}'),
+        ('a.example', 'b.c', 'vcard', 'name', 'string', 'vCard'),
+        ('a.example', 'b.c', 'vcard', '', 'json', '[{"name":"FN","__array":["B"]}]'),
         ('a.example', 'b.c', 'roster', '', 'json', '{"__hash":[false,{"pending":{"f@g":true}}]}')"#;
-    rusqlite::Connection::open(&path).unwrap().execute_batch(rows).unwrap();
-    assert_eq!(pieces_of(&path).unwrap().0, of_folder);
+    assert_eq!(pieces_in_sql(rows, &[]).unwrap().0, of_folder);
 }
 
 #[test]
@@ -173,4 +191,155 @@ fn only_people_who_see_each_other_become_a_group() {
     assert_eq!(contacts("b@h"), ["far@other"]);
     assert_eq!(contacts("c@h"), ["a@h"]);
     assert_eq!(report.left_out["groups: its members do not see each other"].names, ["customers@h"]);
+}
+
+const ACCOUNT: &str = "return { password = 'x' }";
+
+/// A file of XEP-0227 with these users of the host `h`.
+fn users(xml: &str) -> String {
+    format!("<server-data xmlns='urn:xmpp:pie:0'><host jid='h'>{xml}</host></server-data>")
+}
+
+#[test]
+fn databases_without_a_reader_are_refused_by_name() {
+    let alike = "CREATE TABLE rosterusers (username); CREATE TABLE users (username, server_host";
+    for (statements, server) in [
+        (format!("{alike}); CREATE TABLE mongoose_cluster_id (k)"), "MongooseIM"),
+        (format!("{alike}, pass_details); INSERT INTO users VALUES ('a', 'h', '')"), "MongooseIM"),
+        ("CREATE TABLE ofuser (username)".to_owned(), "Openfire"),
+        ("CREATE TABLE tig_users (uid)".to_owned(), "Tigase"),
+    ] {
+        let error = pieces_in_sql(&statements, &[]).unwrap_err().to_string();
+        assert!(error.contains(&format!("the database of {server}")), "{error}");
+    }
+}
+
+#[test]
+fn locked_accounts_of_xep_0227_stay_disabled() {
+    let tigase = |status| format!("xmlns:t='tigase:xep-0227:user:0' t:status='{status}'");
+    let open = ["active", "vip", "paid"].map(|status| (tigase(status), 0));
+    let locked = ["banned", "disabled", "spam", "pending", "unheard-of"].map(|status| (tigase(status), 1));
+    let prosody = "xmlns:p='http://prosody.im/protocol/extended-xep0227' p:disabled='true'".to_owned();
+    for (attributes, disabled) in open.into_iter().chain(locked).chain([(prosody, 1)]) {
+        let file = users(&format!("<user name='a' {attributes} mood='fine'/>"));
+        let (all, report) = pieces(&[("a.xml", &file)], "").unwrap();
+        assert_eq!(of(&all, "a@h", "disabled").len(), disabled, "{attributes}");
+        assert_eq!(Vec::from_iter(report.left_out.keys()), ["the attribute mood of an account is not read"]);
+    }
+}
+
+#[test]
+fn include_is_also_sought_from_the_top() {
+    let include = |path| format!("<include xmlns='http://www.w3.org/2001/XInclude' href='{path}'/>");
+    let user = format!("<user xmlns='urn:xmpp:pie:0' name='a'>{}</user>", include("h/a/card.xml"));
+    let files = [
+        ("main.xml", &*users(&include("h/a.xml"))),
+        ("h/a.xml", &user),
+        ("h/a/card.xml", "<vCard xmlns='vcard-temp'/>"),
+    ];
+    assert_eq!(of(&pieces(&files, "").unwrap().0, "a@h", "card").len(), 1);
+}
+
+#[test]
+fn message_keeps_its_time_or_is_named() {
+    for (stamp, at) in [
+        ("2016-01-21T13:17:35Z", 1_453_382_255_000_u64),
+        ("Thu Jan 21 14:17:35 CET 2016", 1_453_382_255_000),
+        ("Thu Jan 21 05:17:35 PST 2016", 1_453_382_255_000),
+        ("Thu Jan 21 14:17:35 IST 2016", 0),
+        ("yesterday", 0),
+    ] {
+        let message = format!("<message><delay xmlns='urn:xmpp:delay' stamp='{stamp}'/></message>");
+        let file = users(&format!("<user name='a'><offline-messages>{message}</offline-messages></user>"));
+        let (all, report) = pieces(&[("a.xml", &file)], "").unwrap();
+        assert_eq!(of(&all, "a@h", "message")[0]["at"], at, "{stamp}");
+        assert_eq!(report.changed.len(), usize::from(at == 0), "{stamp}");
+    }
+}
+
+#[test]
+fn one_reading_names_all_damaged_files() {
+    let damaged = [("h/archive/a.list", "item({"), ("h/private/a.dat", ""), ("h/roster/a.dat", "\0\0")];
+    let folder = folder_with(&[&damaged[..], &[("h/accounts/a.dat", ACCOUNT)]].concat());
+    let (spool, report) =
+        read(vec![Source::Path(folder.path().into())], &Options::default(), &|_| {}).unwrap();
+    assert_eq!(spool.added(), 1);
+    let error = report.check_damage().unwrap_err().to_string();
+    assert!(damaged.iter().all(|(name, _)| error.contains(name)), "{error}");
+}
+
+#[test]
+fn files_of_mod_http_upload_come() {
+    let list =
+        "item({ dir = 'one'; filename = 'winmail.dat' }); item({ filename = '/old/http_upload/two/b.png' });
+        item({ dir = '..'; filename = 'secret' });";
+    let files = [
+        ("h/http_upload/a.list", list),
+        ("http_upload/one/winmail.dat", "no Lua"),
+        ("http_upload/two/b.png", "b"),
+        ("http_upload/three/c.png", "c"),
+        ("secret", "s"),
+    ];
+    let rows = "CREATE TABLE prosody (host, user, store, key, type, value);
+        INSERT INTO prosody VALUES ('h', 'a', 'accounts', 'password', 'string', 'x')";
+    let of_folder = pieces(&[&files[..], &[("h/accounts/a.dat", ACCOUNT)]].concat(), "");
+    for (all, report) in [of_folder.unwrap(), pieces_in_sql(rows, &files).unwrap()] {
+        assert_eq!(of(&all, "a@h", "file"), ["one", "two"]);
+        let reasons = ["files: its entry names no file", "files: no list names their owner"];
+        assert_eq!(Vec::from_iter(report.left_out.keys()), reasons);
+        assert_eq!(report.left_out[reasons[1]].count, 1);
+    }
+}
+
+#[test]
+fn snikket_keeps_circles_and_restrictions() {
+    let files = [
+        ("h/accounts/a.dat", ACCOUNT),
+        ("h/accounts/b.dat", "return { password = 'x'; expires = 5 }"),
+        ("h/account_roles/a.dat", "return { _default = 'prosody:admin' }"),
+        ("h/account_roles/b.dat", "return { _default = 'prosody:restricted' }"),
+        ("h/group_info/x1.dat", "return { name = 'Our Family'; mucs = { 'r@groups.h' } }"),
+        ("h/groups/x1.dat", "return { a = {}; b = {} }"),
+    ];
+    let (all, report) = pieces(&files, "").unwrap();
+    let group = &of(&all, "our-family@h", "group")[0];
+    assert_eq!(json!([group["name"], group["members"]]), json!(["Our Family", { "a@h": null, "b@h": null }]));
+    assert_eq!(["a@h", "b@h"].map(|owner| of(&all, owner, "disabled").len()), [0, 1]);
+    assert_eq!(Vec::from_iter(report.changed.values().flat_map(|it| &it.names)), ["b@h", "x1@h"]);
+    assert_eq!(report.left_out["the key expires of Prosody's store accounts is not read"].names, ["b@h"]);
+}
+
+#[test]
+fn latest_activity_in_prosody_is_the_logout() {
+    let files = [
+        ("h/accounts/a.dat", ACCOUNT),
+        ("h/account_activity/a.dat", "return { timestamp = 5 }"),
+        ("h/lastlog/a.dat", "return { event = 'login'; timestamp = 6 }"),
+        ("h/lastlog2/a.dat", "return { login = { timestamp = 3 }; logout = { timestamp = 4 } }"),
+        ("h/lastlog2/gone.dat", "return { logout = { timestamp = 4 } }"),
+    ];
+    let (all, report) = pieces(&files, "").unwrap();
+    assert_eq!(of(&all, "a@h", "last_logout")[0]["at"], 6_000);
+    assert_eq!(report.left_out["last logouts: there is no such account"].names, ["gone@h"]);
+
+    let (folder, options) = (folder_with(&files), Options { skips_logouts: true, ..Options::default() });
+    let (spool, report) = read(vec![Source::Path(folder.path().into())], &options, &|_| {}).unwrap();
+    assert_eq!((spool.added(), report.left_out.len()), (1, 1));
+}
+
+#[test]
+fn newer_fields_of_ejabberd_come_or_are_named() {
+    let dump = r#"{tables,[{last_activity,[{attributes,[us,timestamp,status]}]},
+        {roster,[{attributes,[usj,jid,approved,xs,colour]}]}]}.
+        {last_activity,{<<"a">>,<<"h">>},7,<<"bye">>}.
+        {roster,{<<"a">>,<<"h">>,x},{<<"b">>,<<"h">>,<<>>},true,[],red}."#;
+    let rows = "CREATE TABLE users (username); CREATE TABLE last (username, server_host, seconds, state);
+        CREATE TABLE rosterusers (username, server_host, jid, approved, xs, colour);
+        INSERT INTO last VALUES ('a', 'h', '7', 'bye'); INSERT INTO rosterusers VALUES ('a', 'h', 'b@h', 1, '', 'red')";
+    for (all, report) in [pieces(&[("dump", dump)], "dump").unwrap(), pieces_in_sql(rows, &[]).unwrap()] {
+        assert_eq!(of(&all, "a@h", "last_logout"), [json!({ "at": 7_000, "status": "bye" })]);
+        assert_eq!(of(&all, "a@h", "contact")[0]["is_approved"], true);
+        let reasons = Vec::from_iter(report.left_out.keys());
+        assert!(reasons.len() == 1 && reasons[0].starts_with("the field colour of"), "{reasons:?}");
+    }
 }

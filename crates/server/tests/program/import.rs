@@ -13,7 +13,7 @@ use stentor_import::{Error, Options, Source};
 use crate::s3::S3;
 use stentor_testkit::checked::web::{exchange, request};
 use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, ask};
+use stentor_testkit::client::{Client, ask, header};
 
 const HALL: &str = "hall@rooms.example.org";
 /// The keys of the password "pencil".
@@ -85,12 +85,7 @@ fn prosody(server: &Server, messages: usize) -> PathBuf {
         ),
         ("upload/http_file_share/old%2drandom.bin", "picture ".repeat(100_000)),
     ];
-    let folder = server.folder().join("prosody");
-    for (name, content) in files {
-        fs::create_dir_all(folder.join(name).parent().unwrap()).unwrap();
-        fs::write(folder.join(name), content).unwrap();
-    }
-    folder
+    folder_with(server, &files)
 }
 
 fn run(server: &Server, command: &str, arguments: &[&str], path: &Path) -> Value {
@@ -265,4 +260,72 @@ fn export_import_and_export_give_the_same() {
     );
     assert_eq!(one.command(&["export", "nobody@example.org", "--folder", "nobody"]).status.code(), Some(1));
     assert!(!one.folder().join("nobody").exists());
+}
+
+/// Writes a data folder of Prosody with these files.
+fn folder_with(server: &Server, files: &[(&str, impl AsRef<[u8]>)]) -> PathBuf {
+    let folder = server.folder().join("prosody");
+    for (name, content) in files {
+        fs::create_dir_all(folder.join(name).parent().unwrap()).unwrap();
+        fs::write(folder.join(name), content).unwrap();
+    }
+    folder
+}
+
+#[test]
+fn account_keeps_its_logout_and_both_spellings() {
+    let server = Server::start(&[]);
+    let files = [
+        ("example%2eorg/accounts/strasse.dat", KEYS),
+        ("example%2eorg/account_activity/strasse.dat", "return { timestamp = 1600000000 }"),
+    ];
+    run(&server, "import", &[], &folder_with(&server, &files));
+    assert!(server.told(&["user", "list"])[0]["seen_seconds"].as_u64().unwrap() > 100_000_000);
+
+    for (password, answer) in [("pen", "<not-authorized"), ("pencil", "<success")] {
+        let (mut client, _) = Client::starttls(&server, address("moving"), "example.org");
+        let plain = STANDARD.encode(format!("\0straße\0{password}"));
+        client.send(&format!(
+            "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>"
+        ));
+        client.until(answer);
+        if password == "pencil" {
+            client.send(&header("example.org").replace(" to=", " from='straße@example.org' to="));
+            client.until("</stream:features>");
+            assert!(client.bind("a").contains("strasse@example.org/a"));
+        }
+    }
+}
+
+#[test]
+fn unreadable_sources_are_named_and_refused() {
+    let server = Server::start(&[]);
+    let files = [("example%2eorg/accounts/romeo.dat", KEYS), ("example%2eorg/blocklist/romeo.dat", "")];
+    let source = folder_with(&server, &files);
+    for options in [&["--dry-run"][..], &[]] {
+        let output = server.command(&[&["import", source.to_str().unwrap()], options].concat());
+        assert!(String::from_utf8_lossy(&output.stderr).contains("blocklist/romeo.dat"));
+        let has_counts = String::from_utf8_lossy(&output.stdout).contains("1  accounts");
+        assert_eq!((output.status.code(), has_counts), (Some(1), !options.is_empty()));
+    }
+    assert_eq!(server.told(&["user", "list"]), json!([]));
+
+    let error = String::from_utf8(server.command(&["import", "mysql://a:hush@127.0.0.1/b"]).stderr).unwrap();
+    assert!(error.contains("MySQL") && !error.contains("hush"), "{error}");
+}
+
+#[test]
+fn second_room_service_gets_its_own_host() {
+    let server = Server::start(&[]);
+    let room = "return { _data = { persistent = true } }";
+    let files = [
+        ("example%2eorg/accounts/juliet.dat", "return { password = 'x' }"),
+        ("one%2eexample%2eorg/config/a.dat", room),
+        ("two%2eexample%2eorg/config/b.dat", room),
+    ];
+    let planned = run(&server, "import", &["--dry-run"], &folder_with(&server, &files));
+    let further =
+        r#"a further [[host]] with domain = "host.two.example.org" and rooms_domain = "two.example.org""#;
+    assert!(planned["settings"][0].as_str().unwrap().starts_with(r#"rooms_domain = "one.example.org""#));
+    assert!(planned["settings"][1].as_str().unwrap().starts_with(further), "{planned}");
 }

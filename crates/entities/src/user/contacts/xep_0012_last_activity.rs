@@ -39,10 +39,13 @@ impl User {
         if self.resources.iter().any(|resource| resource.presence.is_some()) {
             return;
         }
-        let status = stanza.text_of("status").unwrap_or_default();
-        self.last_activity = Some((now.unix, status.clone().into()));
-        let value = serde_json::json!({ "v": 1, "at": now.unix, "status": status });
-        effects.put(STATE, LAST, value.to_string());
+        self.put_last_activity(now.unix, &stanza.text_of("status").unwrap_or_default(), effects);
+    }
+
+    /// Stores the time and the status text of the last logout.
+    pub(crate) fn put_last_activity(&mut self, at: u64, status: &str, effects: &mut Effects) {
+        self.last_activity = Some((at, status.into()));
+        effects.put(STATE, LAST, serde_json::json!({ "v": 1, "at": at, "status": status }).to_string());
     }
 
     /// Seconds since the account was last available (3), for those who see its presence.

@@ -81,12 +81,30 @@ impl Domains {
 
     /// The settings that make the server have all domains.
     pub(super) fn unserved(&self) -> Vec<String> {
-        let setting = |(role, name): &(&str, String)| match *role {
-            "accounts" => format!("a [[host]] with domain = \"{name}\""),
-            "rooms" => format!("rooms_domain = \"{name}\" in the [[host]] of these rooms"),
-            _ => format!("pubsub_domain = \"{name}\" in the [[host]] of these nodes"),
-        };
-        self.0.iter().filter(|(_, domain)| !domain.is_served).map(|(key, _)| setting(key)).collect()
+        // A host has one service of each kind. One that is served keeps its place.
+        let served = self.0.iter().filter(|(_, domain)| domain.is_served);
+        let mut taken: BTreeSet<_> = served.map(|((role, name), _)| (*role, self.host_of(name))).collect();
+        let mut settings = Vec::new();
+        for ((role, name), _) in self.0.iter().filter(|(_, domain)| !domain.is_served) {
+            let key = if *role == "rooms" { "rooms_domain" } else { "pubsub_domain" };
+            settings.push(match *role {
+                "accounts" => format!("a [[host]] with domain = \"{name}\""),
+                _ if taken.insert((role, self.host_of(name))) => {
+                    format!("{key} = \"{name}\" in the [[host]] of these {role}")
+                }
+                _ => format!(
+                    "a further [[host]] with domain = \"host.{name}\" and {key} = \"{name}\", and a certificate for \
+                     both, since a host has one service of {role}"
+                ),
+            });
+        }
+        settings
+    }
+
+    /// The nearest domain of accounts above a service.
+    fn host_of<'a>(&self, service: &'a str) -> Option<&'a str> {
+        let mut parents = service.match_indices('.').filter_map(|(at, _)| service.get(at + 1..));
+        parents.find(|parent| self.0.contains_key(&("accounts", (*parent).to_owned())))
     }
 
     /// All settings that are missing.

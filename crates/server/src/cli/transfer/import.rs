@@ -10,15 +10,16 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use stentor_admin::cli::{Failure, Terminal};
 use stentor_admin::inputs::Domain as DomainName;
-use stentor_admin::operations::transfer;
+use stentor_admin::operations::{transfer, upgrade};
 use stentor_admin::{Context, ControlErrorKind};
+use stentor_engine::FormatLevel;
 use stentor_entities::transfer::{Rehearsal, Remark, key_of};
 use stentor_import::{Options, Report, Source, Spool};
 use stentor_transfer::{FileAnswer, FileRequest, Owner, PART_BYTES, Piece, Portion, Progress};
 
 use super::domains::{Domain, Domains};
 use super::postgres::Postgres;
-use super::server::{Stop, Ticker, ask, ask_files};
+use super::server::{Stop, Ticker, ask, ask_files, call};
 use super::summary::Summary;
 use crate::cli::files::failure;
 
@@ -59,13 +60,20 @@ pub(in crate::cli) fn run(arguments: &ImportArguments, terminal: &mut Terminal) 
     terminal.connect()?;
     let summary = import(arguments, terminal).map_err(|Stop(failure)| failure)?;
     let title = if arguments.dry_run { "Would import:" } else { "Imported:" };
-    terminal.output.print(&summary, |summary| summary.lines(title))
+    terminal.output.print(&summary, |summary| summary.lines(title))?;
+    summary.report.check_damage().map_err(|error| Stop::from(error).0)
 }
 
 fn source(path: &Path) -> Result<Source, stentor_import::Error> {
-    match path.to_str().filter(|url| url.starts_with("postgresql://") || url.starts_with("postgres://")) {
-        Some(url) => Ok(Source::Database(Box::new(Postgres::open(url)?))),
-        None => Ok(Source::Path(path.to_owned())),
+    let url = path.to_string_lossy();
+    match url.split_once("://") {
+        Some(("postgresql" | "postgres", _)) => Ok(Source::Database(Box::new(Postgres::open(&url)?))),
+        // The rest of a URL can have a password.
+        Some((scheme, _)) if !path.exists() => Err(stentor_import::Error::unreadable(
+            format!("the URL with {scheme}://"),
+            "only postgresql:// can be read. From MySQL or another database, let the old server write XEP-0227",
+        )),
+        _ => Ok(Source::Path(path.to_owned())),
     }
 }
 
@@ -74,10 +82,14 @@ fn import(arguments: &ImportArguments, terminal: &mut Terminal) -> Result<Summar
     let options = Options {
         uploads: arguments.uploads.clone(),
         domain: arguments.domain.as_ref().map(ToString::to_string),
+        skips_logouts: call(terminal, &upgrade::Status {})?.level < FormatLevel::V3.number(),
     };
     let ticker = Ticker::new(terminal.output);
     let (spool, report) =
         stentor_import::read(sources, &options, &|count| ticker.tick(|| format!("read {count} things")))?;
+    if !arguments.dry_run {
+        report.check_damage()?;
+    }
 
     let reason_against = |owner: &Owner| match key_of(owner).map(|_| owner.domain().parse::<DomainName>()) {
         _ if arguments.skip.iter().any(|domain| domain == owner.domain()) => {

@@ -23,7 +23,7 @@ pub(super) struct Summary {
 impl Summary {
     /// `title` stands above the counts.
     pub(super) fn lines(&self, title: &str) -> Vec<String> {
-        let Report { sources, counts, left_out, changed } = &self.report;
+        let Report { sources, counts, left_out, changed, .. } = &self.report;
         let mut counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count:>9}  {kind}")).collect();
         if self.imported_before > 0 {
             counts.push(format!(
