@@ -1,7 +1,7 @@
 """Moves from Prosody and ejabberd to Stentor, and compares what clients see before and after.
 
-The arguments are the parts to run, by default all: the names in PEERS, and `memory`. `memory=100000,1000000` names the
-sizes of the archives whose import is measured.
+The arguments are the parts to run, by default all: the names in PEERS, `to-prosody`, `to-ejabberd` and `memory`.
+`memory=100000,1000000` names the sizes of the archives whose import is measured.
 """
 
 import asyncio
@@ -16,6 +16,7 @@ import traceback
 from pathlib import Path
 
 import story
+from leaving import leave
 from servers import DOMAIN, Ejabberd, Prosody, Stentor, make_certificate, postgresql
 
 SCHEMA = "/usr/share/ejabberd/sql/pg.sql"
@@ -71,6 +72,7 @@ def check_move(folder, name, old, keys, url, before):
         assert done == planned and done["settings"] == [] and done["counts"]["accounts"] == 5, done
         assert json.loads(new.run("import", *old.source, "--json"))["counts"] == done["counts"]
         if isinstance(old, Ejabberd):
+            assert done["counts"]["last logouts"] >= 2, done
             while (group := json.loads(new.run("group", "show", f"guards@{DOMAIN}", "--json")))["pending"]:
                 pass
             assert (group["name"], group["size"]) == ("Guards", 2), group
@@ -129,7 +131,7 @@ def memory(folder, sizes):
 
 def main():
     logging.disable(logging.WARNING)
-    parts, failed = sys.argv[1:] or [*PEERS, "memory"], 0
+    parts, failed = sys.argv[1:] or [*PEERS, "to-prosody", "to-ejabberd", "memory"], 0
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         folder.chmod(0o755)
@@ -137,7 +139,12 @@ def main():
         with postgresql(folder) as create:
             for part in parts:
                 try:
-                    move(folder, part, create) if part in PEERS else memory(folder, part.partition("=")[2])
+                    if part in PEERS:
+                        move(folder, part, create)
+                    elif part.startswith("to-"):
+                        leave(folder, part.removeprefix("to-"))
+                    else:
+                        memory(folder, part.partition("=")[2])
                     print(f"passed: {part}", flush=True)
                 except Exception:
                     failed += 1

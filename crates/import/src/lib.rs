@@ -25,4 +25,4 @@ pub use report::{Finding, Report};
 pub use source::{Options, Source, read};
 pub use spool::Spool;
 pub use sql::{Database, Row};
-pub use xep_0227::{FILES, write_export};
+pub use xep_0227::{FILES, Peer, write_export};

@@ -1,12 +1,15 @@
 //! XEP-0227 Portable Import/Export Format, version 1.1.
 //!
 //! It has no place for rooms, nodes of services, push registrations or files. An export of this server has them in its
-//! own namespace, which other servers ignore (3): `<room/>` and `<node/>` in a host, and pieces as JSON in `<data/>`.
+//! own namespace (3): `<room/>` and `<node/>` in a host, and pieces as JSON in `<data/>`. Prosody and ejabberd cannot
+//! load that, so `peers.rs` writes for them.
 
 mod document;
+mod peers;
 mod read;
 mod write;
 
+pub use peers::Peer;
 pub(crate) use read::{read_file, read_folder};
 pub use write::{FILES, write_export};
 

@@ -1,12 +1,13 @@
 //! Writes XEP-0227 1.1. The same data gives the same bytes.
 
+use super::peers::Peer;
 use super::{ARCHIVE, FORMS, FORWARD, MAM, OWN, PIE, PRIVACY, PRIVATE, PUBSUB, PUBSUB_OWNER, ROSTER, SCRAM};
 use crate::error::{Error, Result};
 use crate::spool::{Spool, json_of, rank};
-use crate::xml::{CLIENT, DELAY, STANZA_IDS, stamp, tag, text_of, with_text};
+use crate::xml::{CLIENT, DELAY, STANZA_IDS, push_attribute, stamp, tag, text_of, with_text};
 use std::io::Write;
 use std::path::Path;
-use stentor_transfer::{Contact, Credentials, Fields, Message, Owner, Piece};
+use stentor_transfer::{Contact, Fields, Keys, Message, Owner, Piece};
 use stentor_xml::{Element, escape_text};
 
 /// The folder beside the export that has the uploaded files, each under its slot.
@@ -17,10 +18,7 @@ pub const FILES: &str = "files";
 /// # Errors
 /// The spool or `out` has failed.
 pub fn write_export(spool: &Spool, domain: &str, out: &mut dyn Write, path: &Path) -> Result {
-    let mut writer = Writer { out, path, open: Vec::new() };
-    writer.line("<?xml version='1.0' encoding='UTF-8'?>")?;
-    let root = tag("server-data", &[("xmlns", Some(PIE)), ("xmlns:stentor", Some(OWN))]);
-    let host = [root, tag("host", &[("jid", Some(domain))])];
+    let (mut writer, host) = (Writer::begin(out, path, None)?, host_tags(domain));
     writer.enter(&host)?;
     let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {
@@ -41,9 +39,18 @@ pub fn write_export(spool: &Spool, domain: &str, out: &mut dyn Write, path: &Pat
     writer.enter(&[])
 }
 
-struct Writer<'a> {
+/// The start tags around the owners of a domain.
+pub(super) fn host_tags(domain: &str) -> [String; 2] {
+    let root = tag("server-data", &[("xmlns", Some(PIE)), ("xmlns:stentor", Some(OWN))]);
+    [root, tag("host", &[("jid", Some(domain))])]
+}
+
+/// A file that is being written.
+pub(super) struct Writer<'a> {
     out: &'a mut dyn Write,
     path: &'a Path,
+    /// The other server that is to load it. It gets only the pieces that it reads.
+    peer: Option<Peer>,
     /// The start tags of the open elements, without their `>`.
     open: Vec<String>,
 }
@@ -51,13 +58,19 @@ struct Writer<'a> {
 /// XML, and the start tags of the elements around it.
 type Placed = (Vec<String>, String);
 
-impl Writer<'_> {
-    fn line(&mut self, xml: &str) -> Result {
+impl<'a> Writer<'a> {
+    pub(super) fn begin(out: &'a mut dyn Write, path: &'a Path, peer: Option<Peer>) -> Result<Self> {
+        let mut writer = Self { out, path, peer, open: Vec::new() };
+        writer.line("<?xml version='1.0' encoding='UTF-8'?>")?;
+        Ok(writer)
+    }
+
+    pub(super) fn line(&mut self, xml: &str) -> Result {
         writeln!(self.out, "{:indent$}{xml}", "", indent = self.open.len()).map_err(Error::of_file(self.path))
     }
 
     /// Ends and begins elements until these are open.
-    fn enter(&mut self, tags: &[String]) -> Result {
+    pub(super) fn enter(&mut self, tags: &[String]) -> Result {
         let same = self.open.iter().zip(tags).take_while(|(open, tag)| open == tag).count();
         while self.open.len() > same {
             let start = self.open.pop().unwrap_or_default();
@@ -70,10 +83,12 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn owner(&mut self, spool: &Spool, owner: &Owner, around: &[String]) -> Result {
+    pub(super) fn owner(&mut self, spool: &Spool, owner: &Owner, around: &[String]) -> Result {
+        let peer = self.peer;
         let mut pass = |ranks, place: &dyn Fn(&Piece) -> Option<Placed>| {
             spool.each(owner, ranks, |piece, _| {
-                let Some((tags, xml)) = place(&piece) else { return Ok(()) };
+                let loaded = Some(&piece).filter(|piece| peer.is_none_or(|peer| peer.loads(piece)));
+                let Some((tags, xml)) = loaded.and_then(place) else { return Ok(()) };
                 self.enter(&[around, &tags].concat())?;
                 self.line(&xml)
             })
@@ -82,19 +97,29 @@ impl Writer<'_> {
         // A user has one element for the settings of all nodes and one for their items, and a waiting message can also
         // be in the archive. So these kinds are read twice.
         pass(0..=rank::NODES, &|piece| (!matches!(piece, Piece::Item(_))).then(|| placed(piece)))?;
-        pass(rank::NODES..=rank::NODES, &|piece| matches!(piece, Piece::Item(_)).then(|| placed(piece)))?;
+        pass(rank::NODES..=rank::NODES, &|piece| match piece {
+            // Prosody's migrator fails for a node without the element for its items.
+            Piece::Settings { node, .. } if peer.is_some() => Some((items_tags(node), String::new())),
+            piece => matches!(piece, Piece::Item(_)).then(|| placed(piece)),
+        })?;
         pass(rank::NODES + 1..=rank::MESSAGES, &|piece| match piece {
+            Piece::Message(_) if peer == Some(Peer::Prosody) => None,
             Piece::Message(message) => message.is_waiting.then(|| waiting(message, jid, owner.domain())),
             piece => Some(placed(piece)),
         })?;
         pass(rank::MESSAGES..=rank::FILES, &|piece| match piece {
+            Piece::Message(_) if peer == Some(Peer::Ejabberd) => None,
             Piece::Message(message) => message.is_archived.then(|| archived(message)),
             piece => Some(placed(piece)),
         })
     }
 }
 
-fn within(name: &str, namespace: &str) -> String {
+fn items_tags(node: &str) -> Vec<String> {
+    vec![within("pubsub", PUBSUB), tag("items", &[("node", Some(node))])]
+}
+
+pub(super) fn within(name: &str, namespace: &str) -> String {
     tag(name, &[("xmlns", Some(namespace))])
 }
 
@@ -110,14 +135,27 @@ fn stanza(xml: &str) -> String {
     Element::parse(xml, CLIENT).map(|stanza| text_of(stanza.root())).unwrap_or_default()
 }
 
+/// The same, from `sender` if it names none. Such a stanza would end the import of another server.
+fn stanza_from(xml: &str, sender: &str) -> String {
+    let mut written = stanza(xml);
+    if Element::parse(xml, CLIENT).is_ok_and(|stanza| stanza.attribute("from").is_none()) {
+        let mut from = String::new();
+        push_attribute("from", sender, &mut from);
+        written.insert_str(written.find(' ').unwrap_or(0), &from);
+    }
+    written
+}
+
 fn placed(piece: &Piece) -> Placed {
     let of_node =
         |list: &str, node: &str| vec![within("pubsub", PUBSUB_OWNER), tag(list, &[("node", Some(node))])];
     let person = |name, jid: &str, state: &str| tag(name, &[("jid", Some(jid)), (name, Some(state))]) + "/>";
     match piece {
-        Piece::Credentials(credentials) => (Vec::new(), keys(credentials)),
+        Piece::Credentials(credentials) => {
+            (Vec::new(), credentials.keys.iter().map(|(hash, it)| keys(hash, it)).collect())
+        }
         Piece::Contact(contact) => (vec![within("query", ROSTER)], roster_item(contact)),
-        Piece::Request { xml, .. } => (Vec::new(), stanza(xml)),
+        Piece::Request { jid, xml } => (Vec::new(), stanza_from(xml, jid)),
         Piece::Blocked(jids) => (vec![within("query", PRIVACY)], block_list(jids)),
         Piece::Private(xml) => (vec![within("query", PRIVATE)], xml.clone()),
         Piece::Card(xml) => (Vec::new(), xml.clone()),
@@ -132,35 +170,26 @@ fn placed(piece: &Piece) -> Placed {
             let start = tag("item", &[("id", Some(&item.id)), ("stentor:published", Some(&stamp(item.at)))]);
             let mut payload = String::new();
             Element::parse(&item.xml, "").iter().for_each(|element| element.write_to(PUBSUB, &mut payload));
-            (
-                vec![within("pubsub", PUBSUB), tag("items", &[("node", Some(&item.node))])],
-                format!("{start}>{payload}</item>"),
-            )
+            (items_tags(&item.node), format!("{start}>{payload}</item>"))
         }
         _ => data(piece),
     }
 }
 
-fn keys(credentials: &Credentials) -> String {
-    let mut xml = String::new();
-    for (hash, keys) in &credentials.keys {
-        xml += &tag(
-            "scram-credentials",
-            &[("xmlns", Some(SCRAM)), ("mechanism", Some(&format!("SCRAM-{hash}")))],
-        );
-        xml += &format!(">{}", with_text("iter-count", &keys.iterations.to_string()));
-        for (name, value) in
-            [("salt", &keys.salt), ("server-key", &keys.server_key), ("stored-key", &keys.stored_key)]
-        {
-            xml += &with_text(name, value);
-        }
-        if let Some(pair) = &keys.sasl_prepared {
-            let keys = [("server-key", Some(&*pair.server_key)), ("stored-key", Some(&*pair.stored_key))];
-            xml += &(tag("stentor:sasl-prepared", &keys) + "/>");
-        }
-        xml += "</scram-credentials>";
+pub(super) fn keys(hash: &str, keys: &Keys) -> String {
+    let mut xml =
+        tag("scram-credentials", &[("xmlns", Some(SCRAM)), ("mechanism", Some(&format!("SCRAM-{hash}")))]);
+    xml += &format!(">{}", with_text("iter-count", &keys.iterations.to_string()));
+    for (name, value) in
+        [("salt", &keys.salt), ("server-key", &keys.server_key), ("stored-key", &keys.stored_key)]
+    {
+        xml += &with_text(name, value);
     }
-    xml
+    if let Some(pair) = &keys.sasl_prepared {
+        let keys = [("server-key", Some(&*pair.server_key)), ("stored-key", Some(&*pair.stored_key))];
+        xml += &(tag("stentor:sasl-prepared", &keys) + "/>");
+    }
+    xml + "</scram-credentials>"
 }
 
 fn roster_item(contact: &Contact) -> String {
@@ -201,7 +230,7 @@ fn form(fields: &Fields) -> String {
 
 /// A waiting message has its time, and its id in the archive.
 fn waiting(message: &Message, account: &str, domain: &str) -> Placed {
-    let xml = stanza(&message.xml);
+    let xml = stanza_from(&message.xml, account);
     let open =
         xml.strip_suffix("</message>").map_or_else(|| format!("{}>", xml.trim_end_matches("/>")), Into::into);
     let delay =

@@ -3,4 +3,5 @@
 
 mod fuzz;
 mod parsers;
+mod peers;
 mod sources;

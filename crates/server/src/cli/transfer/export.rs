@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde_json::json;
 use stentor_admin::cli::{Failure, Terminal};
 use stentor_admin::inputs::{Account, Domain, Person};
 use stentor_admin::operations::{group_list, transfer, user_list};
-use stentor_import::{FILES, Spool, write_export};
+use stentor_import::{FILES, Peer, Spool, write_export};
 use stentor_transfer::{Cursor, FileAnswer, FileRequest, Owner, Page, Piece};
 
 use super::server::{Stop, Ticker, ask, ask_files, call, unexpected};
@@ -28,6 +28,34 @@ pub struct ExportArguments {
     /// The folder to write, which must not exist yet [default: the address]
     #[arg(long)]
     folder: Option<PathBuf>,
+    /// Write the accounts in the form that this server loads
+    #[arg(long = "for", value_name = "SERVER")]
+    reader: Option<Reader>,
+}
+
+/// The values of `--for`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Reader {
+    Prosody,
+    Ejabberd,
+}
+
+impl Reader {
+    /// The server, and how it loads the export.
+    fn peer(self) -> (Peer, &'static str) {
+        match self {
+            Self::Prosody => (
+                Peer::Prosody,
+                "Give these files to the user prosody, in its data folder. There run `prosody-migrator --keep-going \
+                 --config $PWD/migrator.cfg.lua`, and then delete them. Its one error about the host does no harm.",
+            ),
+            Self::Ejabberd => (
+                Peer::Ejabberd,
+                "Give export.xml to the user ejabberd, and run `ejabberdctl import_piefxis` with its absolute path. \
+                 ejabberd needs `auth_password_format: scram`.",
+            ),
+        }
+    }
 }
 
 /// An export under way.
@@ -37,6 +65,8 @@ struct Run<'a> {
     spool: Spool,
     ticker: Ticker,
     has_files: bool,
+    /// True if another server is to load it. None loads files, so their content is not read.
+    is_for_peer: bool,
     /// The exported address, until the audit log has it.
     begins: Option<String>,
     summary: Summary,
@@ -47,12 +77,13 @@ pub(in crate::cli) fn run(arguments: &ExportArguments, terminal: &mut Terminal) 
     DirBuilder::new().mode(0o700).create(&folder).map_err(|error| failure(&folder, &error))?;
     // A part of an export could be taken for the whole.
     let summary =
-        export(&arguments.address, &folder, terminal).inspect_err(|_| drop(std::fs::remove_dir_all(&folder)));
+        export(arguments, &folder, terminal).inspect_err(|_| drop(std::fs::remove_dir_all(&folder)));
     let summary = summary.map_err(|Stop(failure)| failure)?;
     terminal.output.print(&summary, |summary| summary.lines(&format!("Exported to {}:", folder.display())))
 }
 
-fn export(address: &Person, folder: &Path, terminal: &mut Terminal) -> Result<Summary, Stop> {
+fn export(arguments: &ExportArguments, folder: &Path, terminal: &mut Terminal) -> Result<Summary, Stop> {
+    let ExportArguments { address, reader, .. } = arguments;
     let domain = Domain(address.domain().to_owned());
     let has_files = call(terminal, &transfer::Describe { domain: domain.clone() })?.file_days.is_some();
     let (ticker, begins) = (Ticker::new(terminal.output), Some(address.to_string()));
@@ -62,6 +93,7 @@ fn export(address: &Person, folder: &Path, terminal: &mut Terminal) -> Result<Su
         spool: Spool::new()?,
         ticker,
         has_files,
+        is_for_peer: reader.is_some(),
         begins,
         summary: Summary::default(),
     };
@@ -69,10 +101,16 @@ fn export(address: &Person, folder: &Path, terminal: &mut Terminal) -> Result<Su
         Some(_) => run.owner(&Owner::Account(address.to_string()))?,
         None => run.domain(&domain)?,
     }
-    let path = folder.join("export.xml");
-    let mut out = BufWriter::new(create(&path)?);
-    write_export(&run.spool, &domain, &mut out, &path)?;
-    out.flush().map_err(|error| failure(&path, &error))?;
+    if let Some((peer, advice)) = reader.map(Reader::peer) {
+        run.summary.report.counts.clear();
+        peer.write(&run.spool, &domain, folder, &mut run.summary.report)?;
+        run.summary.notes.push(advice.to_owned());
+    } else {
+        let path = folder.join("export.xml");
+        let mut out = BufWriter::new(create(&path)?);
+        write_export(&run.spool, &domain, &mut out, &path)?;
+        out.flush().map_err(|error| failure(&path, &error))?;
+    }
     let synced = stentor_files::sync_tree(folder).and_then(|()| stentor_files::sync_name(folder));
     synced.map_err(|error| failure(folder, &error))?;
     Ok(run.summary)
@@ -153,6 +191,9 @@ impl Run<'_> {
     }
 
     fn file(&mut self, owner: &Owner, slot: String) -> Result<(), Stop> {
+        if self.is_for_peer {
+            return self.add(owner, 0, Piece::File { slot, path: String::new() });
+        }
         create_private_folder(&self.folder.join(FILES))?;
         let name = format!("{FILES}/{slot}");
         let (path, mut offset) = (self.folder.join(&name), 0);
