@@ -9,14 +9,17 @@ import subprocess
 import tomllib
 import urllib.error
 import urllib.parse
+import urllib.request
 
 from control_plane import PODS, ControlPlane
 from kubelet import Kubelet
-from trial import DEADLINE, PROGRAM, ROOT, Trial, free_ports, run, wait_for
+from trial import DEADLINE, PROGRAM, ROOT, Trial, free_ports, opener, run, wait_for
 
 CHART, NAME, DOMAIN, PASSWORD = ROOT / "packaging/helm", "stentor-chat", "example.org", "wherefore art thou"
 LOAD_BALANCER = "127.0.0.2"
-PORTS = ["clients", "clients-tls", "servers", "servers-tls", "web", "components", "link", "gossip", "metrics"]
+PORTS = [
+    "clients", "clients-tls", "servers", "servers-tls", "web", "components", "admin", "link", "gossip", "metrics",
+]
 
 
 class Release:
@@ -37,7 +40,7 @@ class Release:
                 "password": {"name": "database", "key": "password"},
             },
             "ports": dict(zip(PORTS, free_ports(len(PORTS)), strict=True)),
-            "service": {"proxyProtocolFrom": [LOAD_BALANCER]},
+            "service": {"proxyProtocolFrom": [LOAD_BALANCER], "ports": {"web": 443}},
             "settings": {"store": {"tls": "off"}, "auth": {"mechanisms": ["PLAIN"]}, "runtime": {"threads": 1}},
             "stopDelaySeconds": 1,
             "minReadySeconds": 1,
@@ -149,6 +152,9 @@ def values_of_the_manual_are_accepted(release):
         })
     release.kubernetes.run("kubectl", "wait", "--for=condition=established", "crd", "--all")
     objects = release.accepted(release.helm("template", *files))
+    run(PROGRAM, "init", "--folder", release.folder / "init")
+    written = tomllib.loads((release.folder / "init/stentor.toml").read_text())
+    assert tomllib.loads(objects["ConfigMap", NAME]["data"]["stentor.toml"])["auth"] == written["auth"]
     alerts = (ROOT / "packaging/monitoring/alerts.yml").read_text()
     rules = [rule for group in objects["PrometheusRule", NAME]["spec"]["groups"] for rule in group["rules"]]
     assert [rule["alert"] for rule in rules] == re.findall(r"- alert: (\w+)", alerts)
@@ -175,6 +181,32 @@ def options_are_accepted(release):
     assert link in pod["containers"][0]["env"], pod
 
 
+def admin_port_is_internal_and_off_until_named(release):
+    objects = release.accepted(release.helm("template"))
+    service = objects["Service", f"{NAME}-admin"]["spec"]
+    assert service["type"] == "ClusterIP" and service["ports"][0]["port"] == release.values["ports"]["admin"], service
+    # With --reuse-values, an older release has no such value at all.
+    for off in ["0", "null"]:
+        objects = release.accepted(release.helm("template", f"--set=ports.admin={off}"))
+        assert ("Service", f"{NAME}-admin") not in objects
+        assert "[admin]" not in objects["ConfigMap", NAME]["data"]["stentor.toml"]
+
+
+def public_url_follows_the_service(release):
+    for values, expected in [
+        ("service.ports.web=443", f"https://{DOMAIN}"),
+        ("service.ports.web=8443", f"https://{DOMAIN}:8443"),
+        ("service.ports.web=5443,ports.web=5443", None),
+        ("service.ports=null", None),
+        ("ports.web=0", None),
+        ("hosts[0].domain=bücher.example,hosts[0].tlsSecret=own", None),
+        ("settings.web.public_url=https://chat.example", "https://chat.example"),
+    ]:
+        objects = release.accepted(release.helm("template", "--set", values))
+        settings = tomllib.loads(objects["ConfigMap", NAME]["data"]["stentor.toml"])
+        assert settings["web"].get("public_url") == expected, values
+
+
 def stored_certificates_need_no_files(release):
     objects = release.accepted(release.helm(
         "template", "--set=certificates.secret.name=keys,certificates.secret.key=secret,hosts[0].settings.acme=true",
@@ -196,6 +228,22 @@ def three_members_form_a_cluster_and_pass_a_message(release):
         pods[1].exec("user", "add", "--password-stdin", f"{user}@{DOMAIN}", given=PASSWORD)
     chat(pods[0], pods[2])
     assert json.loads(pods[0].exec("--json", "check"))["mistakes"] == []
+
+
+def console_and_api_answer_at_another_member(release):
+    def ask(path, body=None, **headers):
+        # The pods of this trial listen on loopback, where the port has no TLS. image.py covers it with TLS.
+        request = urllib.request.Request(f"http://{other.address}:{other.ports['admin']}{path}", body, headers)
+        with opener().open(request, timeout=DEADLINE) as answer:
+            return answer.read().decode()
+
+    pod, other, _ = release.kubelet.pods()
+    link = pod.exec("console")
+    assert link.startswith(f"https://127.0.0.1:{pod.ports['admin']}/console/login/"), link
+    assert "Log in" in ask(urllib.parse.urlsplit(link.split()[0]).path)
+    token = pod.exec("token", "create", "backend", "--role", "administer").strip()
+    invitation = ask("/api/v1/invite", b"{}", Authorization=f"Bearer {token}")
+    assert f"https://{DOMAIN}/invite/" in invitation, invitation
 
 
 def secrets_stay_out_of_config_maps_and_members(release):
@@ -297,8 +345,11 @@ with Trial() as trial:
         wrong_values_are_refused,
         values_of_the_manual_are_accepted,
         options_are_accepted,
+        admin_port_is_internal_and_off_until_named,
+        public_url_follows_the_service,
         stored_certificates_need_no_files,
         three_members_form_a_cluster_and_pass_a_message,
+        console_and_api_answer_at_another_member,
         secrets_stay_out_of_config_maps_and_members,
         load_balancer_names_the_client,
         budget_allows_one_eviction_at_a_time,

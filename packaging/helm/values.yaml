@@ -53,6 +53,8 @@ uploads:
 
 # Further settings of stentor.toml, such as { limits: { resources_max: 50 } }. They override those of the chart.
 # A section that repeats is a list.
+# Many programs can only log in with PLAIN, which `stentor init` offers inside TLS. The chart does so with:
+#   auth: { mechanisms: [EXTERNAL, SCRAM-SHA-512, SCRAM-SHA-256, SCRAM-SHA-1, PLAIN] }
 settings: {}
 
 # Files with secrets, for settings that name one. With { turn: { name: SECRET, key: KEY } }, the file is "secrets/turn".
@@ -72,6 +74,8 @@ ports:
   acme: 8080
   # Only reachable inside Kubernetes, at the Service NAME-components.
   components: 0
+  # The console and the API, such as 5282. Only reachable inside Kubernetes, at the Service NAME-admin.
+  admin: 0
   link: 5280
   gossip: 5281
   metrics: 9100
@@ -86,7 +90,8 @@ service:
   loadBalancerClass: ""
   # With Cluster, a member sees the addresses of nodes, and all clients share the limits of those.
   externalTrafficPolicy: Local
-  # Ports that differ from those of the members, such as { web: 443 }.
+  # Ports that differ from those of the members, such as { web: 443 }. Links to files and invitations then name that port
+  # at the first domain. Behind an Ingress or a NodePort, or if that domain is not ASCII, set settings.web.public_url.
   ports: {}
   # The addresses or networks from which the load balancer connects, if it sends the PROXY protocol. Turn that on at
   # the load balancer too, usually by an annotation.

@@ -21,6 +21,12 @@
 
 {{- $web := dict "listen" $at.web -}}
 {{- if .Values.uploads.existingClaim }}{{ $_ := set $web "uploads" "/srv/uploads" }}{{ end -}}
+{{- /* Links must name the port of the Service. The server accepts only ASCII in this setting. */ -}}
+{{- $webPort := dig "web" .Values.ports.web (.Values.service.ports | default dict) | int -}}
+{{- $domain := (first .Values.hosts).domain -}}
+{{- if and $at.web (ne $webPort (int .Values.ports.web)) (regexMatch "^[[:ascii:]]+$" $domain) -}}
+  {{- $_ := set $web "public_url" (printf "https://%s:%d" $domain $webPort | trimSuffix ":443") -}}
+{{- end -}}
 
 {{- $store := dict "engine" (ternary "mongodb" "postgres" (hasPrefix "mongodb" .Values.database.url)) "url" .Values.database.url -}}
 {{- if .Values.database.password }}{{ $_ := set $store "password_file" "database.password" }}{{ end -}}
@@ -32,6 +38,10 @@
 {{- $sections := dict "listen" $listen "federation" $federation "web" $web "store" $store "cluster" $cluster
   "components" (dict "listen" $at.components) "http" (dict "listen" $at.metrics) -}}
 {{- if .Values.certificates.secret }}{{ $_ := set $sections "tls" (dict "secret_file" "certificates.secret") }}{{ end -}}
+{{- with .Values.ports.admin -}}
+  {{- /* The load balancer lacks this port, so links to the console lead to `kubectl port-forward`. */ -}}
+  {{- $_ := set $sections "admin" (dict "listen" $at.admin "public_url" (printf "https://127.0.0.1:%d" (int .))) -}}
+{{- end -}}
 {{- if dig "acme" "directory" "" (.Values.settings | default dict) -}}
   {{- if not (and .Values.certificates.secret .Values.ports.acme) }}{{ fail "settings.acme needs certificates.secret and ports.acme" }}{{ end -}}
   {{- $_ := set $sections "acme" (dict "listen" $at.acme) -}}

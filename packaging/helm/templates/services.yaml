@@ -40,17 +40,19 @@ spec:
   selector: {{- include "stentor.selector" . | nindent 4 }}
   ports:
     - { name: metrics, port: {{ .Values.ports.metrics }}, targetPort: metrics }
-{{- with .Values.ports.components }}
+{{- range $port, $number := pick .Values.ports "admin" "components" }}
+{{- if $number }}
 ---
-# Components connect without TLS, so their port is not at the load balancer.
+# Not at the load balancer: components connect without TLS, and the console and the API are not for the public.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-components
+  name: {{ $name }}-{{ $port }}
   labels: {{- include "stentor.labels" $ | nindent 4 }}
 spec:
   {{- include "stentor.ipFamilies" $ | nindent 2 }}
   selector: {{- include "stentor.selector" $ | nindent 4 }}
   ports:
-    - { name: components, port: {{ . }}, targetPort: components }
+    - { name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }} }
+{{- end }}
 {{- end }}
