@@ -26,6 +26,18 @@ fn each_script_has_help_without_compiling() {
     assert!(good.contains(&"scripts/run"));
 }
 
+#[test]
+fn run_without_apt_says_what_to_install() {
+    let script = r#"bare=$CARGO_TARGET_DIR/without-apt
+        mkdir -p "$bare"
+        ln -sf $(type -P bash dirname grep sed) "$bare"
+        env -i PATH="$bare" HOME="$bare" ./run"#;
+    let output = run(Command::new("bash").args(["-euc", script]));
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("gcc or clang") && said.contains("https://rustup.rs"), "{said}");
+    assert_eq!(output.status.code(), Some(1));
+}
+
 /// The failed test has run a test program of its own, as those with other servers do.
 const PRINTED: &str = "running 3 tests
 test good ... ok
