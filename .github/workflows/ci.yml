@@ -12,9 +12,10 @@ jobs:
   gate:
     runs-on: ubuntu-latest
     timeout-minutes: 120
-    # The tests install the packages of Debian 12, and need Node 20. As root, they make namespaces and start a system.
+    # The tests install the packages of Debian 12, and need a newer Node than it has.
+    # As root, they make namespaces and start a system.
     container:
-      image: node:20-bookworm
+      image: node:22-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
