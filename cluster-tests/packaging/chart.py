@@ -181,7 +181,7 @@ def options_are_accepted(release):
     assert link in pod["containers"][0]["env"], pod
 
 
-def admin_port_is_internal_and_off_until_named(release):
+def admin_port_is_internal_and_off_until_named(release: Release) -> None:
     objects = release.accepted(release.helm("template"))
     service = objects["Service", f"{NAME}-admin"]["spec"]
     assert service["type"] == "ClusterIP" and service["ports"][0]["port"] == release.values["ports"]["admin"], service
@@ -192,7 +192,7 @@ def admin_port_is_internal_and_off_until_named(release):
         assert "[admin]" not in objects["ConfigMap", NAME]["data"]["stentor.toml"]
 
 
-def public_url_follows_the_service(release):
+def public_url_follows_the_service(release: Release) -> None:
     for values, expected in [
         ("service.ports.web=443", f"https://{DOMAIN}"),
         ("service.ports.web=8443", f"https://{DOMAIN}:8443"),
@@ -230,8 +230,8 @@ def three_members_form_a_cluster_and_pass_a_message(release):
     assert json.loads(pods[0].exec("--json", "check"))["mistakes"] == []
 
 
-def console_and_api_answer_at_another_member(release):
-    def ask(path, body=None, **headers):
+def console_and_api_answer_at_another_member(release: Release) -> None:
+    def ask(path: str, body: bytes | None = None, **headers: str) -> str:
         # The pods of this trial listen on loopback, where the port has no TLS. image.py covers it with TLS.
         request = urllib.request.Request(f"http://{other.address}:{other.ports['admin']}{path}", body, headers)
         with opener().open(request, timeout=DEADLINE) as answer:
