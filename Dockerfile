@@ -13,9 +13,15 @@ ARG STENTOR_COMMIT
 RUN cargo build --locked --profile dist --package stentor-server --bin stentor --features mongodb \
     && strip target/dist/stentor
 
+FROM node:22-bookworm-slim AS chat
+COPY scripts/lib/need.sh scripts/lib/chat.sh /
+RUN bash -c 'source /need.sh && source /chat.sh && fetch_chat /chat'
+
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 COPY --from=build /source/target/dist/stentor /usr/bin/stentor
+# The server finds the chat for browsers beside its program.
+COPY --from=chat /chat /usr/share/stentor/chat
 COPY packaging/container /usr/bin/stentor-container
 RUN useradd --system --uid 5222 --user-group --home-dir /var/lib/stentor --no-create-home stentor
 # The members of compose.cluster.yaml share a volume at /srv/uploads.
@@ -23,6 +29,7 @@ RUN install --directory --owner=stentor --group=stentor --mode=700 /var/lib/sten
 USER stentor
 ENV STENTOR_CONFIG=/var/lib/stentor/stentor.toml
 VOLUME /var/lib/stentor
-EXPOSE 5222 5223 5269 5270 5443
+# 5281 is for the console and the API. They are off until `[admin]` names it: see docs/container.md.
+EXPOSE 5222 5223 5269 5270 5281 5443
 HEALTHCHECK --start-period=60s CMD ["stentor", "status"]
 ENTRYPOINT ["stentor-container"]

@@ -2,17 +2,24 @@
 
 There is no image, user or network of a pod. So two things are rewritten: the paths of mounts, which become folders of
 the trial, and 0.0.0.0, which becomes the pod's address on loopback.
+
+If STENTOR_IMAGE names a folder with the files of the image, commands run in there instead, as the pod's user and with
+real mounts.
 """
 
 import base64
 import itertools
+import os
 import random
 import re
+import shlex
 import time
 from pathlib import Path
 
 from control_plane import PODS
 from trial import PROGRAM, opener, run, wait_for
+
+IMAGE = os.environ.get("STENTOR_IMAGE")
 
 
 class Pod:
@@ -48,9 +55,13 @@ class Pod:
                 file.chmod((volume.get("secret") or volume["projected"])["defaultMode"])
         for entry in folder.glob("..data/*"):
             (folder / entry.name).symlink_to(Path("..data") / entry.name)
+        if IMAGE:
+            run("chgrp", "-R", str(self.spec["securityContext"]["fsGroup"]), folder)
+            folder.chmod(0o2775)
 
     def moved(self, text, container):
-        places = {mount["mountPath"]: str(self.folder / mount["name"]) for mount in container["volumeMounts"]}
+        mounts = [] if IMAGE else container["volumeMounts"]
+        places = {mount["mountPath"]: str(self.folder / mount["name"]) for mount in mounts}
         places["0.0.0.0"] = self.address
         return re.sub("|".join(map(re.escape, places)), lambda found: places[found[0]], text)
 
@@ -67,10 +78,25 @@ class Pod:
     def command(self, container):
         program, *arguments = container["command"]
         assert program == "stentor"
-        return [PROGRAM, *(self.expanded(word, container, self.environment(container)) for word in arguments)]
+        variables = self.environment(container)
+        return [*self.program(container), *(self.expanded(word, container, variables) for word in arguments)]
+
+    def program(self, container: dict) -> list[str]:
+        if not IMAGE:
+            return [PROGRAM]
+        steps = [["mount", "--bind", IMAGE, IMAGE]]
+        steps += [["mount", "--rbind", path, IMAGE + path] for path in ["/dev", "/proc"]]
+        for mount in container["volumeMounts"]:
+            options = "bind,X-mount.mkdir," + ("ro" if mount.get("readOnly") else "rw")
+            steps.append(["mount", "-o", options, str(self.folder / mount["name"]), IMAGE + mount["mountPath"]])
+        if container["securityContext"]["readOnlyRootFilesystem"]:
+            steps.append(["mount", "-o", "remount,bind,ro", IMAGE])
+        user = "--userspec={runAsUser}:{runAsGroup}".format_map(self.spec["securityContext"])
+        steps.append(["exec", "chroot", user, IMAGE, "stentor"])
+        return ["unshare", "--mount", "sh", "-ec", "\n".join(map(shlex.join, steps)) + ' "$@"', "sh"]
 
     def exec(self, *arguments, given=None):
-        return run(PROGRAM, *arguments, env=self.environment(self.container), given=given)
+        return run(*self.program(self.container), *arguments, env=self.environment(self.container), given=given)
 
     def passes(self, probe):
         get = self.container[probe]["httpGet"]
