@@ -1,4 +1,4 @@
-"""Moves from Stentor to Prosody and ejabberd: each loads `stentor export --for`, and people log in with their passwords."""
+"""Moves from Stentor to Prosody and ejabberd: each loads `stentor export --for`, and old passwords work there."""
 
 import asyncio
 import json
@@ -97,7 +97,8 @@ def leave(folder, peer):
         asyncio.run(fill(old))
         before = asyncio.run(look(old, peer))
         report = json.loads(old.run("export", DOMAIN, "--for", peer, "--folder", export, "--json"))
-    assert report["counts"]["accounts"] == 4 and [it["names"] for it in report["changed"].values()] == [[TYBALT]], report
+    assert report["counts"]["accounts"] == 4, report
+    assert [it["names"] for it in report["changed"].values()] == [[TYBALT]], report
 
     new = (Prosody if peer == "prosody" else Ejabberd)(folder / f"to-{peer}")
     if peer == "prosody":

@@ -55,7 +55,8 @@ fn chat(cluster: &Cluster, domain: &str) -> Result {
     // A client without stream management loses its connection if it sends while its account moves.
     cluster.until("the slots are spread", |cluster| {
         let status = cluster.ask("a", &["cluster", "status"])?;
-        Ok(status["members"].as_array().into_iter().flatten().all(|it| it["slots"].as_u64() > Some(1_200)))
+        let mut members = status.get("members").and_then(Value::as_array).into_iter().flatten();
+        Ok(members.all(|it| it.get("slots").and_then(Value::as_u64) > Some(1_200)))
     })?;
     cluster.settled(&MEMBERS)?;
     for (number, member) in (0..ACCOUNTS).zip(MEMBERS.iter().cycle()) {

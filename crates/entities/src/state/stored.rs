@@ -93,7 +93,11 @@ fn flaw_of_record(value: &[u8]) -> Option<Flaw> {
     (!is_intact).then_some(Flaw::Damaged)
 }
 
+/// An entry is an XML element. Only the audit log has JSON.
 fn flaw_of_entry(value: &[u8]) -> Option<Flaw> {
+    if value.starts_with(b"{") {
+        return flaw_of_record(value);
+    }
     Entry::parse(value).err()?;
     Some(if Entry::version(value).is_some_and(|version| version > VERSION) {
         Flaw::Newer
@@ -127,6 +131,8 @@ mod tests {
             ("<log:entry v='1' at='1' way='out'><message/></log:entry>", None),
             ("<log:entry v='2' other='form'/>", Some(Newer)),
             ("<log:entry v='1' at='1' way='out'><mess</log:entry>", Some(Damaged)),
+            (r#"{"v":1,"at":1}"#, None),
+            (r#"{"v":1,"at"#, Some(Damaged)),
             ("", Some(Damaged)),
         ];
         for (value, expected) in entries {

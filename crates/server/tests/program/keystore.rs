@@ -216,15 +216,16 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
     // The backup gets copies of the domain's record and of its certificate. No client asks for those.
     runs(&server, "backup backup");
     let backup = server.folder().join("backup");
-    let (mut text, mut rows) = (String::new(), 9_999 * 2);
+    let (mut text, mut rows) = (String::new(), 0);
     for line in fs::read_to_string(&backup).unwrap().lines() {
         let row: Value = serde_json::from_str(line).unwrap();
         let copies = if row["record"]["key"] == "d0.example" { 10_000 } else { 1 };
         match row["end"]["rows"].as_u64() {
             Some(before) => rows += before,
-            None => text.extend(
-                (0..copies).map(|number| line.replace("d0.example", &format!("d{number}.example")) + "\n"),
-            ),
+            None => {
+                rows += copies - 1;
+                text.extend((0..copies).map(|it| line.replace("d0.example", &format!("d{it}.example")) + "\n"));
+            }
         }
     }
     let end = json!({ "end": { "rows": rows, "sha256": HEXLOWER.encode(&Sha256::digest(&text)) } });
