@@ -25,6 +25,7 @@ impl Key {
     }
 
     /// The letter of the kind, and the address. The store identifies owners by them.
+    #[inline]
     pub fn parts(&self) -> (u8, &str) {
         match self {
             Self::User(jid) => (b'u', jid.as_str()),
@@ -49,6 +50,7 @@ impl Key {
     }
 
     /// Its bare JID.
+    #[inline]
     pub fn jid(&self) -> &BareJid {
         match self {
             Self::User(jid) | Self::Room(jid) | Self::Node(jid) | Self::Service(jid) | Self::Domain(jid) => {

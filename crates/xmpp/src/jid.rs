@@ -63,31 +63,37 @@ impl Jid {
     }
 
     /// The whole address, prepared.
+    #[inline]
     pub fn as_str(&self) -> &str {
         self.0.whole()
     }
 
     /// The localpart, if there is one.
+    #[inline]
     pub fn local(&self) -> Option<&str> {
         self.0.local()
     }
 
     /// The domainpart.
+    #[inline]
     pub fn domain(&self) -> &str {
         self.0.domain()
     }
 
     /// The resourcepart, if there is one.
+    #[inline]
     pub fn resource(&self) -> Option<&str> {
         self.0.resource()
     }
 
     /// The address without its resourcepart, as text.
+    #[inline]
     pub fn bare(&self) -> &str {
         self.0.bare()
     }
 
     /// True if the JID has no resourcepart.
+    #[inline]
     pub fn is_bare(&self) -> bool {
         self.0.resource().is_none()
     }
@@ -132,16 +138,19 @@ impl BareJid {
     }
 
     /// The address, prepared.
+    #[inline]
     pub fn as_str(&self) -> &str {
         self.0.bare()
     }
 
     /// The localpart, if there is one.
+    #[inline]
     pub fn local(&self) -> Option<&str> {
         self.0.local()
     }
 
     /// The domainpart.
+    #[inline]
     pub fn domain(&self) -> &str {
         self.0.domain()
     }
@@ -176,26 +185,31 @@ impl FullJid {
     }
 
     /// The whole address, prepared.
+    #[inline]
     pub fn as_str(&self) -> &str {
         self.0.whole()
     }
 
     /// The localpart, if there is one.
+    #[inline]
     pub fn local(&self) -> Option<&str> {
         self.0.local()
     }
 
     /// The domainpart.
+    #[inline]
     pub fn domain(&self) -> &str {
         self.0.domain()
     }
 
     /// The resourcepart.
+    #[inline]
     pub fn resource(&self) -> &str {
         self.0.resource().unwrap_or_default()
     }
 
     /// The address without its resourcepart, as text.
+    #[inline]
     pub fn bare(&self) -> &str {
         self.0.bare()
     }

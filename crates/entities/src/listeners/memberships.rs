@@ -29,6 +29,7 @@ impl Listener for Memberships {
     const RECORDS: &[(&str, Recover<Self>)] =
         &[(ROOMS, |all, record| *all = stored::read(record).unwrap_or_default())];
 
+    #[inline]
     fn hear(account: &mut Account<'_, Self>, fact: Fact<'_>) {
         if let Fact::Leaving { .. } = fact {
             let rooms = account.rooms.iter().filter_map(|room| BareJid::parse(room).ok());
@@ -45,6 +46,7 @@ impl Listener for Memberships {
     }
 
     /// Takes and stores a room's report that the account belongs to it, or does not any more.
+    #[inline]
     fn judge(account: &mut Account<'_, Self>, gate: Gate, stanza: &Stanza) -> Step {
         let Some(belongs) = (gate == Gate::Admitted).then(|| Belongs::within(stanza)).flatten() else {
             return Step::Continue;

@@ -25,7 +25,7 @@ pub(crate) trait Listener: Default + Send + 'static {
     /// True if its state stays when the account's data is erased.
     const OUTLIVES_ACCOUNT: bool = false;
 
-    /// Something has happened.
+    /// Something has happened. Mark it `#[inline]`, as `judge`: a fact that it ignores then costs no call.
     fn hear(_: &mut Account<'_, Self>, _: Fact<'_>) {}
 
     /// May take or refuse a received stanza. The first listener that does so counts.

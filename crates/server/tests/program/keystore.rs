@@ -224,7 +224,9 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
             Some(before) => rows += before,
             None => {
                 rows += copies - 1;
-                text.extend((0..copies).map(|it| line.replace("d0.example", &format!("d{it}.example")) + "\n"));
+                text.extend(
+                    (0..copies).map(|it| line.replace("d0.example", &format!("d{it}.example")) + "\n"),
+                );
             }
         }
     }

@@ -86,23 +86,28 @@ impl Address {
         self.is_plain
     }
 
+    #[inline]
     pub(super) fn whole(&self) -> &str {
         &self.text
     }
 
+    #[inline]
     pub(super) fn bare(&self) -> &str {
         &self.text[..usize::from(self.bare_len)]
     }
 
+    #[inline]
     pub(super) fn local(&self) -> Option<&str> {
         (self.local_len > 0).then(|| &self.text[..usize::from(self.local_len)])
     }
 
+    #[inline]
     pub(super) fn domain(&self) -> &str {
         let start = if self.local_len == 0 { 0 } else { usize::from(self.local_len) + 1 };
         &self.text[start..usize::from(self.bare_len)]
     }
 
+    #[inline]
     pub(super) fn resource(&self) -> Option<&str> {
         self.text.get(usize::from(self.bare_len) + 1..)
     }

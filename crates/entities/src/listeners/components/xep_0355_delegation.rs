@@ -57,12 +57,14 @@ impl Listener for Delegations {
     const FEATURES: &[Feature] = &[FEATURE];
     const OUTLIVES_ACCOUNT: bool = true;
 
+    #[inline]
     fn hear(account: &mut Delegating<'_>, fact: Fact<'_>) {
         if matches!(fact, Fact::Retiring) && !account.open.is_empty() {
             account.give_up_delegated();
         }
     }
 
+    #[inline]
     fn judge(account: &mut Delegating<'_>, gate: Gate, stanza: &Stanza) -> Step {
         // A user who blocks the component still gets its answers in the server's name.
         if gate == Gate::First { account.take_delegated_answer(stanza) } else { Step::Continue }

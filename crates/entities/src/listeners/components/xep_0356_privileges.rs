@@ -44,6 +44,7 @@ impl Listener for Privileges {
     const FEATURES: &[Feature] = &[FEATURE];
     const OUTLIVES_ACCOUNT: bool = true;
 
+    #[inline]
     fn hear(account: &mut Privileged<'_>, fact: Fact<'_>) {
         match fact {
             // 6.1. The component's entity keeps the current state, for when the component reconnects.
@@ -55,6 +56,7 @@ impl Listener for Privileges {
         }
     }
 
+    #[inline]
     fn judge(account: &mut Privileged<'_>, gate: Gate, stanza: &Stanza) -> Step {
         match (gate, stanza.kind()) {
             // There need not be an account: a component may also speak for the server.

@@ -44,6 +44,7 @@ impl Listener for Conversations {
     const FEATURES: &[Feature] = &[xep_0430_inbox::FEATURE];
     const RECORDS: &[(&str, Recover<Self>)] = &[(SUMMARY, |it, value| it.summary = stored::read(value))];
 
+    #[inline]
     fn hear(chats: &mut Chats<'_>, fact: Fact<'_>) {
         match fact {
             Fact::Sent { .. } | Fact::Stored(..) | Fact::ItemPublished { .. } if chats.summary.is_none() => {}

@@ -35,6 +35,7 @@ impl Listener for Joined {
     const RECORDS: &[(&str, Recover<Self>)] =
         &[(JOINED, |joined, record| *joined = stored::read(record).unwrap_or_default())];
 
+    #[inline]
     fn hear(account: &mut Member<'_>, fact: Fact<'_>) {
         if let Fact::Leaving { .. } = fact {
             let key = groups::key(account.jid());
@@ -47,6 +48,7 @@ impl Listener for Joined {
     }
 
     /// A user who blocks the server's domain is still in its groups.
+    #[inline]
     fn judge(account: &mut Member<'_>, gate: Gate, stanza: &Stanza) -> Step {
         if gate != Gate::First || stanza.kind() != Kind::Iq || !Update::is_in(stanza) {
             return Step::Continue;

@@ -37,6 +37,7 @@ impl Listener for Pep {
     const EXPORTED: &[Stage] =
         &[private::EXPORTED, vcard::EXPORTED, transfer::EXPORTED_NODES, transfer::EXPORTED_ITEMS];
 
+    #[inline]
     fn hear(account: &mut Nodes<'_>, fact: Fact<'_>) {
         match fact {
             Fact::Leaving { knows_services } => account.leave_nodes(knows_services),
@@ -66,6 +67,7 @@ impl Listener for Pep {
         }
     }
 
+    #[inline]
     fn judge(account: &mut Nodes<'_>, gate: Gate, stanza: &Stanza) -> Step {
         match (gate, stanza.kind()) {
             // The rights of a blocked account also end with it.

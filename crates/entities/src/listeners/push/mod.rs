@@ -31,6 +31,7 @@ impl Listener for Push {
     const FEATURES: &[Feature] = &[xep_0357_push::FEATURE];
     const RECORDS: &[(&str, Recover<Self>)] = &[(PUSHES, |push, record| *push = Self::recover(record))];
 
+    #[inline]
     fn hear(account: &mut Waking<'_>, fact: Fact<'_>) {
         let at = account.now.unix;
         match fact {

@@ -32,6 +32,7 @@ type Reporting<'a> = Account<'a, Reports>;
 impl Listener for Reports {
     const FEATURES: &[Feature] = &[xep_0377_reports::FEATURE];
 
+    #[inline]
     fn hear(account: &mut Reporting<'_>, fact: Fact<'_>) {
         if let Fact::Blocked(request) = fact {
             account.report_blocked(request);
@@ -39,6 +40,7 @@ impl Listener for Reports {
     }
 
     /// Stores a report at the host, and removes some that have expired.
+    #[inline]
     fn judge(host: &mut Reporting<'_>, gate: Gate, stanza: &Stanza) -> Step {
         let report = (gate == Gate::Guarded && host.jid().local().is_none()).then(|| Report::within(stanza));
         let Some(report) = report.flatten() else { return Step::Continue };

@@ -21,6 +21,7 @@ pub(crate) struct Watches {
 type Traced<'a> = Account<'a, Watches>;
 
 impl Listener for Watches {
+    #[inline]
     fn hear(account: &mut Traced<'_>, fact: Fact<'_>) {
         if !account.watches.is_empty() {
             account.follow(fact);

@@ -16,6 +16,7 @@ pub(crate) struct OfAccount;
 pub(super) type Source<'a> = Account<'a, OfAccount>;
 
 impl Listener for OfAccount {
+    #[inline]
     fn hear(account: &mut Source<'_>, fact: Fact<'_>) {
         if account.hosts().webhooks.is_empty() {
             return;
