@@ -76,6 +76,7 @@ no_rust() {
 # need_rust [COMPONENT...]: a compiler of the version that rust-toolchain.toml names, by whatever name it is installed.
 need_rust() {
     need_program cc gcc libc6-dev
+    [ -n "${WITHOUT_SCRIPTS-}" ] || need_program c++ g++
     # The distribution's cargo, of another version, must not stand before rustup's.
     rust_is_there || PATH="${CARGO_HOME:-$HOME/.cargo}/bin:$PATH"
     if ! rust_is_there && command -v rustup >/dev/null; then
@@ -104,6 +105,8 @@ need_rust() {
 
 # compile_server [FLAG...]: compiles target/quick/stentor, and says what to expect.
 compile_server() {
+    local engine=(--features scripts) WITHOUT_SCRIPTS=
+    grep -qs '^ *\[\[ *script *\]\]' "${STENTOR_CONFIG-}" || engine=() WITHOUT_SCRIPTS=yes
     need_rust
     if [ -e "${CARGO_TARGET_DIR:-$PWD/target}/quick/stentor" ]; then
         say "compiling what has changed since the last start"
@@ -111,5 +114,6 @@ compile_server() {
         say "downloading and compiling about 350 crates: about 6 minutes on two cores, and only this once"
         say "this build optimises messages and logins; cargo install and ./scripts/package optimise the rest too"
     fi
-    cargo build --locked --profile quick --package stentor-server "$@"
+    [ -z "$WITHOUT_SCRIPTS" ] || say "the engine for scripts is left out; a start with a [[script]] in the settings adds it"
+    cargo build --locked --profile quick --package stentor-server --no-default-features --features fjall,sled "${engine[@]}" "$@"
 }

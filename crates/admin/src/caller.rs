@@ -55,6 +55,8 @@ pub enum Identity {
     },
     /// An account that has a role.
     Account(BareJid),
+    /// The script with this name.
+    Script(String),
 }
 
 impl fmt::Display for Identity {
@@ -63,6 +65,7 @@ impl fmt::Display for Identity {
             Self::Operator => f.write_str("operator"),
             Self::Token { id, name } => write!(f, "token {id} ({name})"),
             Self::Account(jid) => write!(f, "{jid}"),
+            Self::Script(name) => write!(f, "script {name}"),
         }
     }
 }

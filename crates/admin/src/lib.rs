@@ -4,11 +4,12 @@
 //! and the ad-hoc commands are loops over that table. Every call passes [`Context::dispatch`], which checks the [`Caller`]'s rights and
 //! writes the audit log.
 
-pub mod ad_hoc;
+mod ad_hoc;
 mod administrators;
 mod api;
 mod audit;
 mod caller;
+mod calls;
 pub mod cli;
 mod context;
 mod dispatch;

@@ -126,7 +126,9 @@ impl Context {
                 jid: jid.to_string(),
                 credential: self.credential_of(jid).await?.unwrap_or_default(),
             },
-            Identity::Operator => return Err(ControlError::forbidden("the operator logs in by a link")),
+            Identity::Operator | Identity::Script(_) => {
+                return Err(ControlError::forbidden("the operator logs in by a link"));
+            }
         };
         self.store_login(LOGIN, holder, LOGIN_TIME.as_millis() as u64).await
     }

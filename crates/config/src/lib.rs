@@ -8,6 +8,7 @@ mod access_key;
 mod acme;
 mod admin;
 mod auth;
+mod block_list;
 mod by_domain;
 mod calls;
 mod certificate;
@@ -33,10 +34,12 @@ mod login;
 mod mend;
 mod misnamed;
 mod mistake;
+mod named;
 mod profile;
 mod rule;
 mod runtime;
 mod s3;
+mod script;
 mod secrets;
 mod setting;
 mod store;
@@ -56,6 +59,7 @@ use std::time::SystemTime;
 pub use acme::AcmeConfig;
 pub use admin::AdminConfig;
 pub use auth::{AuthConfig, Mechanism};
+pub use block_list::BlockListConfig;
 pub use calls::{CallServerConfig, CallsConfig};
 pub use certificate::{certificate_names, certificate_problems, covers};
 pub use chain::in_order;
@@ -78,6 +82,7 @@ pub use mistake::{Mistake, Mistakes, Place, Severity};
 pub use profile::{DEFAULT_PROFILE, ProfileConfig};
 pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
+pub use script::ScriptConfig;
 pub use setting::{Change, Diff, Listed, Reload};
 pub use stentor_logins::{LoginSettings, ProviderKind};
 pub use stentor_store::Engine;
@@ -135,6 +140,10 @@ pub struct Config {
     pub components: ComponentsConfig,
     /// The receivers of events.
     pub webhooks: Vec<WebhookConfig>,
+    /// The operator's own rules, in the order in which they run.
+    pub scripts: Vec<ScriptConfig>,
+    /// Lists of spammers.
+    pub block_lists: Vec<BlockListConfig>,
     /// Servers for calls.
     pub calls: CallsConfig,
     /// The domains served, at least one.
@@ -165,6 +174,8 @@ impl Default for Config {
             federation: FederationConfig::default(),
             components: ComponentsConfig::default(),
             webhooks: Vec::new(),
+            scripts: Vec::new(),
+            block_lists: Vec::new(),
             calls: CallsConfig::default(),
             hosts: Vec::new(),
             profiles: Vec::new(),
@@ -192,7 +203,9 @@ impl Component for Config {
         live("s3", &At(|config: &mut Self| &mut config.s3, Section)),
         live("federation", &At(|config: &mut Self| &mut config.federation, Section)),
         live("components", &At(|config: &mut Self| &mut config.components, Section)),
-        live("webhook", &At(|config: &mut Self| &mut config.webhooks, webhook::Webhooks)),
+        live("webhook", &At(|config: &mut Self| &mut config.webhooks, named::Each)),
+        live("script", &At(|config: &mut Self| &mut config.scripts, named::Each)),
+        live("block_list", &At(|config: &mut Self| &mut config.block_lists, named::Each)),
         live("calls", &At(|config: &mut Self| &mut config.calls, Section)),
         live("host", &At(|config: &mut Self| &mut config.hosts, host::Hosts)),
         live("profile", &At(|config: &mut Self| &mut config.profiles, profile::Profiles)),
@@ -235,7 +248,8 @@ impl Config {
     ) -> Result<Loaded, ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (config, mut mistakes, root) = read(path, &text, environment);
+        let (mut config, mut mistakes, root) = read(path, &text, environment);
+        mistakes.extend(script::load(&mut config, &root));
         for (index, host) in config.hosts.iter().enumerate() {
             let node = root.get("host").and_then(|hosts| hosts.item(index));
             mistakes.extend(certificate::check(host, &config.tls, &format!("host.{index}"), node, now));
@@ -370,6 +384,7 @@ impl Config {
             cluster.resolve(base);
         }
         self.webhooks.iter_mut().for_each(|webhook| webhook.resolve(base));
+        self.scripts.iter_mut().for_each(|script| script.resolve(base));
         self.components.secrets.values_mut().for_each(|path| *path = base.join(&path));
         self.federation.authorities.iter_mut().for_each(|path| *path = base.join(&path));
         for host in self.host_settings() {

@@ -15,8 +15,11 @@ pub const HOSTS_MAX: usize = 1_000;
 /// Profiles in the file. They are kinds of domains, such as the plans that a provider offers.
 pub const PROFILES_MAX: usize = 100;
 
-/// Webhooks in the file. An event is stored once for each that wants it.
-pub const WEBHOOKS_MAX: usize = 32;
+/// Webhooks in the file, and the same for scripts and block lists. An event is stored once for each webhook that wants it.
+pub const NAMED_MAX: usize = 32;
+
+/// The size of a script's file.
+pub const SCRIPT_BYTES_MAX: usize = 512 * 1024;
 
 /// Secrets of one webhook. Each signs every request, and a change of the secret needs two.
 pub const WEBHOOK_SECRETS_MAX: usize = 4;

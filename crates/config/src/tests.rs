@@ -40,6 +40,19 @@ fn default_with_hosts_of(config: &Config) -> Config {
         ..Default::default()
     });
     expected.webhooks = named.collect();
+    let given = config.scripts.iter().cloned();
+    let named = given.map(|ScriptConfig { name, file, secret_file, authority, .. }| ScriptConfig {
+        name,
+        file,
+        secret_file,
+        authority,
+        ..Default::default()
+    });
+    expected.scripts = named.collect();
+    let given = config.block_lists.iter().cloned();
+    expected.block_lists = given
+        .map(|BlockListConfig { name, service, .. }| BlockListConfig { name, service, ..Default::default() })
+        .collect();
     for host in &mut expected.hosts {
         let given = host.clone();
         *host = HostConfig {

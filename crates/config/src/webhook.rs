@@ -9,17 +9,17 @@ use zeroize::Zeroizing;
 
 use super::Config;
 use super::certificate::{Check, Content};
-use super::cluster::is_label;
 use super::host::change;
-use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX, WEBHOOKS_MAX};
+use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
 use super::mistake::{Mistake, Severity};
+use super::named::{Name, Named};
 use super::rule::{DomainName, File, Flag, Integer, OneOf, Optional, Several, host_and_port};
-use super::setting::{At, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, join, live};
-use super::tree::{Node, Table, Value};
+use super::setting::{At, Component, Diff, Reader, Reload, Rule, Setting, live};
+use super::tree::{Node, Table};
 
 const SECRETS: &str = "a file with a secret in each line: whsec_ and 24 to 64 random bytes in base64";
 
-/// See the module.
+/// The settings of one receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebhookConfig {
     /// The name of its backlog, and in metrics and commands.
@@ -62,7 +62,7 @@ impl Default for WebhookConfig {
 }
 
 const EVENTS: Several<OneOf<Kind>> = Several { item: OneOf(Kind::NAMED), min: 1, max: Kind::NAMED.len() };
-const DOMAINS: Several<DomainName> = Several { item: DomainName, min: 0, max: HOSTS_MAX };
+pub(super) const DOMAINS: Several<DomainName> = Several { item: DomainName, min: 0, max: HOSTS_MAX };
 const ANSWER: Integer = Integer { min: 1, max: 120, unit: "seconds" };
 const BATCH: Integer = Integer { min: 1, max: 1_000, unit: "events" };
 const BACKLOG: Integer = Integer { min: 64 << 10, max: 1 << 40, unit: "bytes" };
@@ -152,7 +152,7 @@ impl std::fmt::Debug for WebhookUrl {
     }
 }
 
-struct Url;
+pub(super) struct Url;
 
 impl Rule<WebhookUrl> for Url {
     fn allowed(&self) -> String {
@@ -175,83 +175,11 @@ impl Rule<WebhookUrl> for Url {
     }
 }
 
-struct Name;
+impl Named for WebhookConfig {
+    const HEADER: &str = "webhook";
 
-impl Rule<String> for Name {
-    fn allowed(&self) -> String {
-        "1 to 63 lower-case letters, digits and -".to_owned()
-    }
-
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
-        if !is_label(text) {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
-        }
-        is_label(text).then(|| text.to_owned())
-    }
-
-    fn show(&self, value: &String) -> String {
-        value.clone()
-    }
-}
-
-/// The list of webhooks. Each name occurs once.
-pub(super) struct Webhooks;
-
-impl Rule<Vec<WebhookConfig>> for Webhooks {
-    fn allowed(&self) -> String {
-        format!("up to {WEBHOOKS_MAX} tables, each headed [[webhook]]")
-    }
-
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Vec<WebhookConfig>> {
-        let Value::List(items) = &node.value else {
-            reader.wrong_type(node, self.allowed());
-            return None;
-        };
-        if items.len() > WEBHOOKS_MAX {
-            reader.mistake(&node.place, format!("has {} entries", items.len()), self.allowed());
-            return None;
-        }
-        let mut webhooks: Vec<WebhookConfig> = Vec::with_capacity(items.len());
-        for (index, item) in items.iter().enumerate() {
-            reader.within(&index.to_string(), |reader| {
-                let Some(webhook): Option<WebhookConfig> = Section.read(item, reader) else { return };
-                if !webhook.name.is_empty() && webhooks.iter().any(|other| other.name == webhook.name) {
-                    let what = format!("has the name {}, which is there twice", webhook.name);
-                    reader.mistake(&item.place, what, "each name once".to_owned());
-                }
-                webhooks.push(webhook);
-            });
-        }
-        (webhooks.len() == items.len()).then_some(webhooks)
-    }
-
-    fn show(&self, value: &Vec<WebhookConfig>) -> String {
-        let names: Vec<_> = value.iter().map(|webhook| webhook.name.as_str()).collect();
-        format!("[{}]", names.join(", "))
-    }
-
-    fn compare(
-        &self,
-        path: &str,
-        _: Reload,
-        old: &mut Vec<WebhookConfig>,
-        new: &mut Vec<WebhookConfig>,
-        diff: &mut Diff,
-    ) {
-        for webhook in old.iter_mut() {
-            let name = join(path, &webhook.name);
-            match new.iter_mut().find(|other| other.name == webhook.name) {
-                Some(other) => Section.compare(&name, Reload::Live, webhook, other, diff),
-                None => diff.applied.push(change(name, "defined", "not defined")),
-            }
-        }
-        let added = new.iter().filter(|webhook| !old.iter().any(|other| other.name == webhook.name));
-        diff.applied.extend(added.map(|webhook| change(join(path, &webhook.name), "not defined", "defined")));
-    }
-
-    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
-        Rule::<WebhookConfig>::list(&Section, path, reload, list);
+    fn name(&self) -> &str {
+        &self.name
     }
 }
 
@@ -281,18 +209,23 @@ pub fn read_webhook_secrets(text: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Stri
     }
 }
 
+/// Checks the file of a setting `secret_file`.
+pub(super) fn check_secrets(check: &mut Check<'_>, path: &Path) {
+    if !path.as_os_str().is_empty()
+        && let Some(text) = check.read("secret_file", path, Content::Secret, SECRETS)
+        && let Err(why) = read_webhook_secrets(&text)
+    {
+        check.note(Severity::Error, "secret_file", format!("{} {why}", path.display()), SECRETS);
+    }
+}
+
 /// The mistakes in the files that webhooks name.
 pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
     let mut mistakes = Vec::new();
     for (index, webhook) in config.webhooks.iter().enumerate() {
         let (name, path) = (format!("webhook.{index}"), &webhook.secret_file);
         let mut check = Check::new(&name, root.get("webhook").and_then(|webhooks| webhooks.item(index)));
-        if !path.as_os_str().is_empty()
-            && let Some(text) = check.read("secret_file", path, Content::Secret, SECRETS)
-            && let Err(why) = read_webhook_secrets(&text)
-        {
-            check.note(Severity::Error, "secret_file", format!("{} {why}", path.display()), SECRETS);
-        }
+        check_secrets(&mut check, path);
         if webhook.authority.is_some() {
             check.authorities("authority", webhook.authority.as_slice());
         }
@@ -301,18 +234,20 @@ pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
     mistakes
 }
 
-/// Reports a domain of a filter that no event has: events name the host, and not its services.
+/// Reports a domain of a filter of a webhook or a script that no event has: events name the host, and not its services.
 pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
-    for (index, webhook) in config.webhooks.iter().enumerate() {
-        let node = root.get("webhook").and_then(|webhooks| webhooks.item(index));
+    let webhooks = config.webhooks.iter().enumerate().map(|(index, it)| ("webhook", index, &it.domains));
+    let scripts = config.scripts.iter().enumerate().map(|(index, it)| ("script", index, &it.domains));
+    for (list, index, domains) in webhooks.chain(scripts) {
+        let node = root.get(list).and_then(|tables| tables.item(index));
         let Some(node) = node else { continue };
         for host in &config.hosts {
             let services = [host.rooms_at(), host.pubsub_at()].into_iter().flatten();
-            for service in services.filter(|service| webhook.domains.contains(service)) {
+            for service in services.filter(|service| domains.contains(service)) {
                 let what = format!("has {service}, which is a service of {}", host.domain);
                 let allowed = "domains of hosts; each covers its rooms and nodes".to_owned();
                 reader
-                    .within(&format!("webhook.{index}.domains"), |it| it.mistake(&node.place, what, allowed));
+                    .within(&format!("{list}.{index}.domains"), |it| it.mistake(&node.place, what, allowed));
             }
         }
     }

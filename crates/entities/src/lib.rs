@@ -19,6 +19,7 @@ mod pubsub;
 mod remote;
 mod room;
 mod room_service;
+pub mod scripts;
 pub mod specifications;
 pub mod standing;
 mod stanza;

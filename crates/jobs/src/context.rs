@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use stentor_entities::{Hosts, State};
 use stentor_runtime::Administration;
 
+use crate::block_lists::BlockLists;
 use crate::certificates::Keystore;
 use crate::domains::{Keeper, state_name};
 use crate::job::Statuses;
@@ -24,6 +25,8 @@ pub struct Context {
     pub keystore: Arc<Keystore>,
     /// Sends events to their receivers.
     pub webhooks: Arc<Webhooks>,
+    /// The sources of block lists.
+    pub block_lists: Arc<BlockLists>,
     /// The services that check logins.
     pub providers: Arc<Providers>,
     /// The state of each job.

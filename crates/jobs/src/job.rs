@@ -61,6 +61,7 @@ impl Context {
             self.keep_certificates(),
             self.keep_domains(),
             self.send_webhooks(),
+            self.follow_block_lists(),
             self.recheck_logins(),
             self.expire_messages(),
             self.clean_uploads(files),

@@ -2,6 +2,7 @@
 //!
 //! Each kind of work is a `Job`. One loop in `job.rs` runs them all, and keeps the [`Status`] of each.
 
+pub mod block_lists;
 pub mod certificates;
 mod context;
 pub mod domains;

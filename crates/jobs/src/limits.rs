@@ -109,3 +109,14 @@ pub const CLEANING_PAUSE: Duration = Duration::from_secs(3_600);
 
 /// The same after a failure. Members also tell each other this often how much they have stored.
 pub const CLEANING_PAUSE_SHORT: Duration = Duration::from_secs(300);
+
+/// Entries of all block lists together. Each change stores and sends all of them, with 21 bytes each.
+pub const BLOCK_LIST_ENTRIES_MAX: usize = 100_000;
+/// Items of a block list that one request asks for.
+pub(crate) const BLOCK_LIST_PAGE: usize = 500;
+/// The time for its answer.
+pub(crate) const BLOCK_LIST_ANSWER_TIME: Duration = Duration::from_secs(60);
+/// The pause after a fetch that has failed.
+pub(crate) const BLOCK_LIST_RETRY: Duration = Duration::from_secs(60);
+/// The time between two looks at whether a list is due, and whether this member is in charge.
+pub(crate) const BLOCK_LIST_PAUSE: Duration = Duration::from_secs(10);

@@ -133,6 +133,7 @@ impl WebService {
             name,
             id: id.map(text),
             issuer: "http".to_owned(),
+            claims: None,
             password_changed: password_changed.map(text),
         }))
     }

@@ -27,6 +27,8 @@ pub struct Person {
     pub password_changed: Option<String>,
     /// Names the source of the id. Ids of two sources are never compared. It is stored, so its form must not change.
     pub issuer: String,
+    /// The claims of a signed token, as JSON.
+    pub claims: Option<String>,
 }
 
 /// The provider gave no answer that can be trusted. This says nothing about the person.

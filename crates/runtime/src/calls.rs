@@ -1,7 +1,7 @@
 //! Requests that entities pass to the server, such as the commands of an administrator's client.
 
 use crate::start::{Administration, Shared};
-use stentor_engine::{Event, Key};
+use stentor_engine::Event;
 use stentor_xmpp::Stanza;
 
 /// Receives a request. It is called on an arbiter, and must not block.
@@ -16,10 +16,10 @@ impl Shared {
 }
 
 impl Administration {
-    /// Sends the answer to such a request to the client that it names, on whichever member its account is.
+    /// Sends the answer to such a request to the client, account or room that it names, on whichever member that is.
     pub fn answer_call(&self, answer: Stanza) {
-        if let Some(account) = answer.to().map(|client| client.to_bare()) {
-            self.shared.dispatch(Key::User(account), Event::Relay(answer));
+        if let Some(key) = answer.to().and_then(|to| self.hosts().reader_of(to)) {
+            self.shared.dispatch(key, Event::Relay(answer));
         }
     }
 }

@@ -56,4 +56,4 @@ pub use socket::Socket;
 pub use start::{Administration, Derive, Membership, Runtime, Shared, StartError};
 pub use stentor_cluster::EndReason;
 pub use stentor_cluster::arbiter::{Report, ToMember};
-pub use stentor_entities::{Incoming, protocol};
+pub use stentor_entities::{Incoming, protocol, scripts::Hook};

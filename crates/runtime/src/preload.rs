@@ -57,9 +57,11 @@ pub(crate) fn wake(shared: &Arc<Shared>, slots: impl IntoIterator<Item = Slot>) 
 async fn wake_all(shared: &Arc<Shared>, slots: Arc<[Slot]>) {
     let mut asleep = Vec::new();
     // A single server has streams that wait to be resumed there. A cluster has accounts of guests that another member
-    // has left behind. They are removed when they are loaded.
+    // has left behind. They are removed when they are loaded. Both have owners with timers of scripts.
     let hosts = shared.hosts();
-    let has_resting = !hosts.is_clustered || hosts.domains.has_profile(|profile| profile.has_guests);
+    let has_resting = !hosts.is_clustered
+        || !hosts.scripts.is_empty()
+        || hosts.domains.has_profile(|profile| profile.has_guests);
     drop(hosts);
     let resting = has_resting.then_some(Having::Resting);
     // Rooms are loaded to ask their occupants whether they are still there.

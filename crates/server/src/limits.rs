@@ -66,3 +66,6 @@ pub const CERTIFICATE_MISSED: Duration = Duration::from_secs(10);
 /// How long the store may take to answer a question about readiness. A server with slower logins is not ready, and
 /// the answer must not be delayed any longer.
 pub const READY_TIME: Duration = Duration::from_secs(2);
+
+/// The size of one script's actions that wait. Beyond it, the oldest are dropped, and count as a failure.
+pub(crate) const SCRIPT_BACKLOG_BYTES_MAX: u64 = 1 << 30;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use stentor_admin::operations::server::ReloadReport;
 use stentor_admin::{Answer, ControlError, Phase, Process};
 use stentor_config::{Config, Diff, settings_digest};
-use stentor_entities::Hosts;
+use stentor_entities::{Hosts, Rules};
 use stentor_jobs::certificates::Settings;
 use stentor_jobs::domains::check_configuration;
 use stentor_jobs::providers::ProviderTable;
@@ -72,6 +72,7 @@ impl Server {
             Ok((mut report, hosts, derive)) => {
                 let digest = settings_digest(&self.config());
                 let waits = self.connections.jobs.keeper.reload(hosts, derive, digest).await;
+                wiring::warn_of_level(&self.hosts());
                 self.connections.jobs.keystore.look_again();
                 wiring::warn_of_certificates(&self.config(), &self.connections.jobs.keystore);
                 if let Some(warning) = waits {
@@ -125,12 +126,9 @@ impl Server {
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {
             federation.tls.store(Arc::new(tls));
-            federation.replace_settings(wiring::federation_settings(
-                &next,
-                Arc::new(table.clone()),
-                secret.dialback(),
-            ));
         }
+        self.renew_federation(&next);
+        jobs.block_lists.configure(&next.block_lists);
         services.settings.store(Arc::new(wiring::stream_settings(&next, &table, secret)));
         services.limits.store(Arc::new(wiring::session_limits(&next)));
         services.addresses.set_limits(wiring::address_limits(&next));
@@ -140,6 +138,29 @@ impl Server {
         loaded.warnings.log();
         self.log_reload(&changes);
         Ok((ReloadReport { changes, warnings: loaded.warnings.lines() }, hosts, derive))
+    }
+
+    /// Puts the settings for other servers in force, with the servers that operators have blocked.
+    fn renew_federation(&self, config: &Config) {
+        let Connections { services, federation: Some(federation), .. } = &self.connections else { return };
+        let (table, secret) =
+            (wiring::Table(services.administration.clone()), services.settings.load().secret().dialback());
+        let hosts = self.hosts();
+        federation.replace_settings(wiring::federation_settings(
+            config,
+            Arc::new(table),
+            hosts.domains.rules(Rules::ALL),
+            secret,
+        ));
+    }
+
+    /// Puts the blocks of the catalog in force after each change, until the future is dropped.
+    pub(crate) async fn follow_catalog(self: Arc<Self>) {
+        loop {
+            self.connections.jobs.keeper.changed.notified().await;
+            // A reload must not come between.
+            self.renew_federation(&self.config.lock().unwrap_or_else(PoisonError::into_inner));
+        }
     }
 
     /// Loads renewed certificates, and warns of those that expire.

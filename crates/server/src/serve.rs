@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use stentor_admin::monitor::Monitor;
 use stentor_admin::socket::{ControlServer, Desk};
-use stentor_admin::{Context, Phase, Process, Shares, ad_hoc};
+use stentor_admin::{Context, Phase, Process, Shares};
 use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
@@ -87,10 +87,13 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         keystore: Keystore::new(administration.clone(), keys, key_settings),
         webhooks: Webhooks::new(administration.clone(), endpoints),
         providers: Providers::new(administration.clone(), providers),
+        block_lists: Arc::default(),
         statuses: Arc::default(),
         administration,
     };
+    jobs.block_lists.configure(&config.block_lists);
     wiring::warn_of_certificates(&config, &jobs.keystore);
+    wiring::warn_of_level(&jobs.hosts());
     let monitor = Monitor::new(jobs.clone());
     let asked = Arc::clone(&monitor);
     runtime.shared().answer_by(move |_, question| Box::pin(Arc::clone(&asked).answer_member(question)));
@@ -133,8 +136,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         phase: sender,
         started: Instant::now(),
     };
+    accepting.push(tokio::spawn(Arc::clone(&server).follow_catalog()));
     accepting.push(tokio::spawn(Monitor::run(context.clone())));
-    runtime.shared().on_call(ad_hoc::receiver(&context));
+    runtime.shared().on_call(context.receiver());
     wiring::accept_admin(admin_ports, &context)?;
     desk.open(context.clone());
     if let (Some(http), Some(somebody)) = (&http, somebody) {

@@ -17,6 +17,8 @@ pub enum Of {
     Devices,
     /// Runs with a webhook, push and groups.
     Listeners,
+    /// Runs with a script.
+    Scripts,
 }
 
 macro_rules! coverage {
@@ -124,6 +126,8 @@ coverage! {
     notifications: Devices "notifications of a node received",
     events: Listeners "events that a webhook got",
     events_again: Listeners "events that it got again",
+    questions_of_scripts: Scripts "questions of scripts",
+    questions_lost: Scripts "questions of scripts without an answer",
     phones_woken: Listeners "phones that were woken",
     phones_disabled: Listeners "phones that had disabled push, and slept through a message",
     shares: Listeners "contacts by a group in the end",
@@ -143,7 +147,7 @@ impl Coverage {
     /// Events that should have occurred, but did not.
     pub fn missing(&self, members: usize) -> Vec<&'static str> {
         let other = if members == 1 { Of::Several } else { Of::One };
-        let is_due = |of| of != other && !matches!(of, Of::Two | Of::Devices | Of::Listeners);
+        let is_due = |of| of != other && !matches!(of, Of::Two | Of::Devices | Of::Listeners | Of::Scripts);
         let missing = self.counts().into_iter().filter(|(of, _, count)| is_due(*of) && *count == 0);
         missing.map(|(_, name, _)| name).collect()
     }

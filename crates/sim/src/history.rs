@@ -158,6 +158,14 @@ impl History {
         self.messages.get(&id).is_some_and(|message| message.is_refused && message.is_doubtful)
     }
 
+    /// The messages of an account.
+    pub(crate) fn sent_by(&self, account: &BareJid) -> impl Iterator<Item = Id> {
+        self.messages
+            .iter()
+            .filter(move |(_, message)| message.from.as_ref() == Some(account))
+            .map(|(id, _)| *id)
+    }
+
     /// True if a client has received this message.
     pub(crate) fn is_delivered(&self, id: Id) -> bool {
         self.messages.get(&id).is_some_and(|message| !message.received.is_empty())

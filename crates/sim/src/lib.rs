@@ -34,6 +34,7 @@ mod presence;
 mod process;
 mod queue;
 mod random;
+mod scripts;
 mod session;
 mod shared_store;
 mod stage;

@@ -1,5 +1,5 @@
 //! Runs the simulator, one seed after the other: `stentor-sim [--members N] [--calm] [--federated] [--devices]
-//! [--listeners] [--upgrade] [--seeds N] [--from N] [--seed N] [--trace]`.
+//! [--listeners] [--scripts] [--upgrade] [--seeds N] [--from N] [--seed N] [--trace]`.
 
 use std::process::ExitCode;
 use stentor_sim::{Coverage, Options, run};
@@ -26,6 +26,10 @@ fn main() -> ExitCode {
                 options.has_devices = true;
                 Some(())
             }
+            "--scripts" => {
+                options.has_scripts = true;
+                Some(())
+            }
             "--listeners" => {
                 options.has_listeners = true;
                 Some(())
@@ -44,7 +48,7 @@ fn main() -> ExitCode {
         };
         if taken.is_none() {
             eprintln!(
-                "usage: stentor-sim [--members N] [--calm] [--federated] [--devices] [--listeners] [--upgrade] [--seeds N] [--from N] [--seed N] [--trace]"
+                "usage: stentor-sim [--members N] [--calm] [--federated] [--devices] [--listeners] [--scripts] [--upgrade] [--seeds N] [--from N] [--seed N] [--trace]"
             );
             return ExitCode::from(2);
         }

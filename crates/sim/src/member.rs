@@ -82,6 +82,7 @@ impl Member {
         hosts.planted = planted;
         hosts.level = stage.level();
         hosts.webhooks = stage.listeners.iter().map(|_| webhook()).collect();
+        hosts.scripts = stage.has_scripts.then(crate::scripts::scripts).unwrap_or_default();
         hosts.is_clustered = stage.is_shared();
         hosts.federation = stage.abroad.as_ref().map(|_| abroad::settings());
         let hosts = Arc::new(hosts);

@@ -156,6 +156,8 @@ pub(crate) struct Stage {
     pub devices: Option<crate::devices::Devices>,
     /// Set if accounts have a webhook, push and groups.
     pub listeners: Option<crate::listeners::Listeners>,
+    /// True if accounts and the room have scripts.
+    pub has_scripts: bool,
     /// Set if the store begins at a lower format level.
     pub upgrade: Option<crate::upgrade::Upgrade>,
     /// Processes that serve clients.
@@ -193,6 +195,7 @@ impl Stage {
             abroad: None,
             devices: None,
             listeners: None,
+            has_scripts: false,
             upgrade: None,
             here: Place { at: 0, incarnation: 0 },
             clock: Clock { boot: 0, rate: 1_000, unix: BEGIN },

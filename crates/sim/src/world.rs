@@ -34,6 +34,8 @@ pub struct Options {
     pub has_listeners: bool,
     /// True if they have these, and the format level rises once no member runs the previous program.
     pub has_upgrade: bool,
+    /// True if scripts refuse, change, count and ask.
+    pub has_scripts: bool,
     /// Bugs that a test switches on.
     pub planted: Planted,
     /// True to print each event to standard error.
@@ -49,6 +51,7 @@ impl Default for Options {
             has_devices: false,
             has_listeners: false,
             has_upgrade: false,
+            has_scripts: false,
             planted: Planted::default(),
             traces: false,
         }
@@ -77,6 +80,7 @@ impl fmt::Display for Failure {
             (options.has_devices, " --devices"),
             (options.has_listeners, " --listeners"),
             (options.has_upgrade, " --upgrade"),
+            (options.has_scripts, " --scripts"),
         ];
         let flags: String = flags.into_iter().filter_map(|(is_on, flag)| is_on.then_some(flag)).collect();
         let again = format!("./scripts/sim --members {members} --seed {seed}{flags} --trace");
@@ -128,6 +132,7 @@ impl World {
         let has_listeners = (options.has_listeners || options.has_upgrade) && stage.plan.keeps;
         stage.listeners = has_listeners.then(Default::default);
         stage.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
+        stage.has_scripts = options.has_scripts;
         stage.disk.plant(options.planted);
         stage.plan.link_limits.planted = options.planted;
         let (length, set_up) = (stage.plan.length, stage.plan.set_up());
@@ -312,6 +317,7 @@ impl World {
             stage.history.violate(missing);
         }
         stage.check_listeners();
+        stage.check_scripts();
         if stage.upgrade.as_ref().is_some_and(|upgrade| upgrade.is_raised && !upgrade.is_finished) {
             stage.history.violate("a member does not follow the store's level".to_owned());
         }

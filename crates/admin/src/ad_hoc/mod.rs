@@ -21,7 +21,7 @@ use crate::{Answer, Caller, Context, ControlError, ControlErrorKind, Entry};
 use xep_0133::{STANDARD, Standard};
 
 /// The receiver of the requests that accounts pass on. They run on the caller's thread.
-pub fn receiver(context: &Context) -> OnCall {
+pub(crate) fn receiver(context: &Context) -> OnCall {
     let (context, thread, arriving) =
         (context.clone(), Handle::current(), Arc::new(Semaphore::new(AD_HOC_ARRIVING_MAX)));
     Box::new(move |request| {

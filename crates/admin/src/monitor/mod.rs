@@ -20,6 +20,7 @@ pub use concerns::{Concern, Subject, UnreachableServer};
 pub(crate) use sampler::{Sample, percentile, slots_by_name};
 
 use crate::limits::{HISTORY_STEP, HISTORY_STEPS};
+use crate::operations::scripts::ScriptEntry;
 
 /// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
 pub struct Monitor {
@@ -52,6 +53,8 @@ pub(crate) struct Report {
     pub unreachable: Vec<UnreachableServer>,
     #[serde(default)]
     pub jobs: Vec<Status>,
+    #[serde(default)]
+    pub scripts: Vec<ScriptEntry>,
 }
 
 impl Monitor {
@@ -86,6 +89,7 @@ impl Monitor {
             concerns: state.concerns.clone(),
             unreachable: state.unreachable.clone(),
             jobs: self.jobs.statuses.all(),
+            scripts: ScriptEntry::all(&administration.hosts()),
         }
     }
 

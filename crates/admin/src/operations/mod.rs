@@ -36,6 +36,8 @@ pub mod room_defaults;
 pub mod room_settings;
 pub mod rooms;
 pub mod s2s;
+pub mod s2s_blocks;
+pub mod scripts;
 pub mod sending;
 pub mod server;
 pub mod sessions;
@@ -141,11 +143,15 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<sending::Publish>(),
     Entry::of::<webhooks::List>(),
     Entry::of::<webhooks::Test>(),
+    Entry::of::<scripts::List>(),
     Entry::of::<s2s::List>(),
     Entry::of::<s2s::Check>(),
     Entry::of::<s2s::Show>(),
     Entry::of::<s2s::Connect>(),
     Entry::of::<s2s::Close>(),
+    Entry::of::<s2s_blocks::Block>(),
+    Entry::of::<s2s_blocks::Unblock>(),
+    Entry::of::<s2s_blocks::Blocked>(),
     Entry::of::<tokens::Create>(),
     Entry::of::<tokens::List>(),
     Entry::of::<tokens::Revoke>(),
@@ -176,7 +182,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<server::Stop>(),
 ];
 
-/// The help of each group of commands. The program itself has the groups `check` and `cluster`.
+/// The help of each group of commands. The program itself has the groups `check`, `cluster` and `script`.
 pub static GROUPS: &[(&str, &str)] = &[
     ("cluster.upgrade", "Show and finish an upgrade, also of a single server"),
     ("domain", "Add, list, close and remove domains"),
@@ -202,5 +208,5 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("webhook", "Show the state of the webhooks, and try one"),
     ("token", "Create, list and revoke the tokens of the HTTP API"),
     ("admin", "Give accounts the rights of an administrator"),
-    ("s2s", "Show and control the connections with other servers"),
+    ("s2s", "Show and control the connections with other servers, and block some"),
 ];

@@ -1,5 +1,6 @@
 //! `stentor overview`: the members, their last minutes, and what needs attention. The console's first page shows it.
 
+use super::scripts::ScriptEntry;
 use std::collections::BTreeMap;
 
 use clap::Args;
@@ -57,6 +58,9 @@ pub struct MemberOverview {
     /// Its background jobs.
     #[serde(default)]
     pub jobs: Vec<Status>,
+    /// Its scripts.
+    #[serde(default)]
+    pub scripts: Vec<ScriptEntry>,
 }
 
 /// The state of a member, as the one that answers sees it.
@@ -205,11 +209,12 @@ impl MemberOverview {
             gone_seconds: None,
             concerns: Vec::new(),
             jobs: Vec::new(),
+            scripts: Vec::new(),
         }
     }
 
     fn with(self, report: Option<Report>) -> Self {
-        let Some(Report { version, uptime_seconds, sessions, concerns, jobs, .. }) = report else {
+        let Some(Report { version, uptime_seconds, sessions, concerns, jobs, scripts, .. }) = report else {
             return self;
         };
         Self {
@@ -218,6 +223,7 @@ impl MemberOverview {
             uptime_seconds: Some(uptime_seconds),
             concerns,
             jobs,
+            scripts,
             ..self
         }
     }

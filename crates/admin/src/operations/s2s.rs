@@ -315,7 +315,7 @@ fn link_line(link: &PeerLinkEntry, domain: &str) -> String {
 }
 
 /// Refuses a domain that this server itself serves. Components have connections.
-fn federation_for<'a>(context: &'a Context, domain: &str) -> Answer<&'a Federation> {
+pub(super) fn federation_for<'a>(context: &'a Context, domain: &str) -> Answer<&'a Federation> {
     if context.hosts().serves(domain) {
         return Err(ControlError::bad_request(format!(
             "{domain} is served here, so there is no connection to it"

@@ -12,9 +12,10 @@ use crate::{Config, DEFAULT_PROFILE};
 /// host DOMAIN keep true
 /// profile NAME keep true
 /// webhook NAME events KIND,KIND domains DOMAIN,DOMAIN text false
+/// script NAME DIGEST
 /// ```
 ///
-/// There is a line for each host, profile and webhook, sorted by their bytes. It has `false` if `keep` is off. The default
+/// There is a line for each host, profile, webhook and script, sorted by their bytes. It has `false` if `keep` is off. The default
 /// profile has a line only then. The number is the same on every platform. A member whose number differs from that
 /// of the running members is refused.
 ///
@@ -50,7 +51,7 @@ pub fn difference(config: &Config, theirs: u64) -> String {
             return format!("this member has the webhook {}, and the others do not", webhook.name);
         }
     }
-    "the others have a host that this member does not have, or profiles, webhooks or several settings differ"
+    "the others have a host that this member does not have, or profiles, webhooks, scripts or several settings differ"
         .to_owned()
 }
 
@@ -66,6 +67,7 @@ fn digest(config: &Config, hosts: &[(&str, bool)]) -> u64 {
     let profiles = config.profiles.iter().filter(|it| it.name != DEFAULT_PROFILE || !it.settings.keep);
     lines.extend(profiles.map(|it| format!("profile {} keep {}\n", it.name, it.settings.keep)));
     lines.extend(config.webhooks.iter().map(|webhook| format!("webhook {}\n", webhook.selection())));
+    lines.extend(config.scripts.iter().map(|script| format!("script {} {}\n", script.name, script.digest())));
     lines.sort();
     let text = format!("stentor settings 1\ncluster {id}\n{}", lines.concat());
     let digest: [u8; 32] = Sha256::digest(text).into();

@@ -212,7 +212,7 @@ fn different_settings_are_named() {
     let keeps_not =
         |text: &str| text.replace("key = 'a.key'\n[store]", "key = 'a.key'\nkeep = false\n[store]");
     let two = format!("{second}{one}");
-    let unnamed = "the others have a host that this member does not have, or profiles, webhooks or several settings differ";
+    let unnamed = "the others have a host that this member does not have, or profiles, webhooks, scripts or several settings differ";
     for (ours, theirs, expected) in [
         (
             one.clone(),

@@ -8,6 +8,7 @@ mod moderation;
 mod operations;
 mod overview;
 mod rooms;
+mod scripts;
 mod servers;
 
 use stentor_admin::{Answer, ControlError};
@@ -23,6 +24,7 @@ const INVITATIONS: &str = "/console/invitations";
 const REPORTS: &str = "/console/reports";
 const DOMAINS: &str = "/console/domains";
 const SERVERS: &str = "/console/servers";
+const SCRIPTS: &str = "/console/scripts";
 const TOKENS: &str = "/console/tokens";
 const AUDIT: &str = "/console/audit";
 pub(crate) const OPERATIONS_PATH: &str = "/console/operations";
@@ -77,6 +79,7 @@ pub(crate) static MENU: &[MenuEntry] = &[
         "M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14M3 10h14M10 3c-4 4-4 10 0 14 4-4 4-10 0-14",
     ),
     entry(SERVERS, "Other servers", "s2s.list", "M3 6.5h13l-3-3M17 13.5H4l3 3").global(),
+    entry(SCRIPTS, "Scripts", "script.list", "M7 6l-4 4 4 4M13 6l4 4-4 4").global(),
     entry(
         TOKENS,
         "Tokens",
@@ -108,6 +111,7 @@ pub(crate) async fn page(visit: &Visit) -> Answer<Page> {
         (DOMAINS, _) => domains::list(visit).await,
         (SERVERS, "") => servers::list(visit).await,
         (SERVERS, domain) => servers::one(visit, domain).await,
+        (SCRIPTS, _) => scripts::list(visit).await,
         (TOKENS, _) => access::tokens(visit).await,
         (AUDIT, _) => access::audit(visit).await,
         (OPERATIONS_PATH, _) => Ok(operations::list(visit)),

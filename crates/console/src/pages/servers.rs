@@ -4,6 +4,7 @@ use serde_json::json;
 use stentor_admin::Answer;
 use stentor_admin::operations::overview::Overview;
 use stentor_admin::operations::s2s::{PeerDetails, PeerEntry};
+use stentor_admin::operations::s2s_blocks::Blocks;
 
 use super::SERVERS;
 use crate::view::{Cell, Link, Notice, Page, Table, Tone, address};
@@ -24,7 +25,10 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         open => open?,
     };
     let overview: Overview = visit.ask("overview", json!({})).await?;
-    page.set_actions([visit.action("Check a server", "s2s.check", &[]).map(Link::main)]);
+    page.set_actions([
+        visit.action("Check a server", "s2s.check", &[]).map(Link::main),
+        visit.action("Block a server", "s2s.block", &[]),
+    ]);
     let mut unreachable =
         Table::new("Unreachable", &["Server", "Reason"], "No attempt has failed in the last hour.");
     for server in &overview.unreachable {
@@ -35,7 +39,34 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let title =
         overview.answered_by.map_or("Connections".to_owned(), |name| format!("Connections of {name}"));
     page.add(connections(&title, &open));
+    // Before format level 3 there are none.
+    if let Ok(blocks) = visit.ask("s2s.blocked", json!({})).await {
+        add_blocks(&mut page, visit, &blocks);
+    }
     Ok(page)
+}
+
+fn add_blocks(page: &mut Page, visit: &Visit, blocks: &Blocks) {
+    let mut servers = Table::new("Blocked servers", &["Server", "Blocked by"], "No server is blocked.");
+    for domain in &blocks.servers {
+        servers.add(
+            vec![Cell::text(domain), Cell::text("an administrator")],
+            [visit.action("Unblock", "s2s.unblock", &[("domain", domain)])],
+        );
+    }
+    blocks
+        .servers_in_settings
+        .iter()
+        .for_each(|it| servers.add(vec![Cell::text(it), Cell::text("the settings")], []));
+    page.add(servers);
+    let mut lists =
+        Table::new("Block lists", &["List", "Source", "Entries"], "The settings have no block list.");
+    for list in &blocks.lists {
+        let entries =
+            list.entries.map_or(Cell::badge("Not fetched yet", Tone::Bad), |it| Cell::text(number(it)));
+        lists.add(vec![Cell::text(&list.name), Cell::text(&list.service).with_note(&list.node), entries], []);
+    }
+    page.add(lists);
 }
 
 pub(super) async fn one(visit: &Visit, domain: &str) -> Answer<Page> {
@@ -47,6 +78,7 @@ pub(super) async fn one(visit: &Visit, domain: &str) -> Answer<Page> {
         action("Check", "s2s.check"),
         action("Connect now", "s2s.connect"),
         action("Close", "s2s.close"),
+        action("Block", "s2s.block"),
     ]);
     let mut links = Table::new(
         "Sending",

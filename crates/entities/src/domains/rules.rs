@@ -1,14 +1,15 @@
-//! Rules that operators set while the server runs, and that entities need at once: defaults for new rooms, and banned
-//! addresses of other servers and tenants. The catalog stores them, so every member has them in its table of domains.
+//! Rules that operators set while the server runs, and that entities need at once: defaults for new rooms, banned
+//! addresses, blocked servers and block lists. The catalog stores them, so every member has them in its table of domains.
 
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Flaw, Record};
-use stentor_xmpp::{IqType, Kind, PresenceType, Stanza, ns};
+use stentor_xmpp::{IqType, Jid, Kind, PresenceType, Stanza, ns};
 
 /// The rules of one host, or of all.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rules {
     v: u8,
     /// The domain of the host, or [`Rules::ALL`].
@@ -19,20 +20,50 @@ pub struct Rules {
     /// The bare addresses whose stanzas are refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub banned: BTreeSet<String>,
+    /// The other servers that are blocked. Only [`Rules::ALL`] has them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub blocked: BTreeSet<String>,
+    /// The entries of each block list, as [`Rules::entry`] writes them. Only [`Rules::LISTS`] has them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lists: BTreeMap<String, BTreeSet<u64>>,
+    /// When the lists last changed, in milliseconds since 1970 UTC.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub revision: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+fn beginning(hash: &[u8]) -> u64 {
+    hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
 impl Rules {
     /// Stands for all hosts.
     pub const ALL: &str = "*";
 
+    /// Stands for the block lists. They are apart from the other rules, since they are large.
+    pub const LISTS: &str = "*lists";
+
+    /// The entry for the id of a block list's item. That is the SHA-256 of an address or a domain, or a domain itself.
+    /// Eight bytes of the hash are kept: among 100,000 entries, one address in 10^14 meets another's.
+    pub fn entry(id: &str) -> u64 {
+        let hash = data_encoding::HEXLOWER_PERMISSIVE.decode(id.as_bytes()).ok().filter(|it| it.len() == 32);
+        beginning(&hash.unwrap_or_else(|| Sha256::digest(id.to_lowercase()).to_vec()))
+    }
+
     /// No rules for this host.
     pub fn none(host: &str) -> Self {
-        Self { v: 1, host: host.to_owned(), room_defaults: BTreeMap::new(), banned: BTreeSet::new() }
+        Self { v: 1, host: host.to_owned(), ..Self::default() }
     }
 
     /// True if there are none.
     pub fn is_empty(&self) -> bool {
-        self.room_defaults.is_empty() && self.banned.is_empty()
+        self.room_defaults.is_empty()
+            && self.banned.is_empty()
+            && self.blocked.is_empty()
+            && self.lists.is_empty()
     }
 
     /// Decodes a record of the catalog.
@@ -45,6 +76,21 @@ impl Rules {
 }
 
 impl Hosts {
+    /// The rules with the block lists, if there are any.
+    pub fn block_lists(&self) -> Option<&Rules> {
+        self.domains.rules(Rules::LISTS)
+    }
+
+    /// The name of a block list that has this person, or the person's domain.
+    pub fn list_with(&self, who: &Jid) -> Option<&str> {
+        let lists = &self.block_lists()?.lists;
+        let entries = [who.bare(), who.domain()].map(|text| beginning(&Sha256::digest(text)));
+        lists
+            .iter()
+            .find(|(_, list)| entries.iter().any(|it| list.contains(it)))
+            .map(|(name, _)| name.as_str())
+    }
+
     /// True if the sender is banned at the host of this domain.
     pub fn is_banned(&self, sender: &str, domain: &str) -> bool {
         let bans = |host: &str| self.domains.rules(host).is_some_and(|rules| rules.banned.contains(sender));

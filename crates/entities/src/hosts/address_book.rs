@@ -7,6 +7,7 @@ use crate::protocol::{
 };
 use crate::pubsub::model::address;
 use crate::pubsub::service::parts;
+use crate::user::is_for_operator;
 use crate::{Hosts, Role, groups};
 use stentor_engine::{Effects, Event, Key, Reply};
 use stentor_xmpp::{Condition, ErrorType, Jid, Stanza, StanzaError};
@@ -25,9 +26,15 @@ pub enum Responsible {
 impl Hosts {
     /// Sends a stanza to the entity that answers for its address.
     pub(crate) fn send(&self, stanza: Stanza, effects: &mut Effects) {
-        if let Some(key) = stanza.to().and_then(|to| self.entity_of(to)) {
+        let find = if is_for_operator(&stanza) { Self::reader_of } else { Self::entity_of };
+        if let Some(key) = stanza.to().and_then(|to| find(self, to)) {
             effects.send(key, Event::Relay(stanza));
         }
+    }
+
+    /// The entity that answers for this address, or that of the host with this domain.
+    pub fn reader_of(&self, address: &Jid) -> Option<Key> {
+        self.entity_of(address).or_else(|| self.get(address.as_str()).map(|_| Key::User(address.to_bare())))
     }
 
     /// Answers an event with an error, for an entity whose store could not be read. Nothing is changed, so the sender

@@ -13,6 +13,7 @@ pub use component::{Access, Component, Delegation, Delegations, Rights, Watched}
 pub(crate) use known_hashes::Interests;
 
 use crate::pubsub::node::People;
+use crate::scripts::Script;
 use crate::webhooks::Webhook;
 use crate::{CallServers, Domains, Host, Profile, Role};
 use known_hashes::KnownHashes;
@@ -148,6 +149,8 @@ pub struct Hosts {
     pub calls: CallServers,
     /// The receivers of events.
     pub webhooks: Arc<[Webhook]>,
+    /// The scripts of the operator, in the order in which they run.
+    pub scripts: Arc<[Arc<Script>]>,
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
     /// takes over.
     pub is_clustered: bool,
@@ -183,6 +186,7 @@ impl Hosts {
             delegations: Delegations::default(),
             calls: CallServers::default(),
             webhooks: Arc::default(),
+            scripts: Arc::default(),
             is_clustered: false,
             level: FormatLevel::NEWEST,
             known_hashes: Arc::default(),
@@ -195,9 +199,11 @@ impl Hosts {
     }
 
     /// These settings, with the data of `before` that belongs to the process: its stored domains, its format level, its
-    /// start time, its secrets, the known capabilities of clients, the addresses of subscribers, and the space for uploads.
+    /// start time, its secrets, the known capabilities of clients, the addresses of subscribers, the space for uploads,
+    /// and the figures of scripts.
     pub fn instead_of(self, before: &Self) -> Self {
         Self {
+            scripts: self.scripts_instead_of(before),
             domains: self.domains.instead_of(&before.domains),
             level: before.level,
             started: before.started,

@@ -3,6 +3,7 @@
 //!
 //! The lists are macros, so that a call to a listener that does nothing costs nothing.
 
+pub(crate) mod block_lists;
 pub(crate) mod components;
 pub(crate) mod conversations;
 pub(crate) mod directory;
@@ -11,6 +12,7 @@ pub(crate) mod memberships;
 pub(crate) mod pep;
 pub(crate) mod push;
 pub(crate) mod reports;
+pub(crate) mod scripts;
 pub(crate) mod trace;
 pub(crate) mod webhooks;
 pub(crate) mod xep_0452_mentions;
@@ -23,6 +25,7 @@ macro_rules! each_of_account {
             // First, since a component answers in place of everybody else.
             components::Delegations,
             components::Privileges,
+            block_lists::OfAccount,
             conversations::Conversations,
             groups::Joined,
             memberships::Memberships,
@@ -30,6 +33,8 @@ macro_rules! each_of_account {
             // Before the trace, which shows whether a message has woken a phone.
             push::Push,
             reports::Reports,
+            // Behind all that answer requests, so that a script cannot take one of theirs.
+            scripts::OfAccount,
             trace::Watches,
             webhooks::OfAccount,
         )
@@ -40,9 +45,11 @@ macro_rules! each_of_account {
 macro_rules! each_of_room {
     ($listener:ident => $body:expr) => {
         $crate::listeners::each!($listener => $body;
+            block_lists::OfRoom,
             directory::Listed,
             groups::Claimed,
             reports::Nicknames,
+            scripts::OfRoom,
             webhooks::OfRoom,
             xep_0452_mentions::Mentions,
             xep_0486_avatar::Avatar,

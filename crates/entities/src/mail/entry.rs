@@ -6,7 +6,7 @@
 //!
 //! - `way='own'`: both, a message to oneself.
 //! - `way='said' by='…'`: a message in this room, and its author.
-//! - `answers='…'`: the entry is the error for the message with this mark.
+//! - `answers='…'`: the entry is the error for the message with this mark, or that message as a listener has changed it.
 //! - `archive='1'`: the entry stays after it is settled, and clients may ask for it.
 //! - `same='…'`: the entry with this number has the same message, for another client.
 //! - `alias='…'`: the id that an imported message had at its old server, percent-encoded.
@@ -55,7 +55,7 @@ pub(crate) struct Entry {
     pub at: u64,
     /// The direction: from this user, or for this user.
     pub way: Way,
-    /// For an error: the mark of the message that it answers.
+    /// For an error: the mark of the message that it answers. For a changed message: the mark of the original.
     pub answers: Option<Mark>,
     /// True if the entry stays in the log after it is settled.
     pub is_archived: bool,

@@ -16,6 +16,7 @@ pub mod nodes;
 pub mod operators;
 pub mod remote;
 pub mod rooms;
+pub mod scripts;
 pub mod stay;
 
 pub(crate) use element::json;

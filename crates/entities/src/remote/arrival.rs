@@ -1,7 +1,7 @@
 //! Decides which entity handles a stanza from another server, and when that server may forget it.
 
 use super::sending::is_of_own_ping;
-use crate::user::strip_forged;
+use crate::user::{is_for_operator, strip_forged};
 use crate::{Hosts, Responsible, protocol};
 use stentor_engine::Key;
 use stentor_xmpp::{BareJid, Condition, IqType, Kind, Stanza};
@@ -34,6 +34,7 @@ impl Hosts {
             // The entity of the other server sends pings in the name of each served domain, also of rooms and components.
             _ if is_answer && is_of_own_ping(&stanza) => Key::Domain(from.to_bare().to_domain()),
             Responsible::Entity(key) => self.named_in(&stanza, key),
+            Responsible::Server if is_for_operator(&stanza) => Key::User(to.to_bare()),
             // The server's other questions are about delegated namespaces. The domain's entity drops any other answer.
             Responsible::Server if is_answer => {
                 self.delegating(&stanza).unwrap_or_else(|| Key::Domain(from.to_bare().to_domain()))

@@ -1,40 +1,17 @@
-//! What a listener of rooms is, the facts that a room tells, and how it calls all listeners.
+//! What a listener of rooms is, and how a room calls all listeners.
 
 use super::requests::Request;
-use super::{InRoom, Room};
+use super::{Admission, Fact, InRoom, Room};
 use crate::listeners::each_of_room as each;
 use crate::stanza::answer::{Answer, Answered};
-use crate::state::timer_of;
+use crate::state::{Verdict, is_named, timer_of};
 use crate::transfer::{Stage, Taken};
 use crate::user::Recover;
 use std::any::TypeId;
 use stentor_engine::{Effects, Now, Record};
 use stentor_transfer::Piece;
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaError};
-
-/// Something that has happened in a room.
-#[derive(Clone, Copy)]
-pub(crate) enum Fact<'a> {
-    /// The room was loaded, with its occupants.
-    Loaded,
-    /// Others may enter from now on.
-    Opened,
-    /// A room that was open has ended.
-    Ended,
-    /// The room is open with this configuration, or does not exist any more.
-    Changed,
-    /// This client has entered, and has got the subject.
-    Entered(&'a FullJid),
-    /// A request has ended this person's affiliation or ban.
-    Unaffiliated(&'a BareJid),
-    /// A message that people read was stored and sent. It has this id, if it is archived.
-    Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
-    /// A message of an occupant or a backend was handled.
-    Said(&'a Stanza),
-    /// An event was handled.
-    EventEnds,
-}
+use stentor_xmpp::{Jid, Stanza, StanzaError};
 
 /// A feature of rooms. A value of the type is its state for one room.
 pub(crate) trait Listener: Default + Send + 'static {
@@ -47,6 +24,26 @@ pub(crate) trait Listener: Default + Send + 'static {
 
     /// Something has happened.
     fn hear(_: &mut InRoom<'_, Self>, _: Fact<'_>) {}
+
+    /// May refuse a request to enter or to create the room, or let it wait. The sender is not banned.
+    fn admit(_: &mut InRoom<'_, Self>, _request: &Stanza, _: &mut Admission) -> Verdict {
+        Verdict::Pass
+    }
+
+    /// May change or refuse an occupant's message, or let it wait. The occupant has the right to send it.
+    fn vet(_: &mut InRoom<'_, Self>, _: &mut Stanza) -> Verdict {
+        Verdict::Pass
+    }
+
+    /// True while a stanza of this sender has to wait, after [`Verdict::Wait`].
+    fn waits_for(&self, _sender: &Jid) -> bool {
+        false
+    }
+
+    /// True if nothing would be lost with its state. Only then may the room be unloaded.
+    fn is_idle(&self) -> bool {
+        true
+    }
 
     /// May take an IQ before the room reads it, also if the room does not exist.
     fn take(_: &mut InRoom<'_, Self>, _: &Stanza) -> bool {
@@ -103,6 +100,49 @@ impl Room {
         each!(L => L::hear(&mut InRoom::new(self, now, effects), fact));
     }
 
+    /// Asks the listeners about a request to enter. `None` if it waits.
+    pub(super) fn vet_entry(
+        &mut self,
+        now: Now,
+        request: &Stanza,
+        effects: &mut Effects,
+    ) -> Result<Option<Admission>, StanzaError> {
+        let mut admission = Admission::default();
+        each!(L => if !L::admit(&mut InRoom::new(self, now, effects), request, &mut admission).passes(request, &mut self.parked)? {
+            return Ok(None);
+        });
+        Ok(Some(admission))
+    }
+
+    /// The same for a message.
+    pub(super) fn vet(
+        &mut self,
+        now: Now,
+        mut message: Stanza,
+        effects: &mut Effects,
+    ) -> Result<Option<Stanza>, StanzaError> {
+        each!(L => if !L::vet(&mut InRoom::new(self, now, effects), &mut message).passes(&message, &mut self.parked)? {
+            return Ok(None);
+        });
+        Ok(Some(message))
+    }
+
+    /// Decides the stanzas for which no listener waits any more.
+    pub(super) fn unpark(&mut self, now: Now, effects: &mut Effects) {
+        for sender in self.parked.senders() {
+            let mut waits = false;
+            each!(L => waits |= self.listeners.get().is_some_and(|it| L::waits_for(it, &sender)));
+            let line = (!waits).then(|| self.parked.release(&sender)).flatten();
+            line.into_iter().flat_map(|line| line.events).for_each(|event| self.take(now, event, effects));
+        }
+    }
+
+    pub(super) fn are_listeners_idle(&self) -> bool {
+        let mut are_idle = self.parked.is_empty();
+        each!(L => are_idle &= self.listeners.get().is_none_or(L::is_idle));
+        are_idle
+    }
+
     pub(super) fn offer_to_listeners(&mut self, now: Now, iq: &Stanza, effects: &mut Effects) -> bool {
         let mut is_taken = false;
         each!(L => is_taken = is_taken || L::take(&mut InRoom::new(self, now, effects), iq));
@@ -129,7 +169,7 @@ impl Room {
     }
 
     pub(super) fn recover_listeners(&mut self, record: &Record) {
-        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| *name == &*record.key) {
+        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| is_named(&record.key, name)) {
             recover(self.listeners.entry(), &record.value);
         });
     }

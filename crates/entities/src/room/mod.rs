@@ -12,6 +12,7 @@
 //! - [`administration`] changes affiliations and roles, [`ownership`] the configuration. [`privileges`] has the
 //!   tables, and [`voice`] says who may speak.
 
+mod fact;
 mod lifecycle;
 mod listener;
 mod messages;
@@ -23,8 +24,10 @@ mod timer;
 mod view;
 
 pub(crate) use crate::stanza::answer::Answer;
+pub(crate) use fact::Fact;
 pub(crate) use lifecycle::Stage;
-pub(crate) use listener::{Fact, Listener};
+pub(crate) use listener::Listener;
+pub(crate) use occupants::Admission;
 pub(crate) use rights::Affiliation;
 pub(crate) use view::InRoom;
 
@@ -34,7 +37,7 @@ use crate::chores::Order;
 use crate::mail::Mail;
 use crate::protocol::Internal;
 use crate::seldom::Seldom;
-use crate::state::{Questions, States};
+use crate::state::{Parked, Questions, States};
 pub(crate) use lifecycle::EXPORTED;
 pub use lifecycle::OWN_FIELDS;
 pub use lifecycle::room_defaults;
@@ -46,14 +49,14 @@ use readers::{Domains, Missed, Reads, Untold};
 use rights::{Affiliations, Voices};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use stentor_engine::{Collection, Command, Effects, Entity, Epoch, Event, Forward, Key};
+use stentor_engine::{Ask, Command, Delivery, Effects, Entity, Epoch, Event, Forward, Key};
 use stentor_engine::{LogId, Now, Outcome, Planted, Query, Retirement, Rows};
 use stentor_xmpp::{BareJid, Kind, Stanza};
 use timer::Timer;
 
 /// Collections of a room's records, besides those of its mail.
 pub mod collection {
-    use super::Collection;
+    use stentor_engine::Collection;
     /// Single records: the room itself, its configuration, its subject.
     pub const ROOM: Collection = Collection("room");
     /// One record for each person, or domain, with an affiliation.
@@ -139,6 +142,7 @@ pub struct Room {
     owed: Seldom<Owed>,
     missed: Missed,
     listeners: States,
+    parked: Seldom<Parked>,
     /// The store could not be read, so the room decides nothing.
     is_unreadable: bool,
 }
@@ -186,6 +190,7 @@ impl Entity for Room {
             owed: Seldom::default(),
             missed: Missed::default(),
             listeners: States::default(),
+            parked: Seldom::default(),
             is_unreadable: false,
         };
         (room, lifecycle::queries())
@@ -202,38 +207,9 @@ impl Entity for Room {
         if self.hosts.is_clustered {
             self.occupants.begin(now.unix);
         }
-        match event {
-            Event::Forward(forward) => self.forwarded(now, forward, effects),
-            Event::Relay(stanza) => self.relayed(now, stanza, effects),
-            Event::Confirm(confirm) => {
-                self.mail.confirmed(now, confirm, effects);
-                self.clear_mail(now, effects);
-            }
-            Event::Rows(token, rows) => match self.questions.answered(token) {
-                Some(Due::Archive(asked)) => self.question_goes_on(*asked, rows, effects),
-                Some(Due::Expired) => self.remove_expired(&rows, effects),
-                Some(Due::Page(position)) => self.read_goes_on(now, position, &rows, effects),
-                Some(Due::Older) => self.load_older(now, &rows, effects),
-                Some(Due::Order(order)) => self.order_goes_on(now, *order, &rows, effects),
-                Some(Due::Retraction(due)) => self.retraction_goes_on(now, *due, &rows, effects),
-                Some(Due::Listener(_, then)) => then(self, now, rows, effects),
-                None => {}
-            },
-            Event::Timer(token) => Timer::run_out(self, now, token, effects),
-            Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
-            Event::Command(ask, Command::Request(it)) if Order::is_in(&it) => {
-                self.take_order(ask, it, effects);
-            }
-            Event::Command(ask, Command::Request(it))
-                if it.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
-            {
-                self.moderate_for(ask, it, effects);
-            }
-            Event::Command(ask, command) => {
-                let reply = self.command(now, command, effects);
-                effects.reply(ask, reply);
-            }
-            _ => {}
+        self.take(now, event, effects);
+        if !self.parked.is_empty() {
+            self.unpark(now, effects);
         }
         self.empty_if_closed(now, effects);
         self.settle_crowd(effects);
@@ -249,7 +225,12 @@ impl Entity for Room {
         self.hosts = Arc::clone(hosts);
     }
 
-    fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
+    fn abandon(mut self, effects: &mut Effects) {
+        self.decline_parked(effects);
+    }
+
+    fn hand_over(mut self, effects: &mut Effects) -> Vec<Event> {
+        self.decline_parked(effects);
         let deferred = self.asked.take_deferred().into_iter().map(Event::Relay);
         deferred.chain(self.lists.take_requests()).collect()
     }
@@ -257,6 +238,7 @@ impl Entity for Room {
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
         // Clients that wait to enter do so here, so that they are stored for the next owner of the slot.
         self.let_in(now, effects);
+        self.decline_parked(effects);
         self.end_lists(now, effects);
         let changed = self.occupants.take_changed();
         self.note_unconfirmed(now, &changed, effects);
@@ -271,6 +253,7 @@ impl Entity for Room {
             && self.lists.is_empty()
             && self.questions.is_empty()
             && self.reads.is_empty()
+            && self.are_listeners_idle()
     }
 
     fn is_vacant(&self) -> bool {
@@ -283,6 +266,65 @@ impl Entity for Room {
 }
 
 impl Room {
+    fn take(&mut self, now: Now, event: Event, effects: &mut Effects) {
+        let passed =
+            if self.parked.is_empty() { Some(event) } else { self.parked.pass(event, &self.hosts, effects) };
+        let Some(event) = passed else { return };
+        match event {
+            Event::Forward(forward) => self.forwarded(now, forward, effects),
+            Event::Relay(stanza) => _ = self.relayed(now, stanza, effects),
+            Event::Confirm(confirm) => {
+                self.mail.confirmed(now, confirm, effects);
+                self.clear_mail(now, effects);
+            }
+            Event::Rows(token, rows) => match self.questions.answered(token) {
+                Some(Due::Archive(asked)) => self.question_goes_on(*asked, rows, effects),
+                Some(Due::Expired) => self.remove_expired(&rows, effects),
+                Some(Due::Page(position)) => self.read_goes_on(now, position, &rows, effects),
+                Some(Due::Older) => self.load_older(now, &rows, effects),
+                Some(Due::Order(order)) => self.order_goes_on(now, *order, &rows, effects),
+                Some(Due::Retraction(due)) => self.retraction_goes_on(now, *due, &rows, effects),
+                Some(Due::Listener(_, then)) => then(self, now, rows, effects),
+                None => {}
+            },
+            Event::Timer(token) => Timer::run_out(self, now, token, effects),
+            Event::Command(ask, Command::Deliver(delivery)) => {
+                self.deliver_foreign(now, ask, delivery, effects)
+            }
+            Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
+            Event::Command(ask, Command::Request(it)) if Order::is_in(&it) => {
+                self.take_order(ask, it, effects);
+            }
+            Event::Command(ask, Command::Request(it))
+                if it.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
+            {
+                self.moderate_for(ask, it, effects);
+            }
+            Event::Command(ask, command) => {
+                let reply = self.command(now, command, effects);
+                effects.reply(ask, reply);
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles a stanza from a user of another server, once.
+    fn deliver_foreign(&mut self, now: Now, ask: Ask, delivery: Delivery, effects: &mut Effects) {
+        let reply = match self.mail.known_delivery(&delivery) {
+            Some(reply) => reply,
+            None if self.relayed(now, delivery.stanza.clone(), effects) => {
+                self.mail.delivered(&delivery, effects)
+            }
+            None => return self.parked.wrap_last(|_| Event::Command(ask, Command::Deliver(delivery))),
+        };
+        effects.reply(ask, reply);
+    }
+
+    /// Declines the stanzas that wait for a listener, since the room ends or moves.
+    fn decline_parked(&mut self, effects: &mut Effects) {
+        std::mem::take(&mut self.parked).decline(&self.hosts, effects);
+    }
+
     /// Handles a message that must not be lost. It is decided once, and each repeat gets the same answer.
     fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
         let Forward { name, previous, stanza } = forward;
@@ -297,16 +339,19 @@ impl Room {
         }
         match self.mail.known(&name, previous) {
             Some(outcome) => self.mail.confirm(name, outcome, effects),
-            None => {
-                let outcome = self.message(now, stanza, effects);
-                self.mail.decided(name, previous, outcome, effects);
-            }
+            None => match self.message(now, stanza, effects) {
+                Outcome::Waiting => {
+                    self.parked.wrap_last(|stanza| Event::Forward(Forward { name, previous, stanza }))
+                }
+                outcome => self.mail.decided(name, previous, outcome, effects),
+            },
         }
     }
 
-    fn relayed(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+    /// Returns false for a message that waits for a listener.
+    fn relayed(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> bool {
         if self.hosts.turn_away(self.jid.domain(), &stanza, effects) {
-            return;
+            return true;
         }
         if !stanza.is_error() {
             self.hear(stanza.from(), effects);
@@ -314,11 +359,11 @@ impl Room {
         match stanza.kind() {
             Kind::Presence => self.presence(now, &stanza, effects),
             Kind::Iq => self.request(now, &stanza, effects),
-            Kind::Message => {
-                if let Outcome::Refused(error) = self.message(now, stanza.clone(), effects) {
-                    self.hosts.refuse(&stanza, error, effects);
-                }
-            }
+            Kind::Message => match self.message(now, stanza.clone(), effects) {
+                Outcome::Refused(error) => self.hosts.refuse(&stanza, error, effects),
+                outcome => return outcome != Outcome::Waiting,
+            },
         }
+        true
     }
 }

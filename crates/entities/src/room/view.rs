@@ -1,8 +1,9 @@
 //! A room as one listener sees it, and what the listener can let it do.
 
+use super::Fact;
 use super::lifecycle::{Config, Stage};
 use super::listener::{Listener, place_of};
-use super::occupants::Occupants;
+use super::occupants::{Notice, Occupants};
 use super::rights::{Affiliated, Affiliation, Affiliations};
 use super::{Due, Room};
 use crate::Hosts;
@@ -10,6 +11,7 @@ use crate::state::{Out, READS_MAX};
 use crate::webhooks::Change;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 use stentor_engine::{Effects, Key, Now, Query, Rows};
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaError};
 
@@ -47,7 +49,7 @@ impl<'a, L: Listener> InRoom<'a, L> {
         &self.room.jid
     }
 
-    pub(crate) fn hosts(&self) -> &Hosts {
+    pub(crate) fn hosts(&self) -> &Arc<Hosts> {
         &self.room.hosts
     }
 
@@ -111,8 +113,9 @@ impl<'a, L: Listener> InRoom<'a, L> {
         self.room.mail.post(self.now, to, stanza, self.out.effects);
     }
 
-    /// Sends an event to each webhook that wants it.
+    /// Tells the listeners of an event, and sends it to each webhook that wants it.
     pub(crate) fn announce(&mut self, change: Change<'_>) {
+        self.room.tell(self.now, Fact::Announced(&change), self.out.effects);
         self.room.mail.announce(self.now, &self.room.hosts, change, self.out.effects);
     }
 
@@ -154,6 +157,18 @@ impl<'a, L: Listener> InRoom<'a, L> {
         self.room.set_affiliation(self.now, person, Affiliated::new(Affiliation::Member), self.out.effects);
         self.room.tell_occupants(person, Affiliation::Member, self.out.effects);
         Ok(())
+    }
+
+    /// Removes an occupant (8.2).
+    pub(crate) fn kick(&mut self, nick: &str, reason: &str) {
+        let notice = Notice { is_gone: true, codes: &[307], reason: Some(reason), ..Notice::default() };
+        self.room.remove_occupant(nick, &notice, self.out.effects);
+        self.room.end_if_left(self.now, self.out.effects);
+    }
+
+    /// The state to change, and the effects.
+    pub(crate) fn split(&mut self) -> (&mut L, &mut Out<'a>) {
+        (self.room.listeners.entry(), &mut self.out)
     }
 
     /// Ends somebody's affiliation.

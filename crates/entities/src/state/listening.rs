@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::any::Any;
 use std::fmt;
 use stentor_engine::{AbuseReport, Collection, Effects, Event, Key};
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{Stanza, StanzaError};
 
 /// The bits of a timer's token that are the listener's own. Those above them name the listener.
 const TIMER_BITS: u32 = 40;
@@ -54,6 +54,18 @@ impl States {
     }
 }
 
+/// A listener's word on a stanza that is about to be accepted.
+#[derive(Debug, Default)]
+pub(crate) enum Verdict {
+    #[default]
+    Pass,
+    /// It passes, and differs from what its client would send again.
+    Changed,
+    Refuse(StanzaError),
+    /// It waits, as long as the listener says so, and is then decided from the beginning.
+    Wait,
+}
+
 /// The effects that a listener has without its entity. Its writes join those of the event.
 pub(crate) struct Out<'a> {
     /// Only for the entity.
@@ -81,6 +93,11 @@ impl Out<'_> {
         self.effects.send(to, Event::Relay(stanza));
     }
 
+    /// Passes a stanza to the server outside the entities. It may be lost, and so may an answer.
+    pub(crate) fn call(&mut self, request: Stanza) {
+        self.effects.call(request);
+    }
+
     /// Tells the operator of a limit.
     pub(crate) fn limit_reached(&mut self, text: impl Into<String>) {
         self.effects.limit_reached(text);
@@ -90,6 +107,11 @@ impl Out<'_> {
     pub(crate) fn report(&mut self, report: AbuseReport) {
         self.effects.report(report);
     }
+}
+
+/// True if a record has the name that a listener declares. A name with a blank at its end is the beginning of many.
+pub(crate) fn is_named(record: &str, name: &str) -> bool {
+    record == name || name.ends_with(' ') && record.starts_with(name)
 }
 
 /// The place of the listener that has set a timer, and its number. The entity's own timers have no listener's place.

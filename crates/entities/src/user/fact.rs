@@ -3,6 +3,7 @@
 use super::iq::Request;
 use crate::chores::reports::Report;
 use crate::mail::entry::Entry;
+use crate::webhooks::Change;
 use stentor_engine::{LogId, Outcome};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Stanza};
@@ -69,6 +70,8 @@ pub(crate) enum Fact<'a> {
     ItemPublished { node: &'a str, id: &'a str, xml: &'a str },
     /// The user has reported an address.
     Reported(&'a Report),
+    /// A listener has made an event of a change.
+    Announced(&'a Change<'a>),
     /// A portion of an import has no further pieces.
     PortionEnds,
     /// An event was handled. With `is_gathering`, sessions of the previous user may still attach.

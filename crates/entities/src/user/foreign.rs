@@ -4,7 +4,7 @@ use super::User;
 use super::contacts::{Item, named_author};
 use super::received::{Received, Step, refused};
 use crate::mail::entry::Entry;
-use stentor_engine::{Delivery, Effects, Key, Now, Outcome, Reply};
+use stentor_engine::{Ask, Command, Delivery, Effects, Event, Key, Now, Outcome};
 use stentor_xmpp::{Condition, Jid, Kind, MessageType, PresenceType, Stanza};
 
 /// The same error without its text, and without the message that it may quote.
@@ -25,9 +25,9 @@ pub(crate) fn changes_subscription(kind: PresenceType) -> bool {
 impl User {
     /// Handles a stanza from another server or a component, once. The answer leaves after the writes. A refusal is sent
     /// as an error stanza.
-    pub(crate) fn deliver_foreign(&mut self, now: Now, delivery: &Delivery, effects: &mut Effects) -> Reply {
-        if let Some(reply) = self.mail.known_delivery(delivery) {
-            return reply;
+    pub(crate) fn deliver_foreign(&mut self, now: Now, ask: Ask, delivery: Delivery, effects: &mut Effects) {
+        if let Some(reply) = self.mail.known_delivery(&delivery) {
+            return effects.reply(ask, reply);
         }
         let stanza = &delivery.stanza;
         let is_kept = match stanza.kind() {
@@ -43,9 +43,13 @@ impl User {
                 }
             }
             Outcome::Accepted => self.add_to_journal(now, stanza, effects),
-            Outcome::Refused(_) | Outcome::Gap | Outcome::Waiting => {}
+            Outcome::Waiting => {
+                return self.parked.wrap_last(|_| Event::Command(ask, Command::Deliver(delivery)));
+            }
+            Outcome::Refused(_) | Outcome::Gap => {}
         }
-        self.mail.delivered(delivery, effects)
+        let reply = self.mail.delivered(&delivery, effects);
+        effects.reply(ask, reply);
     }
 
     /// Sends an error to another server. That server forgets its message as soon as this one has handled it. So the

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use stentor_engine::{Ask, Effects, Now, Outcome, Query, Rows};
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, IqType, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{Condition, IqType, Jid, Kind, Stanza, StanzaError, ns};
 
 /// The number of requests that may wait for the store. Some clients store all their bookmarks at once. When somebody
 /// enters a room, all occupants ask for his picture at the same time.
@@ -387,6 +387,13 @@ fn request(now: Now, origin: Origin, stanza: &Stanza) -> Option<Request<'_>> {
     let (payload, from) = (stanza.payload()?, stanza.from()?);
     let to_domain = stanza.to().unwrap_or(from).domain();
     Some(Request { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
+}
+
+/// True for the answer to a request that an operator has sent in the name of an account or a host.
+pub(crate) fn is_for_operator(stanza: &Stanza) -> bool {
+    stanza.kind() == Kind::Iq
+        && matches!(stanza.iq_type(), IqType::Result | IqType::Error)
+        && stanza.id().is_some_and(|id| id.starts_with(OPERATOR))
 }
 
 /// Refuses a `set` for data that can only be read.

@@ -7,12 +7,12 @@ use super::received::{Received, Step};
 use super::{Account, User};
 use crate::Hosts;
 use crate::listeners::each_of_account as each;
-use crate::state::timer_of;
+use crate::state::{States, Verdict, is_named, timer_of};
 use crate::transfer::{Stage, Taken};
 use std::any::TypeId;
-use stentor_engine::{Collection, Effects, Now, Record};
+use stentor_engine::{Collection, Effects, Now, Outcome, Record};
 use stentor_transfer::Piece;
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{Jid, Stanza};
 
 /// A feature of accounts. A value of the type is its state for one account.
 pub(crate) trait Listener: Default + Send + 'static {
@@ -31,6 +31,23 @@ pub(crate) trait Listener: Default + Send + 'static {
     /// May take or refuse a received stanza. The first listener that does so counts.
     fn judge(_: &mut Account<'_, Self>, _: Gate, _: &Stanza) -> Step {
         Step::Continue
+    }
+
+    /// May change or refuse a client's message, or let it wait. The message is no repeat, and has passed the guards.
+    ///
+    /// With `may_repeat`, there is no room for an error: if the message is refused, its client sends it again.
+    fn vet(_: &mut Account<'_, Self>, _: &mut Stanza, _may_repeat: bool) -> Verdict {
+        Verdict::Pass
+    }
+
+    /// True while a stanza of this sender has to wait: after [`Verdict::Wait`], or [`Outcome::Waiting`] from `judge`.
+    fn waits_for(&self, _sender: &Jid) -> bool {
+        false
+    }
+
+    /// The groups of which it knows that the account is a member.
+    fn groups(&self) -> Vec<&str> {
+        Vec::new()
     }
 
     /// May change what a client sends: a message, available presence, or an IQ to another entity.
@@ -118,9 +135,35 @@ impl User {
     /// Lets the listeners judge a stanza, until one decides.
     pub(super) fn judge(&mut self, gate: Gate, received: Received<'_>, effects: &mut Effects) -> Step {
         each!(L => if let done @ Step::Done(_) = L::judge(&mut Account::new(self, received.now, effects), gate, received.stanza) {
+            if matches!(done, Step::Done(Outcome::Waiting)) {
+                self.parked.begin(received.stanza);
+            }
             return done;
         });
         Step::Continue
+    }
+
+    /// Lets the listeners vet a message, until one stops it.
+    pub(super) fn vet(
+        &mut self,
+        now: Now,
+        message: &mut Stanza,
+        may_repeat: bool,
+        effects: &mut Effects,
+    ) -> Verdict {
+        let mut passed = Verdict::Pass;
+        each!(L => match L::vet(&mut Account::new(self, now, effects), message, may_repeat) {
+            Verdict::Pass => {}
+            Verdict::Changed => passed = Verdict::Changed,
+            stopped => return stopped,
+        });
+        passed
+    }
+
+    pub(super) fn waits_for(&self, sender: &Jid) -> bool {
+        let mut waits = false;
+        each!(L => waits |= self.listeners.get().is_some_and(|it| L::waits_for(it, sender)));
+        waits
     }
 
     pub(super) fn amend(&mut self, now: Now, client: usize, stanza: &mut Stanza, effects: &mut Effects) {
@@ -151,7 +194,7 @@ impl User {
     }
 
     pub(super) fn recover_listeners(&mut self, record: &Record) {
-        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| *name == &*record.key) {
+        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| is_named(&record.key, name)) {
             recover(self.listeners.entry(), &record.value);
         });
     }
@@ -180,21 +223,40 @@ impl User {
         is_minded
     }
 
-    pub(crate) fn wakeable(&self) -> Vec<Wakeable<'_>> {
-        let mut all = Vec::new();
-        each!(L => all.extend(self.listeners.get().into_iter().flat_map(L::wakeable)));
-        all
-    }
-
-    pub(super) fn has_records_in(&self, collection: Collection) -> bool {
-        let mut has = false;
-        each!(L => has |= self.listeners.get().is_some_and(|it| L::stores(it, collection)));
-        has
+    pub(crate) fn others(&self) -> Others<'_> {
+        Others(&self.listeners)
     }
 
     pub(super) fn are_listeners_idle(&self) -> bool {
         let mut are_idle = true;
         each!(L => are_idle &= self.listeners.get().is_none_or(L::is_idle));
         are_idle
+    }
+}
+
+/// What all listeners of an account know together.
+#[derive(Clone, Copy)]
+pub(crate) struct Others<'a>(&'a States);
+
+impl<'a> Others<'a> {
+    /// The clients that a listener can wake.
+    pub(crate) fn wakeable(self) -> Vec<Wakeable<'a>> {
+        let mut all = Vec::new();
+        each!(L => all.extend(self.0.get().into_iter().flat_map(L::wakeable)));
+        all
+    }
+
+    /// The account's groups.
+    pub(crate) fn groups(self) -> Vec<&'a str> {
+        let mut all = Vec::new();
+        each!(L => all.extend(self.0.get().into_iter().flat_map(L::groups)));
+        all
+    }
+
+    /// True if a listener has records in this collection.
+    pub(crate) fn has_records_in(self, collection: Collection) -> bool {
+        let mut has = false;
+        each!(L => has |= self.0.get().is_some_and(|it| L::stores(it, collection)));
+        has
     }
 }

@@ -117,7 +117,7 @@ impl User {
                 Some(Rows::Records(about_log)),
                 Some(Rows::Log(log)),
             ) => {
-                self.account = account.map(|_| Existing { knows_services: false });
+                self.account = account.map(|_| Existing { created: 0, knows_services: false });
                 self.mail.recover_tail(tail);
                 self.mail.recover_open(&about_log, !log.is_empty());
                 self.load_roster(&roster);
@@ -154,9 +154,12 @@ impl User {
             match &*record.key {
                 "roster" => self.roster.version = field(&record.value, "version").unwrap_or(0),
                 "created" => {
-                    self.mail.begin_at(field(&record.value, "at").unwrap_or(0));
+                    let created = field(&record.value, "at").unwrap_or(0);
+                    self.mail.begin_at(created);
                     let knows_services = field(&record.value, "services").is_some();
-                    self.account.iter_mut().for_each(|account| account.knows_services = knows_services);
+                    self.account
+                        .iter_mut()
+                        .for_each(|account| *account = Existing { created, knows_services });
                 }
                 DISABLED => self.disabled = Some(Box::new(Disabled::recover(&record.value))),
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
@@ -174,8 +177,10 @@ impl User {
     fn load_log(&mut self, rows: &[LogRow]) {
         for row in rows {
             let Ok(entry) = Entry::parse(&row.value) else { continue };
-            let mark = Mark::of(&entry.stanza).filter(|_| !matches!(entry.way, Way::In(_)));
-            if let Some(mark) = mark.or(entry.answers) {
+            let mark = entry
+                .answers
+                .or_else(|| Mark::of(&entry.stanza).filter(|_| !matches!(entry.way, Way::In(_))));
+            if let Some(mark) = mark {
                 self.mail.recover_mark(entry.at, mark);
             }
             if let Some((stream, count)) = entry.way.counted() {
@@ -185,7 +190,7 @@ impl User {
                 Way::In(_) | Way::Own(..) => self.inbox.recover(row.id, &entry, row.value.len()),
                 Way::Out(counted) => {
                     let Entry { at, is_archived, stanza, .. } = entry;
-                    let letter = Letter { stanza, counted, mark, is_archived };
+                    let letter = Letter { counted, mark, is_archived, ..Letter::own(stanza) };
                     self.mail.recover_sent(row.id, at, letter, &self.hosts);
                 }
                 Way::Said(_) => {}

@@ -19,6 +19,7 @@ mod load;
 mod messages;
 mod notices;
 mod pacing;
+mod parking;
 mod received;
 mod rooms;
 mod sent;
@@ -31,7 +32,7 @@ mod xep_0227_transfer;
 use crate::archive::{Expiry, Ids};
 use crate::mail::{Mail, Settled};
 use crate::seldom::Seldom;
-use crate::state::{Questions, States};
+use crate::state::{Parked, Questions, States};
 use crate::{Hosts, Profile};
 use account::{Disabled, Existing, PasswordChange};
 use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
@@ -50,13 +51,13 @@ use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 pub(crate) use account::REMOVED;
 pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_id, invitation_probe, invitation_uri};
 pub use account::{EXTERNAL, External, is_later, is_name_reserved, is_suspension, removed_name};
-pub(crate) use contacts::{Sharing, bare_presence};
+pub(crate) use contacts::{Sharing, bare_presence, named_author};
 pub(crate) use fact::{Fact, Gate};
 pub(crate) use feature::Asked;
 pub use feature::Feature;
 pub(crate) use features::FEATURES;
 pub(crate) use foreign::changes_subscription;
-pub(crate) use iq::{Answer, Origin, Reply, Request, only_get, with};
+pub(crate) use iq::{Answer, Origin, Reply, Request, is_for_operator, only_get, with};
 pub(crate) use listener::{Listener, Recover, Wakeable, features as listeners_features};
 pub(crate) use messages::is_marker;
 pub(crate) use messages::{add_stanza_id, strip_forged, strip_own};
@@ -141,6 +142,7 @@ pub struct User {
     attachments: u64,
     mail: Mail,
     paced: Seldom<Paced>,
+    parked: Seldom<Parked>,
     inbox: Inbox,
     /// Settled entries of received messages, which a later write removes from the log.
     settled: Vec<Settled>,
@@ -200,6 +202,7 @@ impl Entity for User {
             attachments: 0,
             mail,
             paced: Seldom::default(),
+            parked: Seldom::default(),
             inbox: Inbox::default(),
             settled: Vec::new(),
             ids: Ids::default(),
@@ -236,6 +239,9 @@ impl Entity for User {
             self.take_back_lost(now, effects);
             self.take(now, event, effects);
         }
+        if !self.parked.is_empty() && self.gathering.is_none() {
+            self.unpark(now, effects);
+        }
         self.end_closed(now, effects);
         self.answer_rooms(effects);
         self.bounce_refused(now, effects);
@@ -264,6 +270,7 @@ impl Entity for User {
             effects.session(session, ToSession::End(StreamCondition::InternalServerError.into()));
         }
         self.waiting.give_up(effects);
+        self.decline_parked(effects);
         for event in self.gathering.into_iter().flat_map(|gathering| gathering.deferred) {
             if let Event::Command(ask, _) = event {
                 effects.reply(ask, engine::Reply::Failed);
@@ -271,12 +278,14 @@ impl Entity for User {
         }
     }
 
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
+    fn hand_over(mut self, effects: &mut Effects) -> Vec<Event> {
+        self.decline_parked(effects);
         self.left(effects)
     }
 
     fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
         self.release_paced(now, effects);
+        self.decline_parked(effects);
         self.confirm_all(effects);
         self.record_told(now, effects);
         self.tell(now, Fact::Retiring, effects);
@@ -288,6 +297,7 @@ impl Entity for User {
     fn is_idle(&self) -> bool {
         self.resources.is_empty()
             && self.gathering.is_none()
+            && self.parked.is_empty()
             && self.mail.is_quiet()
             && self.online.is_empty()
             && self.owed.is_empty()
@@ -333,6 +343,7 @@ impl User {
     }
 
     fn take(&mut self, now: Now, event: Event, effects: &mut Effects) {
+        let Some(event) = self.pass_parked(event, effects) else { return };
         match event {
             Event::Session(session, FromSession::Request { attachment }) if self.must_wait() => {
                 self.withhold_answer(session, attachment);

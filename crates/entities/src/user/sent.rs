@@ -8,7 +8,7 @@ use super::{Asked, Fact, User};
 use crate::mail::Mark;
 use crate::mail::entry::Entry;
 use crate::{Responsible, protocol};
-use stentor_engine::{Effects, Event, Key, Now, ToSession};
+use stentor_engine::{Effects, Event, FromSession, Key, Now, ToSession};
 use stentor_xmpp::{Condition, IqType, Jid, Kind, PresenceType};
 use stentor_xmpp::{Stanza, StanzaError, StreamCondition, StreamError};
 
@@ -57,7 +57,8 @@ impl User {
         }
         self.speaks(index, effects);
         let mut is_told = false;
-        for (number, stanza) in (first..).zip(stanzas) {
+        let mut stanzas = stanzas.into_iter();
+        for (number, stanza) in (first..).zip(&mut stanzas) {
             // A stanza may end a resource, by a conflict or the removal of the account.
             let Some(index) = self.index_of(attachment) else { return };
             let Some(resource) = self.resources.get_mut(index) else { return };
@@ -70,7 +71,8 @@ impl User {
             is_told |= stanza.kind() != Kind::Message;
             self.sent(now, index, stanza, effects);
             if self.is_held_back(attachment, number) {
-                return;
+                let rest = FromSession::Inbound { attachment, first: number + 1, stanzas: stanzas.collect() };
+                return self.parked.follow(attachment, [rest]);
             }
         }
         if let Some(index) = self.index_of(attachment) {

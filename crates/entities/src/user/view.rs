@@ -4,7 +4,7 @@ use super::contacts::{Roster, Sharing};
 use super::fact::Fact;
 use super::feature::Asked;
 use super::iq::{self, Answer, Origin, Reply, Request};
-use super::listener::{Listener, Wakeable, place_of};
+use super::listener::{Listener, Others, place_of};
 use super::messages::Inbox;
 use super::sessions::{Notes, Resource};
 use super::{Due, User};
@@ -17,7 +17,8 @@ use crate::transfer::Imported;
 use crate::webhooks::Change;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
-use stentor_engine::{Collection, Effects, Key, Now, Query, Rows};
+use std::sync::Arc;
+use stentor_engine::{Effects, Key, Now, Query, Rows};
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
 
 /// An account during one event. It dereferences to the listener's state, which takes no memory before its first change.
@@ -51,7 +52,7 @@ impl<'a, L: Listener> Account<'a, L> {
         &self.user.jid
     }
 
-    pub(crate) fn hosts(&self) -> &Hosts {
+    pub(crate) fn hosts(&self) -> &Arc<Hosts> {
         &self.user.hosts
     }
 
@@ -99,14 +100,14 @@ impl<'a, L: Listener> Account<'a, L> {
         self.user.has_archive() && self.user.wants_archived(with)
     }
 
-    /// The clients that any listener can wake.
-    pub(crate) fn wakeable(&self) -> Vec<Wakeable<'_>> {
-        self.user.wakeable()
+    /// What all listeners know together.
+    pub(crate) fn others(&self) -> Others<'_> {
+        self.user.others()
     }
 
-    /// True if any listener has records in this collection.
-    pub(crate) fn has_records_in(&self, collection: Collection) -> bool {
-        self.user.has_records_in(collection)
+    /// When the account was created here, in milliseconds since 1970 UTC.
+    pub(crate) fn created(&self) -> u64 {
+        self.user.account.as_ref().map_or(0, |account| account.created)
     }
 
     /// The state to change, while the clients are read.
@@ -154,8 +155,9 @@ impl<'a, L: Listener> Account<'a, L> {
         self.user.mail.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
-    /// Sends an event to each webhook that wants it.
+    /// Tells the listeners of an event, and sends it to each webhook that wants it.
     pub(crate) fn announce(&mut self, change: Change<'_>) {
+        self.tell(Fact::Announced(&change));
         self.user.mail.announce(self.now, &self.user.hosts, change, self.out.effects);
     }
 
@@ -177,11 +179,6 @@ impl<'a, L: Listener> Account<'a, L> {
     /// An id for a request to a client.
     pub(crate) fn next_iq_id(&mut self, client: usize) -> Option<String> {
         self.user.resources.get_mut(client).map(Resource::next_iq_id)
-    }
-
-    /// A number that no other request of a component gets, until the account is loaded again.
-    pub(crate) fn next_number(&mut self) -> u64 {
-        self.user.waiting.next_number()
     }
 
     /// Tells the person of a limit, if there is no request to refuse.

@@ -48,6 +48,8 @@ pub enum Kind {
     AccountRemoved,
     /// A user has reported an address.
     ReportCreated,
+    /// An action of a script, for the script's own queues. No webhook can name it.
+    ScriptAction,
 }
 
 impl Kind {
@@ -71,7 +73,7 @@ impl Kind {
 
     /// Its name in settings and events.
     pub fn name(self) -> &'static str {
-        Self::NAMED.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
+        Self::NAMED.iter().find(|(_, kind)| *kind == self).map_or("script.action", |(name, _)| name)
     }
 
     /// False for the kinds that ordinary chatting causes all the time. A webhook gets them only if it names them.
@@ -162,12 +164,14 @@ pub(crate) struct Change<'a> {
     pub text: Option<Text<'a>>,
     /// Identifies a change that its source may see twice. Both events then have the same id.
     pub identity: Option<String>,
+    /// The name of the only queues that get it, whichever kinds they want.
+    pub receiver: Option<String>,
 }
 
 impl<'a> Change<'a> {
     /// A change that its source sees once, without text.
     pub(crate) fn new(kind: Kind, data: Value) -> Self {
-        Self { kind, data, text: None, identity: None }
+        Self { kind, data, text: None, identity: None, receiver: None }
     }
 
     /// The same change with text.

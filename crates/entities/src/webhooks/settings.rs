@@ -2,6 +2,7 @@
 
 use super::Kind;
 use crate::Hosts;
+use crate::scripts::Hook;
 use std::collections::BTreeSet;
 use stentor_engine::{FormatLevel, Key, Planted};
 use stentor_xmpp::BareJid;
@@ -11,7 +12,7 @@ pub const QUEUES: u16 = 8;
 /// The beginning and the end of a queue's address. No stanza reaches a service with such a localpart.
 const ADDRESS: (&str, &str) = ("+webhook.", "@stentor.invalid");
 
-/// A receiver of events.
+/// A receiver of events. The queues for the actions of a script are one too, which wants no kind.
 #[derive(Clone, Debug)]
 pub struct Webhook {
     /// Its name: lower-case letters, digits and `-`.
@@ -59,8 +60,9 @@ impl Hosts {
         })
     }
 
-    /// True if there is such a webhook.
+    /// True if there is such a webhook, or a script that wants such events.
     pub(crate) fn has_webhook(&self, kind: Kind, domain: &str) -> bool {
         self.webhooks_for(kind, domain).next().is_some()
+            || self.scripts_for(Hook::Event, domain).any(|script| script.declared.events.contains(&kind))
     }
 }

@@ -31,8 +31,7 @@ impl Keeper {
     /// of a message for a remote one.
     pub async fn add(&self, addition: Addition<'_>) -> Answer<()> {
         if !self.is_agreed(self.catch_up().await?) {
-            let message =
-                "the members have different hosts, profiles or webhooks: reload them all with the same ones";
+            let message = "the members have different hosts, profiles, webhooks or scripts: reload them all with the same ones";
             return Err(ControlError::unavailable(message));
         }
         let standings =

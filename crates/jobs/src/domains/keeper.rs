@@ -23,6 +23,8 @@ pub struct Keeper {
     pub(super) changing: Mutex<()>,
     /// Gets each record after this member has applied it.
     pub applied: broadcast::Sender<DomainRecord>,
+    /// Notified when this member has applied changes.
+    pub changed: Notify,
     /// Wakes the worker.
     pub(super) work: Notify,
     /// True if other members may not know of a change that this one has made.
@@ -55,6 +57,7 @@ impl Keeper {
             known: Mutex::new(known),
             changing: Mutex::new(()),
             applied: broadcast::Sender::new(CHANGED_NAMES_MAX),
+            changed: Notify::new(),
             work: Notify::new(),
             is_unannounced: AtomicBool::new(false),
         })
@@ -84,12 +87,15 @@ impl Keeper {
             }
             closed
         });
+        self.changed.notify_one();
         domains.iter().for_each(|record| drop(self.applied.send(record.clone())));
         match (was_agreed, is_agreed) {
-            (false, true) => tracing::info!("all members have the same hosts, profiles and webhooks again"),
+            (false, true) => {
+                tracing::info!("all members have the same hosts, profiles, webhooks and scripts again")
+            }
             (true, false) => {
                 tracing::error!(
-                    "the other members have changed their hosts, profiles or webhooks; reload this one"
+                    "the other members have changed their hosts, profiles, webhooks or scripts; reload this one"
                 )
             }
             _ => {}
@@ -113,7 +119,7 @@ impl Keeper {
         let waits = self.agree().await.err()?;
         self.work.notify_one();
         Some(format!(
-            "the members differ in their hosts, profiles or webhooks, and added and dropped hosts and profiles take \
+            "the members differ in their hosts, profiles, webhooks or scripts, and added and dropped hosts and profiles take \
              effect when all members have them: {waits}"
         ))
     }

@@ -1,4 +1,4 @@
-//! Changes the rules that the catalog stores: defaults for new rooms, and banned addresses.
+//! Changes the rules that the catalog stores: defaults for new rooms, bans, blocks and block lists.
 
 use std::time::Instant;
 
@@ -22,10 +22,10 @@ impl Keeper {
                 self.administration.hosts().domains.rules(host).cloned().unwrap_or_else(|| Rules::none(host));
             let mut rules = earlier.clone();
             change(&mut rules)?;
-            if rules.banned.iter().map(String::len).sum::<usize>() > RULES_BYTES_MAX {
+            if rules.banned.iter().chain(&rules.blocked).map(String::len).sum::<usize>() > RULES_BYTES_MAX {
                 return Err(ControlError::refused(format!(
-                    "the banned addresses can have {RULES_BYTES_MAX} bytes together: unban some, and block their domains \
-                     by federation.blocked"
+                    "the banned addresses and blocked servers can have {RULES_BYTES_MAX} bytes together: remove some, \
+                     and block their domains by federation.blocked"
                 )));
             }
             if rules == earlier || self.commit(Change::of_rules(rules), position).await? {

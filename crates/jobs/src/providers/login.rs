@@ -1,6 +1,10 @@
 //! Decides a login in a domain that has a provider. Reasons go to the log, and never to the client.
 
+use crate::requests::understood;
 use std::sync::Arc;
+use stentor_engine::{Command, Key};
+use stentor_entities::protocol::{Internal, scripts::Claims};
+use stentor_entities::scripts::Hook;
 
 use stentor_auth::{Asked, Fault, LoginProviders, ProviderLogin, ProviderVerdict, SaslFailure};
 use stentor_logins::{Jwt, Login, Person, Provider, Refusal, Standing, Steps, Unavailable};
@@ -102,7 +106,15 @@ impl Providers {
             Provider::Jwt(_) => self.admit_confirmed(&account, &person).await,
             _ => self.admit(&account, &person).await,
         };
-        Ok((account, admission.map_err(|error| Unavailable(error.message))?))
+        let admission = admission.map_err(|error| Unavailable(error.message))?;
+        let hosts = self.administration.hosts();
+        let has_scripts = Hook::NAMED.iter().any(|(_, hook)| hosts.has_hook(*hook, account.domain()));
+        if let Some(json) = person.claims.filter(|_| has_scripts && admission.obstacle().is_none()) {
+            let key = Key::User(account.clone());
+            let reply = self.administration.ask(key.clone(), Command::Request(Claims { json }.to_iq())).await;
+            understood(&key, reply).map_err(|error| Unavailable(error.message))?;
+        }
+        Ok((account, admission))
     }
 
     /// See [`LoginProviders::confirm`]. If the provider says no, the account is disabled.

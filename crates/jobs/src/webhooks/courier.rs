@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_engine::{FormatLevel, Key, Reply};
+use stentor_entities::scripts::QUEUE;
 use stentor_entities::webhooks::backlog::{Batch, Head, Request};
 use stentor_entities::webhooks::queue_key;
 use tokio::sync::watch;
@@ -63,8 +64,10 @@ impl Courier {
             _ => return None,
         }
         let reloads = self.webhooks.endpoints.subscribe();
-        let endpoint = self.webhooks.endpoint(&self.name)?;
-        let events_max = u32::try_from(endpoint.config.batch_events_max).unwrap_or(u32::MAX);
+        // Each action of a script is settled before the next begins, so a crash repeats at most one.
+        let endpoint = self.webhooks.endpoint(&self.name);
+        let events_max =
+            endpoint.as_ref().map_or(1, |it| u32::try_from(it.config.batch_events_max).unwrap_or(u32::MAX));
         let events_max = self.repeated.unwrap_or(events_max).min(events_max);
         let head = self.look().await?;
         let queries = head.batch_queries(events_max, BATCH_BYTES_MAX);
@@ -74,8 +77,15 @@ impl Courier {
         if batch.events.is_empty() {
             return self.settle(&head, &batch).await.map(Ok);
         }
-        let Failure { reason, retry_after } = match endpoint.post(&batch.events).await {
-            Ok(_) => return self.settle(&head, &batch).await.map(Ok),
+        let delivered = match endpoint {
+            Some(endpoint) => endpoint.post(&batch.events).await.map(drop),
+            None => {
+                let script = self.name.strip_prefix(QUEUE)?;
+                self.webhooks.perform(script, &batch.events, self.failures).await.map_err(Failure::of)
+            }
+        };
+        let Failure { reason, retry_after } = match delivered {
+            Ok(()) => return self.settle(&head, &batch).await.map(Ok),
             Err(failure) => failure,
         };
         // Each queue would say the same.

@@ -1,6 +1,7 @@
 //! One request to a receiver, signed as the specification Standard Webhooks 1.0.0 says.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -12,37 +13,74 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{Config, WebhookConfig, read_webhook_secrets};
+use stentor_entities::scripts::QUEUE;
 use stentor_entities::webhooks::Event;
 use stentor_outbound::{CallError, HttpClient, Request, StatusCode, Uri, header};
 use tokio::time::{Instant, timeout_at};
 use zeroize::Zeroizing;
 
 use super::limits::{ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
+use super::scripts::Services;
 use crate::{Context, retry_after};
 
-/// The receivers of a configuration, by name.
+/// The keys that sign requests.
+pub(super) type Keys = Vec<Zeroizing<Vec<u8>>>;
+
+/// The receivers of a configuration, and the services of its scripts, by name.
 #[derive(Clone)]
-pub struct Endpoints(pub(super) BTreeMap<String, Arc<Endpoint>>);
+pub struct Endpoints {
+    pub(super) webhooks: BTreeMap<String, Arc<Endpoint>>,
+    pub(super) scripts: BTreeMap<String, Arc<Services>>,
+}
 
 impl Endpoints {
-    /// Reads the files of all webhooks.
+    /// Reads the files of all webhooks and scripts.
     ///
     /// # Errors
-    /// A file cannot be used. The text names the webhook, and quotes no secret.
+    /// A file cannot be used. The text names the webhook or the script, and quotes no secret.
     pub fn new(config: &Config) -> Result<Self, String> {
-        let named = |it: &WebhookConfig| match Endpoint::new(it) {
-            Ok(endpoint) => Ok((it.name.clone(), Arc::new(endpoint))),
-            Err(why) => Err(format!("the webhook {}: {why}", it.name)),
-        };
-        config.webhooks.iter().map(named).collect::<Result<_, _>>().map(Self)
+        fn named<T>(noun: &str, name: &str, made: Result<T, String>) -> Result<(String, Arc<T>), String> {
+            made.map(|it| (name.to_owned(), Arc::new(it))).map_err(|why| format!("the {noun} {name}: {why}"))
+        }
+        let webhooks = config.webhooks.iter().map(|it| named("webhook", &it.name, Endpoint::new(it)));
+        let scripts = config.scripts.iter().map(|it| named("script", &it.name, Services::new(it)));
+        Ok(Self {
+            webhooks: webhooks.collect::<Result<_, _>>()?,
+            scripts: scripts.collect::<Result<_, _>>()?,
+        })
     }
+
+    /// The names of all queues.
+    pub(super) fn queues(&self) -> Vec<String> {
+        self.webhooks
+            .keys()
+            .cloned()
+            .chain(self.scripts.keys().map(|name| format!("{QUEUE}{name}")))
+            .collect()
+    }
+}
+
+pub(super) fn read_keys(path: &Path) -> Result<Keys, String> {
+    let text = stentor_files::read(path, PEM_BYTES_MAX);
+    let text = text.map_err(|error| format!("its secret_file cannot be read: {error}"))?;
+    read_webhook_secrets(&text.bytes).map_err(|why| format!("{} {why}", path.display()))
+}
+
+/// A request with a body in JSON. Without keys, it has no signature.
+pub(super) fn signed(uri: &Uri, keys: &Keys, id: &str, body: Bytes) -> Result<Request<Bytes>, String> {
+    let (mut request, timestamp) = (Request::post(uri.clone()), Context::now() / 1_000);
+    if !keys.is_empty() {
+        request = request.header("webhook-signature", signatures(keys, id, timestamp, &body));
+    }
+    let request = request.header("webhook-id", id).header("webhook-timestamp", timestamp);
+    request.header(header::CONTENT_TYPE, "application/json").body(body).map_err(|error| error.to_string())
 }
 
 /// A receiver.
 pub struct Endpoint {
     pub(super) config: WebhookConfig,
     uri: Uri,
-    keys: Vec<Zeroizing<Vec<u8>>>,
+    keys: Keys,
     client: HttpClient,
 }
 
@@ -56,7 +94,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    fn of(reason: impl ToString) -> Self {
+    pub(super) fn of(reason: impl ToString) -> Self {
         Self { reason: reason.to_string(), retry_after: None }
     }
 }
@@ -68,10 +106,7 @@ struct Body<'a> {
 
 impl Endpoint {
     fn new(config: &WebhookConfig) -> Result<Self, String> {
-        let path = config.secret_file.display();
-        let text = stentor_files::read(&config.secret_file, PEM_BYTES_MAX);
-        let text = text.map_err(|error| format!("its secret_file cannot be read: {error}"))?;
-        let keys = read_webhook_secrets(&text.bytes).map_err(|why| format!("{path} {why}"))?;
+        let keys = read_keys(&config.secret_file)?;
         let uri = config.url.whole().parse().map_err(|error| format!("its url is invalid: {error}"))?;
         Ok(Self { config: config.clone(), uri, keys, client: HttpClient::new(config.authority.as_deref())? })
     }
@@ -82,14 +117,7 @@ impl Endpoint {
     /// There was no answer, or its status is not from 200 to 299.
     pub async fn post(&self, events: &[Event]) -> Result<StatusCode, Failure> {
         let body = serde_json::to_vec(&Body { events }).map_err(Failure::of)?;
-        let (id, timestamp) = (request_id(events), Context::now() / 1_000);
-        let request = Request::post(self.uri.clone())
-            .header(header::CONTENT_TYPE, "application/json")
-            .header("webhook-signature", signatures(&self.keys, &id, timestamp, &body))
-            .header("webhook-id", id)
-            .header("webhook-timestamp", timestamp)
-            .body(Bytes::from(body))
-            .map_err(Failure::of)?;
+        let request = signed(&self.uri, &self.keys, &request_id(events), body.into()).map_err(Failure::of)?;
         let time_max = Duration::from_secs(self.config.answer_seconds_max);
         let end = Instant::now() + time_max;
         let answer = timeout_at(end, self.client.send(request)).await;

@@ -26,3 +26,10 @@ pub(super) const FIGURES_REFRESH: Duration = Duration::from_secs(5);
 /// The time for a queue's answer. An empty one answers after five seconds. No answer comes if the queue has moved to
 /// a member that then died.
 pub(super) const QUEUE_ANSWER_TIME: Duration = Duration::from_secs(8);
+
+/// Questions of one script that are under way at one member.
+pub(super) const QUESTIONS_MAX: usize = 1_000;
+/// The size of the answer to one.
+pub(super) const SERVICE_ANSWER_BYTES_MAX: usize = 64 * 1024;
+/// Attempts for an action of a script that fails for a passing reason. They take about an hour.
+pub(super) const ACTION_ATTEMPTS_MAX: u32 = 140;

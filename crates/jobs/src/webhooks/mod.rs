@@ -2,6 +2,7 @@
 //!
 //! - `endpoint.rs` signs a batch and posts it.
 //! - `courier.rs` empties one queue, on the member that owns the queue's slot.
+//! - `scripts.rs` carries out the actions of scripts, which wait in such queues too, and asks their services.
 //! - `figures.rs` has what the couriers of this member have seen, for the metrics.
 
 mod absent;
@@ -9,9 +10,10 @@ mod courier;
 mod endpoint;
 mod figures;
 mod limits;
+mod scripts;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use stentor_engine::FormatLevel;
 use stentor_entities::webhooks::QUEUES;
@@ -24,12 +26,14 @@ use courier::Courier;
 pub use endpoint::{Endpoint, Endpoints};
 pub use figures::Counts;
 use figures::Figures;
+pub use scripts::{Due, Performer};
 
 /// The webhooks of this process.
 pub struct Webhooks {
     administration: Administration,
     endpoints: watch::Sender<Endpoints>,
     figures: Figures,
+    performer: OnceLock<Performer>,
 }
 
 impl Webhooks {
@@ -39,6 +43,7 @@ impl Webhooks {
             administration,
             endpoints: watch::Sender::new(endpoints),
             figures: Figures::default(),
+            performer: OnceLock::new(),
         })
     }
 
@@ -49,12 +54,17 @@ impl Webhooks {
 
     /// The settings and secrets in force of the webhook with this name.
     pub fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
-        self.endpoints.borrow().0.get(name).cloned()
+        self.endpoints.borrow().webhooks.get(name).cloned()
     }
 
     /// The name of each webhook, with its figures at this member.
     pub fn counts(&self) -> Vec<(String, Counts)> {
-        self.endpoints.borrow().0.keys().map(|name| (name.clone(), self.figures.counts(name))).collect()
+        self.endpoints
+            .borrow()
+            .webhooks
+            .keys()
+            .map(|name| (name.clone(), self.figures.counts(name)))
+            .collect()
     }
 }
 
@@ -64,7 +74,7 @@ impl Context {
         let mut endpoints = self.webhooks.endpoints.subscribe();
         let mut couriers: BTreeMap<String, JoinSet<()>> = BTreeMap::new();
         loop {
-            let names: Vec<String> = endpoints.borrow_and_update().0.keys().cloned().collect();
+            let names: Vec<String> = endpoints.borrow_and_update().queues();
             let level = self.administration.level().require(FormatLevel::V2, "sending webhooks");
             if let Some(error) = level.err().filter(|_| !names.is_empty()) {
                 tracing::warn!(%error, "webhooks get no events yet");

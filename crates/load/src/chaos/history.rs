@@ -184,6 +184,8 @@ pub(crate) struct Arrival {
     /// For a message of a room: the client's stay there, if it had one at that time.
     pub(crate) stay: Option<usize>,
     pub(crate) is_carbon: bool,
+    /// The number that the script has given it.
+    pub(crate) count: Option<u64>,
     pub(crate) is_delayed: bool,
     pub(crate) archive_id: Option<String>,
 }
@@ -291,6 +293,8 @@ pub(crate) struct History {
     pub(crate) archives: Vec<Archive>,
     /// In the order of their arrival. `None` without a webhook.
     pub(crate) events: Option<Vec<Event>>,
+    /// True if the cluster has the script of the verdict.
+    pub(crate) has_script: bool,
     pub(crate) waits: Vec<Wait>,
     pub(crate) sleeps: Vec<Sleep>,
     /// Devices that were not served when all was healed, and what they waited for.

@@ -115,7 +115,11 @@ impl Run<'_> {
         if let Some(folder) = &self.options.report {
             testbed.save_logs(folder)?;
         }
-        let history = History { reconnections: Some(testbed.network.reconnections()), ..result? };
+        let history = History {
+            reconnections: Some(testbed.network.reconnections()),
+            has_script: design.has_script,
+            ..result?
+        };
         Ok((history, testbed.remarks()))
     }
 
@@ -130,6 +134,7 @@ impl Run<'_> {
             has_other_server: kinds.contains(&Kind::Federation),
             has_component: kinds.contains(&Kind::Component),
             webhook: receiver.map(|receiver| (receiver.address, receiver.secret())),
+            has_script: receiver.is_some() && kinds.contains(&Kind::Scripts),
             has_standby: self.schedule.find(faults::Kind::needs_standby).is_some(),
             shifts_clocks: self.schedule.find(faults::Kind::needs_faketime).is_some(),
             cuts_power: self.schedule.find(|kind| kind == faults::Kind::PowerCut).is_some(),

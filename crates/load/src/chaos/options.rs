@@ -264,6 +264,10 @@ impl Options {
     /// The user's own cluster, if the options name one.
     pub(super) fn own_cluster(&self) -> Result<Option<Servers>, String> {
         let (own, kinds) = (&self.own, self.traffic());
+        if self.traffic.contains(&traffic::Kind::Scripts) && !self.traffic.contains(&traffic::Kind::Webhooks)
+        {
+            return Err("the traffic scripts needs the traffic webhooks".to_owned());
+        }
         if own.domain.is_some() && self.traffic.contains(&traffic::Kind::Webhooks) {
             return Err("the traffic webhooks needs a cluster that this tool starts".to_owned());
         }

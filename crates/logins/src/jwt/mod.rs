@@ -239,6 +239,7 @@ impl Jwt {
         }
         Ok(Person {
             password_changed: None,
+            claims: Some(claims.to_string()),
             user: user.to_owned(),
             name: text("name").ok(),
             id: id_claim.as_deref().map(text).transpose()?,

@@ -127,7 +127,14 @@ fn enabled(schema: &Schema, entry: &Entry, user: &str) -> Listed {
     let changed = PASSWORD_CHANGED.iter().find_map(|attribute| entry.texts(attribute).next());
     let password_changed = Some(changed.unwrap_or_default().to_owned());
     Listed::Enabled {
-        person: Person { user: user.to_owned(), name, id, issuer: "ldap".to_owned(), password_changed },
+        person: Person {
+            user: user.to_owned(),
+            name,
+            id,
+            issuer: "ldap".to_owned(),
+            password_changed,
+            claims: None,
+        },
         dn,
         primary_group,
     }

@@ -88,9 +88,9 @@ impl Session {
                 self.user = Some(Key::User(jid.to_bare()));
                 self.note_bound(&jid, actor);
                 let resource = jid.resource().into();
-                self.ask(Asking::Bind(resource));
+                self.ask(Asking::Bind(resource), actor);
             }
-            Action::Resume { previd, h } => self.resume(&previd, Counter(h)),
+            Action::Resume { previd, h } => self.resume(&previd, Counter(h), actor),
             Action::StartTls { host } => {
                 // RFC 6120 5.4.3.3: bytes that arrived without TLS after `<starttls/>` are ignored.
                 *rest = &[];
@@ -108,6 +108,7 @@ impl Session {
                 if let Some(unauthenticated) = self.unauthenticated.take() {
                     unauthenticated.succeeded(&account, Instant::now());
                 }
+                self.login.iter_mut().for_each(|login| login.mechanism = mechanism.name());
                 self.rate = self.limits.user_rate(&account, uptime());
                 let user = Key::User(account);
                 self.is_moving = !stentor_runtime::is_here(&user);
@@ -238,12 +239,7 @@ impl Session {
         }
     }
 
-    fn ask(&mut self, asking: Asking) {
-        self.tell_user(asking.event(Some(self.address)));
-        self.asking = Some(Box::new(asking));
-    }
-
-    fn resume(&mut self, previd: &str, h: Counter) {
+    fn resume(&mut self, previd: &str, h: Counter, actor: &mut Context<Self>) {
         let resumed = self.account().and_then(|account| {
             let (account, stream) = stentor_xmpp::to_be_resumed(account, previd);
             Some((account, StreamId::parse(stream)?))
@@ -251,7 +247,7 @@ impl Session {
         match resumed {
             Some((account, stream)) => {
                 self.user = Some(Key::User(account));
-                self.ask(Asking::Resume(stream, h));
+                self.ask(Asking::Resume(stream, h), actor);
             }
             None => {
                 if let Some(stream) = &mut self.stream {

@@ -26,6 +26,8 @@ pub(super) struct Login {
     pub(super) is_answer_awaited: bool,
     /// The credentials that were read for the last attempt, so that a new token needs no second read.
     pub(super) found: Option<(BareJid, Found)>,
+    /// The name of the mechanism by which the client has authenticated.
+    pub(super) mechanism: &'static str,
 }
 
 impl Login {
@@ -39,6 +41,7 @@ impl Login {
             placed_after: None,
             is_answer_awaited: false,
             found: None,
+            mechanism: "",
         })
     }
 }

@@ -12,6 +12,7 @@ mod passwords;
 mod providers;
 mod pump;
 mod register;
+mod scripts;
 mod services;
 mod silence;
 mod turns;

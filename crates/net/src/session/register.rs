@@ -8,7 +8,8 @@ use actix::{AsyncContext, Context};
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{Command, Key, Reply};
-use stentor_runtime::Chooser;
+use stentor_runtime::protocol::scripts::MayRegister;
+use stentor_runtime::{Chooser, Hook};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
 
@@ -42,13 +43,14 @@ impl Session {
         }
         let made = make(Arc::clone(&self.services), self.address, account, password, self.invitation.clone());
         let answer = wrap_future::<_, Self>(made).map(move |made, session, actor| {
-            if let (Err(Condition::Conflict), Some(one)) = (&made, &session.unauthenticated) {
+            if let (Err(StanzaError { condition: Condition::Conflict, .. }), Some(one)) =
+                (&made, &session.unauthenticated)
+            {
                 one.name_was_taken(Instant::now());
             }
             if made.is_ok() {
                 session.invitation = None;
             }
-            let made = made.map_err(StanzaError::from);
             session.registration_answered(&request, made.map(|()| None));
             session.answer_given(actor);
         });
@@ -139,16 +141,24 @@ pub(super) async fn make(
     account: BareJid,
     password: String,
     invitation: Option<Box<str>>,
-) -> Result<(), Condition> {
+) -> Result<(), StanzaError> {
     if services.providers.has_provider(account.domain()) {
-        return Err(Condition::NotAllowed);
+        return Err(Condition::NotAllowed.into());
     }
     // Checked before the password is hashed, which costs most.
     let found = services.credentials.credential(&account).await;
     if found.is_ok_and(|found| found.into_account().is_some()) {
-        return Err(Condition::Conflict);
+        return Err(Condition::Conflict.into());
     }
     let administration = &services.administration;
+    if administration.hosts().has_hook(Hook::Register, account.domain()) {
+        let request = MayRegister {
+            account: account.to_string(),
+            address: address.to_string(),
+            is_invited: invitation.is_some(),
+        };
+        services.ask_scripts(account.to_domain(), request).await?;
+    }
     let is_refused =
         services.settings.load().host(account.domain()).is_some_and(|host| host.refuse_lookalikes);
     // Kept until the account exists, so that the second of two similar names at the same time is refused. This does
@@ -156,11 +166,11 @@ pub(super) async fn make(
     let _permit = if is_refused { services.lookalikes.acquire().await.ok() } else { None };
     if is_refused {
         match administration.has_lookalike(&account).await {
-            Ok(true) => return Err(Condition::Conflict),
+            Ok(true) => return Err(Condition::Conflict.into()),
             Ok(false) => {}
             Err(fault) => {
                 tracing::error!(%fault, "could not read the names of accounts");
-                return Err(Condition::InternalServerError);
+                return Err(Condition::InternalServerError.into());
             }
         }
     }
@@ -174,8 +184,8 @@ pub(super) async fn make(
             tracing::info!(%account, %address, invitation = label, "registered an account");
             Ok(())
         }
-        Some(Reply::Exists) => Err(Condition::Conflict),
-        _ => Err(Condition::InternalServerError),
+        Some(Reply::Exists) => Err(Condition::Conflict.into()),
+        _ => Err(Condition::InternalServerError.into()),
     }
 }
 

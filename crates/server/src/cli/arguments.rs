@@ -35,7 +35,8 @@ pub(super) fn program() -> clap::Command {
 }
 
 /// The commands at the end of the help.
-const LAST: [&str; 13] = [
+const LAST: [&str; 14] = [
+    "script",
     "cluster",
     "import",
     "export",
@@ -127,6 +128,9 @@ pub enum Command {
         #[arg(value_name = "FILE")]
         path: PathBuf,
     },
+    /// Try a script, and show what the scripts have done
+    #[command(subcommand)]
+    Script(ScriptCommand),
     /// Check the store for damage
     #[command(subcommand)]
     Store(StoreCommand),
@@ -169,6 +173,15 @@ pub struct InitArguments {
 pub enum CheckCommand {
     /// Connect to the database, and check that it allows the connections that all members need
     Database,
+}
+
+/// `stentor script`
+#[derive(Debug, Subcommand)]
+pub enum ScriptCommand {
+    /// Call a hook of a script, and print its verdict and its effects
+    ///
+    /// It needs no running server, and changes nothing. Juliet writes to Romeo, or is in the room ball.
+    Try(super::script::TryArguments),
 }
 
 /// `stentor store`

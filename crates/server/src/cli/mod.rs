@@ -10,6 +10,7 @@ mod manual;
 mod progress;
 mod proxy;
 mod restore;
+mod script;
 mod source;
 mod store;
 #[cfg(test)]
@@ -30,7 +31,7 @@ pub use source::ConfigSource;
 
 use crate::wiring::{self, ServeError};
 use crate::{process, serve};
-use arguments::{CheckCommand, ClusterCommand, Options, StoreCommand, program};
+use arguments::{CheckCommand, ClusterCommand, Options, ScriptCommand, StoreCommand, program};
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
@@ -84,6 +85,7 @@ fn run(options: &Options, matches: &ArgMatches, output: &Output) -> Result<(), F
         Command::Backup { path } => backup::run(&source, &path, output),
         Command::Restore { path } => restore::run(&source.read()?.config, &path, output),
         Command::Store(StoreCommand::Check) => store::check(&source, output),
+        Command::Script(ScriptCommand::Try(arguments)) => script::run(&source, &arguments, output),
         Command::Import(import) => {
             transfer::import(&import, &mut Terminal::new(source.socket(output)?, *output))
         }

@@ -10,6 +10,7 @@ struct Version {
     version: &'static str,
     commit: Option<&'static str>,
     engines: Vec<&'static str>,
+    has_scripts: bool,
     control_protocol: u16,
     /// The profile of cargo.
     profile: &'static str,
@@ -23,6 +24,7 @@ pub(super) fn run(output: &Output) -> Result<(), Failure> {
         version: env!("CARGO_PKG_VERSION"),
         commit: Some(env!("STENTOR_BUILT_FROM")).filter(|commit| !commit.is_empty()),
         engines: engines(cfg!(feature = "mongodb")),
+        has_scripts: cfg!(feature = "scripts"),
         control_protocol: PROTOCOL_VERSION,
         profile,
         optimised: optimised(profile, env!("STENTOR_OPT_LEVEL")),
@@ -30,6 +32,7 @@ pub(super) fn run(output: &Output) -> Result<(), Failure> {
     output.print(&version, |version| {
         let mut lines =
             vec![format!("stentor {}", version.version), format!("stores: {}", version.engines.join(", "))];
+        lines.push(format!("scripts: {}", if version.has_scripts { "Luau" } else { "no" }));
         lines.extend(version.commit.map(|commit| format!("commit: {commit}")));
         lines.push(format!("optimised: {} (profile {})", version.optimised, version.profile));
         lines

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use stentor_entities::Rules;
 
 use rustls::RootCertStore;
 use stentor_auth::DialbackSecret;
@@ -33,7 +34,12 @@ pub(crate) fn start_federation(
     }
     let addresses = Addresses::new(AddressLimits::default());
     let federation = Federation::new(
-        federation_settings(config, Arc::new(Table(runtime.administration())), secret),
+        federation_settings(
+            config,
+            Arc::new(Table(runtime.administration())),
+            runtime.administration().hosts().domains.rules(Rules::ALL),
+            secret,
+        ),
         peer_tls(config, certificates)?,
         addresses,
         runtime.administration(),
@@ -47,12 +53,13 @@ pub(crate) fn start_federation(
 pub(crate) fn federation_settings(
     config: &Config,
     hosts: Arc<dyn OwnDomains>,
+    stored: Option<&Rules>,
     secret: DialbackSecret,
 ) -> FederationSettings {
     let federation = &config.federation;
     let streams = ReceivingSettings {
         hosts,
-        rules: rules(federation),
+        rules: rules(federation, stored),
         secret,
         proved_limits: Limits::SERVER,
         unproved_limits: Limits::BEFORE_AUTHENTICATION,
@@ -68,7 +75,7 @@ pub(crate) fn federation_settings(
     }
 }
 
-fn rules(federation: &FederationConfig) -> PeerRules {
+fn rules(federation: &FederationConfig, stored: Option<&Rules>) -> PeerRules {
     let others = match federation.proof {
         Proof::Certificate => PeerRule::Certificate,
         Proof::Either => PeerRule::Either,
@@ -81,6 +88,8 @@ fn rules(federation: &FederationConfig) -> PeerRules {
     ];
     let named =
         lists.into_iter().flat_map(|(domains, rule)| domains.iter().map(move |domain| (domain, rule)));
+    let named =
+        named.chain(stored.into_iter().flat_map(|it| &it.blocked).map(|domain| (domain, PeerRule::Blocked)));
     let domains: BTreeMap<_, _> = named.map(|(domain, rule)| (domain.as_str().into(), rule)).collect();
     PeerRules { others, domains }
 }
@@ -149,6 +158,7 @@ mod tests {
             let settings = federation_settings(
                 &config,
                 Arc::new(std::collections::BTreeSet::new()),
+                None,
                 DialbackSecret::new(&[0; 32]),
             );
             assert_eq!(settings.private_addresses, is_allowed);

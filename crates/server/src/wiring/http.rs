@@ -109,6 +109,7 @@ impl Running {
         metrics.extend(context.providers.metrics());
         metrics.extend(super::uploads::metrics(administration));
         metrics.extend(super::webhooks::metrics(&context.webhooks));
+        metrics.extend(super::scripts::metrics(&administration.hosts()));
         metrics.push(super::federation::metric(context.federation.as_deref()));
         metrics.extend(super::certificates::metrics(&context.services.certificates, &context.keystore));
         if let Some(cluster) = &context.cluster

@@ -66,7 +66,14 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
     });
     hosts.components = super::components::known(config).into_iter().collect();
     hosts.delegations = super::components::delegations(config);
-    hosts.webhooks = config.webhooks.iter().map(super::webhooks::for_entities).collect();
+    hosts.webhooks = config
+        .webhooks
+        .iter()
+        .map(super::webhooks::for_entities)
+        .chain(super::scripts::queues(config))
+        .collect();
+    let scripts = config.scripts.iter().map(|it| it.compile().map_err(|why| unusable(&it.file, why)));
+    hosts.scripts = scripts.collect::<Result<_, _>>()?;
     hosts.calls = call_servers(config)?;
     Ok(hosts)
 }

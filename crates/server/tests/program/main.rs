@@ -34,6 +34,7 @@ mod rooms;
 #[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;
 mod saved;
+mod scripts;
 mod service;
 mod sessions;
 mod settings;

@@ -211,8 +211,7 @@ impl Driver for Turn<'_> {
             Noted::StreamMoved => coverage.streams_moved += 1,
             Noted::StreamCut => coverage.streams_cut += 1,
             Noted::Unreadable(owner, value) => panic!("{owner:?} cannot read what it stored: {value:?}"),
-            // No simulated account has a role.
-            Noted::Called(_) => {}
+            Noted::Called(request) => self.stage.serve_script(&request),
             Noted::FromMembers(_) | Noted::Released | Noted::Reported(_) | Noted::LimitReached(..) => {}
         }
     }

@@ -6,5 +6,6 @@ mod listeners;
 mod members;
 mod planted;
 mod release;
+mod scripts;
 mod seeds;
 mod series;

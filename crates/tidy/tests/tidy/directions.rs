@@ -17,6 +17,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("stream", &["auth", "xml", "xmpp"]),
     ("engine", &["xml", "xmpp"]),
     ("entities", &["auth", "engine", "transfer", "upload", "xml", "xmpp"]),
+    ("scripting", &["entities", "xml", "xmpp"]),
     ("cluster", &["engine", "xmpp"]),
     // It reads files, whatever their content.
     ("files", &[]),
@@ -29,7 +30,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     // It does not know the server's crates. Callers give it everything that it needs.
     ("http", &["files", "outbound", "transfer", "upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
-    ("config", &["cluster", "entities", "files", "http", "logins", "net", "store", "xmpp"]),
+    ("config", &["cluster", "entities", "files", "http", "logins", "net", "scripting", "store", "xmpp"]),
     (
         "jobs",
         &[
@@ -131,6 +132,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("jsonwebtoken", &["logins"], &[]),
     ("ldap3", &["logins"], &[]),
     ("lsm-tree", &["store"], &[]),
+    ("mlua", &["scripting"], &[]),
     ("mongodb", &["mongodb"], &["store"]),
     ("quick-xml", &["import", "xml"], &["xmpp"]),
     ("rusqlite", &["import"], &[]),

@@ -209,6 +209,7 @@ const FOR_GOOD: &[(&str, &str)] = &[
     ("crates/net/src/session/turns.rs", "the sessions of an arbiter that wait, until their turn"),
     ("crates/runtime/src/backlog.rs", "a number for each write set of an arbiter, until its result"),
     ("crates/runtime/src/local.rs", "the registry of an arbiter: actors that live, each behind its gate"),
+    ("crates/scripting/src/engine.rs", "an interpreter for each script and thread, until a reload"),
     ("crates/xml/src/framer/pool.rs", "scratch space of a few framers, of bounded size"),
 ];
 

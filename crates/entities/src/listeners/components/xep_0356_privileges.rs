@@ -18,6 +18,8 @@ const WAITING_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Privileges {
     waiting: Vec<Waits>,
+    /// The number of the last one.
+    last: u64,
 }
 
 /// A request that waits for its answer.
@@ -155,7 +157,8 @@ impl Privileged<'_> {
         if self.waiting.len() >= WAITING_MAX {
             return Err(limit::full("open requests in a user's name", WAITING_MAX));
         }
-        let (number, component) = (self.next_number(), request.from.domain());
+        self.last += 1;
+        let (number, component) = (self.last, request.from.domain());
         let id = format!("{ON_BEHALF}{}-{number}-{component}", request.now.unix);
         let given = inner.id().unwrap_or_default().to_owned();
         self.waiting.push(Waits { id: id.clone(), given, outer: request.stanza.clone() });

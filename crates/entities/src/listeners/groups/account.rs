@@ -61,6 +61,10 @@ impl Listener for Joined {
         Step::TAKEN
     }
 
+    fn groups(&self) -> Vec<&str> {
+        self.groups.keys().map(String::as_str).collect()
+    }
+
     /// An update takes its turn, since it changes bookmarks.
     fn answer(account: &mut Member<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
         if asked == Asked::Operator && request.decode::<ListGroups>().is_ok() {

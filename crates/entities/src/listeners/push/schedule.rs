@@ -135,7 +135,7 @@ impl Waking<'_> {
             account.wake(account.now.unix, &asked, &unmuted);
         };
         // Without bookmarks nothing is muted. If too many questions wait, clients are woken unasked.
-        if !self.has_records_in(item::NODES) || !self.read(queries.collect(), then) {
+        if !self.others().has_records_in(item::NODES) || !self.read(queries.collect(), then) {
             self.wake(at, &clients, &stanzas);
         }
     }

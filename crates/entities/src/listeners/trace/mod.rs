@@ -114,8 +114,12 @@ impl Traced<'_> {
     /// Notes the push that a waiting message has caused, or one after it.
     pub(super) fn note_push(&self, sighting: &mut Sighting) {
         if sighting.side == Side::Received && matches!(sighting.fate, Fate::Waiting(_)) {
-            let woken =
-                self.wakeable().into_iter().filter_map(|client| client.woken).filter(|at| *at >= sighting.at);
+            let woken = self
+                .others()
+                .wakeable()
+                .into_iter()
+                .filter_map(|client| client.woken)
+                .filter(|at| *at >= sighting.at);
             sighting.pushed = sighting.pushed.or(woken.min());
         }
     }
@@ -129,7 +133,7 @@ impl Traced<'_> {
             is_offline.then(|| format!("{own} has no connected client")),
             (!is_archived).then(|| format!("{own} does not archive these messages")),
         ];
-        let troubles = self.wakeable().into_iter().map(|it| {
+        let troubles = self.others().wakeable().into_iter().map(|it| {
             Some(format!("the push service {} of {own} last answered {}", it.service, it.trouble?))
         });
         notes.into_iter().chain(troubles).flatten().collect()

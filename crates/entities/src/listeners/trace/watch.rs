@@ -80,7 +80,7 @@ impl Traced<'_> {
                     .filter(|from| !from.is_bare())
                     .map(|_| Sighting::of(Side::Sent, message, at, None, Fate::Passed)),
                 Fact::Decided { stanza, outcome, is_logged: false }
-                    if watch.is_peer(stanza.from()) && is_watched(stanza) =>
+                    if *outcome != Outcome::Waiting && watch.is_peer(stanza.from()) && is_watched(stanza) =>
                 {
                     let fate = self.fate_of_unstored(stanza, outcome);
                     Some(Sighting::of(Side::Received, stanza, at, None, fate))

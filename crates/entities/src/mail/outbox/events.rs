@@ -32,17 +32,19 @@ impl Outbox {
 impl Mail {
     /// Sends an event to each webhook that wants it. Call this in the write set of the change.
     pub(crate) fn announce(&mut self, now: Now, hosts: &Hosts, change: Change<'_>, effects: &mut Effects) {
-        let Change { kind, data, text, identity } = change;
+        let Change { kind, data, text, identity, receiver } = change;
         let source = self.key.clone();
         let domain = source.jid().domain();
-        if !hosts.has_webhook(kind, domain) {
+        let named = hosts.webhooks.iter().filter(|webhook| Some(&webhook.name) == receiver.as_ref());
+        let mut webhooks = hosts.webhooks_for(kind, domain).chain(named).peekable();
+        if webhooks.peek().is_none() {
             return;
         }
         // The ids of a log outlive its owner, so a name that is used again repeats no id.
         let identity = identity.unwrap_or_else(|| format!("{} {}", self.tail().0, now.unix));
         let mut event = Event::new(kind.name(), &format!("{} {identity}", source.jid()), now.unix, data);
         event.domain = Some(hosts.host_of_source(domain).to_owned());
-        for webhook in hosts.webhooks_for(kind, domain) {
+        for webhook in webhooks {
             let Some(queue) = webhook.queue_for(&source) else { continue };
             if self.outbox.events >= EVENTS_MAX || self.outbox.event_bytes >= EVENT_BYTES_MAX {
                 let name = &webhook.name;

@@ -61,6 +61,15 @@ pub(crate) struct Letter {
     pub mark: Option<Mark>,
     /// True if the message stays in the log after it has arrived.
     pub is_archived: bool,
+    /// True if the mark is not that of the stanza, so that the entry has to name it.
+    pub is_changed: bool,
+}
+
+impl Letter {
+    /// A message of the entity itself, which is not archived.
+    pub(crate) fn own(stanza: Stanza) -> Self {
+        Self { stanza, counted: None, mark: None, is_archived: false, is_changed: false }
+    }
 }
 
 /// A settled entry. Only the archive still needs it.
@@ -239,7 +248,7 @@ impl Mail {
 
     /// Sends a message of the entity itself, which is not archived.
     pub(crate) fn post(&mut self, now: Now, target: Key, stanza: Stanza, effects: &mut Effects) {
-        self.send(now, target, Letter { stanza, counted: None, mark: None, is_archived: false }, effects);
+        self.send(now, target, Letter::own(stanza), effects);
     }
 
     /// The same for many messages. It searches the outbox once, and not for each message.
@@ -250,7 +259,7 @@ impl Mail {
         let is_named = self.names_previous();
         for (target, stanza) in stanzas {
             let previous = last.get(&target).copied().filter(|_| is_named);
-            let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
+            let letter = Letter::own(stanza);
             let id = self.send_after(now, target.clone(), letter, previous, effects);
             last.insert(target, id);
         }
@@ -278,7 +287,7 @@ impl Mail {
         let id = self.next_id(now.unix);
         let stanza = letter.stanza.clone();
         let mut entry = Entry::new(now, Way::Out(letter.counted), stanza.clone());
-        entry.is_archived = letter.is_archived;
+        (entry.is_archived, entry.answers) = (letter.is_archived, letter.mark.filter(|_| letter.is_changed));
         effects.append(entry.append(id));
         let entry = Unsettled::new(target.clone(), now.unix, letter);
         self.outbox.insert(id, Unsettled { sent: now.monotonic, ..entry });
@@ -299,7 +308,7 @@ impl Mail {
             }
             Outcome::Accepted => {
                 let Unsettled { target, letter, .. } = self.outbox.remove(confirm.id)?;
-                let Letter { stanza, counted, mark, is_archived } = letter;
+                let Letter { stanza, counted, mark, is_archived, .. } = letter;
                 self.outbox.has_left |= matches!(target, Key::Domain(_));
                 self.outbox.settled.push(Settled { id: confirm.id, is_archived, mark, counted });
                 return Some(stanza);

@@ -97,7 +97,7 @@ impl ServiceNode {
         self.mail.recover_all_seen(&seen, &self.hosts);
         for row in log {
             let Ok(Entry { at, way: Way::Out(_), stanza, .. }) = Entry::parse(&row.value) else { continue };
-            let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
+            let letter = Letter::own(stanza);
             self.mail.recover_sent(row.id, at, letter, &self.hosts);
         }
         self.remove_refused(now, effects);

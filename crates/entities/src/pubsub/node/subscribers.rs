@@ -99,7 +99,7 @@ impl Subscribers {
 
     /// Finds the entities that receive the notifications.
     pub(super) fn find(&mut self, hosts: &Hosts) {
-        self.0.iter_mut().for_each(|(jid, subscription)| subscription.key = hosts.entity_of(jid));
+        self.0.iter_mut().for_each(|(jid, subscription)| subscription.key = hosts.reader_of(jid));
     }
 
     /// All of them.
@@ -157,7 +157,7 @@ impl Subscribers {
     pub(super) fn put(&mut self, hosts: &Hosts, jid: &Jid, given: Subscription, effects: &mut Effects) {
         effects.put(SUBSCRIBERS, jid.as_str(), stored::write_sorted(&given));
         let jid = hosts.subscribers.address(jid);
-        let key = hosts.entity_of(&jid);
+        let key = hosts.reader_of(&jid);
         self.0.insert(jid, Subscription { key, ..given });
     }
 

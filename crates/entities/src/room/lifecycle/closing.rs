@@ -1,6 +1,6 @@
 //! The rooms of a domain that is closed, or is being removed.
 
-use super::load::Stage;
+use super::Stage;
 use crate::erasure;
 use crate::room::Room;
 use crate::room::occupants::Notice;

@@ -23,15 +23,19 @@ fn short(name: &str) -> &str {
 /// # Errors
 /// A sentence that names an unknown setting, or an invalid value.
 pub fn room_defaults(changes: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>, String> {
-    let fields = changed(changes)?.fields().into_iter();
+    let fields = changed(Config::default(), changes, &OF_ONE_ROOM)?.fields().into_iter();
     let all = fields.map(|field| (short(field.name).to_owned(), field.values.join(", ")));
     Ok(all.filter(|(name, _)| !OF_ONE_ROOM.contains(&name.as_str())).collect())
 }
 
-fn changed(changes: &BTreeMap<String, String>) -> Result<Config, String> {
-    let mut config = Config::default();
+/// A configuration with these changes, of which none may be `excluded`.
+pub(crate) fn changed(
+    mut config: Config,
+    changes: &BTreeMap<String, String>,
+    excluded: &[&str],
+) -> Result<Config, String> {
     let mut known = config.fields();
-    known.retain(|field| !OF_ONE_ROOM.contains(&short(field.name)));
+    known.retain(|field| !excluded.contains(&short(field.name)));
     for (name, value) in changes {
         let Some(field) = known.iter().find(|field| short(field.name) == name) else {
             let names: Vec<&str> = known.iter().map(|field| short(field.name)).collect();
@@ -56,7 +60,7 @@ impl Room {
         let Some(rules) = host.and_then(|served| self.hosts.domains.rules(&served.host.domain)) else {
             return Config::default();
         };
-        changed(&rules.room_defaults).unwrap_or_else(|why| {
+        changed(Config::default(), &rules.room_defaults, &OF_ONE_ROOM).unwrap_or_else(|why| {
             effects.limit_reached(format!("The defaults for new rooms were not applied: {why}"));
             Config::default()
         })

@@ -1,6 +1,8 @@
 //! Creating, loading and ending a room.
 
 use super::config::Config;
+use super::records::{Founded, Revealed};
+use super::stage::{Stage, Tombstone};
 use crate::archive::{IDS, Ids};
 use crate::mail::entry::{Entry, Way};
 use crate::mail::{Letter, SEEN};
@@ -15,103 +17,13 @@ use crate::room::{Fact, Room, Timer};
 use crate::seldom::Seldom;
 use crate::stored::{self, ROWS_MAX};
 use crate::transfer::{self, IMPORTED, Importer};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use stentor_engine::{Command, Effects, LOG, LogId, LogRow, Now, Query, Record, Reply, Rows, Write};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Jid, ns};
+use stentor_xmpp::{BareJid, Jid};
 
 /// Milliseconds that the creator has to configure a new room. After that, the default configuration applies (10.1.1).
 const LOCKED_MAX: u64 = 120_000;
-/// Milliseconds for which only its former owners may create a destroyed room again.
-const TOMBSTONE_STAYS: u64 = 30 * 24 * 3_600 * 1_000;
-
-/// The stage in the life of a room.
-#[derive(Clone, Debug, Default)]
-pub(crate) enum Stage {
-    /// Nobody has created it.
-    #[default]
-    Vacant,
-    /// An owner has destroyed it.
-    Destroyed(Tombstone),
-    /// It was created, and must be configured before others may enter.
-    Locked,
-    Open,
-}
-
-impl Stage {
-    /// True if the room exists.
-    pub(crate) fn exists(&self) -> bool {
-        matches!(self, Self::Locked | Self::Open)
-    }
-
-    /// The element that tells an occupant that the room has ended (10.9), if it has.
-    pub(crate) fn end(&self) -> Option<Element> {
-        let mut destroy = ElementBuilder::new("destroy", ns::MUC_USER);
-        if let Self::Destroyed(Tombstone { venue, reason, .. }) = self {
-            if let Some(venue) = venue {
-                destroy = destroy.attr("jid", venue);
-            }
-            if let Some(reason) = reason {
-                destroy = destroy.open("reason", ns::MUC_USER).text(reason).close();
-            }
-        }
-        (!self.exists()).then(|| destroy.build())
-    }
-}
-
-/// The record that remains of a destroyed room.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Tombstone {
-    v: u8,
-    /// When, milliseconds since 1970 UTC.
-    at: u64,
-    /// The address of the room that replaces it.
-    pub venue: Option<String>,
-    pub reason: Option<String>,
-    owners: Vec<String>,
-}
-
-impl Tombstone {
-    /// True if this person may create the room again.
-    pub(crate) fn yields_to(&self, now: Now, person: &BareJid) -> bool {
-        self.at.saturating_add(TOMBSTONE_STAYS) <= now.unix
-            || self.owners.iter().any(|owner| owner == person.as_str())
-    }
-}
-
-/// The room's own record.
-#[derive(Serialize, Deserialize)]
-struct Founded {
-    v: u8,
-    /// When, milliseconds since 1970 UTC.
-    at: u64,
-    secret: String,
-    is_locked: bool,
-}
-
-/// The record of the end of the log when the room last began to show addresses to everybody.
-#[derive(Serialize, Deserialize)]
-struct Revealed {
-    v: u8,
-    after: u64,
-}
-
-/// The subject, who set it, and when.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Subject {
-    v: u8,
-    pub at: u64,
-    /// The stanza as it was sent to occupants.
-    pub stanza: String,
-}
-
-impl Subject {
-    /// A subject that this stanza sets at the current time.
-    pub(crate) fn new(now: Now, stanza: String) -> Self {
-        Self { v: 1, at: now.unix, stanza }
-    }
-}
 
 /// The questions to the store before the first event.
 pub(crate) fn queries() -> Vec<Query> {
@@ -216,7 +128,7 @@ impl Room {
         match way {
             Way::Said(_) => self.untold.push(row.id),
             Way::Out(_) => {
-                let letter = Letter { stanza, counted: None, mark: None, is_archived: false };
+                let letter = Letter::own(stanza);
                 self.mail.recover_sent(row.id, at, letter, &self.hosts);
             }
             Way::In(_) | Way::Own(..) => {}
@@ -323,13 +235,9 @@ impl Room {
         self.voices = Voices::default();
     }
 
-    /// Handles a command of an operator, or a stanza from a user of another server.
+    /// Handles a command of an operator.
     pub(crate) fn command(&mut self, now: Now, command: Command, effects: &mut Effects) -> Reply {
         match command {
-            Command::Deliver(delivery) => self.mail.known_delivery(&delivery).unwrap_or_else(|| {
-                self.relayed(now, delivery.stanza.clone(), effects);
-                self.mail.delivered(&delivery, effects)
-            }),
             Command::Settle => Reply::Done,
             Command::Request(it) => match Special::decode(it.payload().as_ref()) {
                 Some(Special::Erase(_)) => self.erase_with_host(now, &it, effects),

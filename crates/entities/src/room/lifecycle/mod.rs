@@ -5,10 +5,15 @@ mod config;
 mod defaults;
 mod load;
 mod ownership;
+mod records;
+mod stage;
 mod transfer;
 
 pub use config::OWN_FIELDS;
 pub(super) use config::{Config, HISTORY_MAX, OCCUPANTS_MAX, Senders};
+pub(super) use defaults::changed;
 pub use defaults::room_defaults;
-pub(crate) use load::{Stage, Subject, queries};
+pub(crate) use load::queries;
+pub(crate) use records::Subject;
+pub(crate) use stage::Stage;
 pub(crate) use transfer::EXPORTED;

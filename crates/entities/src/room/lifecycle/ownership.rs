@@ -1,7 +1,7 @@
 //! Requests of owners: the configuration (XEP-0045 10.1, 10.2), and the end of the room (10.9).
 
+use super::Stage;
 use super::config::{Config, Shown};
-use super::load::Stage;
 use crate::room::occupants::{Notice, stamp};
 use crate::room::requests::Request;
 use crate::room::rights::Affiliation;

@@ -1,7 +1,7 @@
 //! The import and export of a room.
 
+use super::Subject;
 use super::config::Config;
-use super::load::Subject;
 use crate::archive::{IDS, Ids};
 use crate::listeners::each_of_room as each;
 use crate::mail::entry::{Entry, Way};
@@ -113,7 +113,7 @@ impl Importer for Room {
         };
         self.make_ids(now, effects);
         self.mail.begin_at(now.unix);
-        (self.stage, self.founded) = (super::load::Stage::Locked, now.unix);
+        (self.stage, self.founded) = (super::Stage::Locked, now.unix);
         effects.delete(ROOM, "destroyed");
         self.unlock(now, effects);
     }

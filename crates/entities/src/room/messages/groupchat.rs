@@ -30,6 +30,7 @@ impl Room {
         {
             return Outcome::Accepted;
         }
+        let waiting = self.parked.len();
         let decided = match (stanza.message_type(), stanza.to().and_then(Jid::resource)) {
             (MessageType::Error, _) => {
                 self.refused_abroad(now, &stanza, effects);
@@ -44,7 +45,9 @@ impl Room {
             (_, Some(_)) => self.whispered(now, stanza, effects),
             (_, None) => self.mediated(now, &stanza, effects),
         };
-        decided.map_or_else(Outcome::Refused, |()| Outcome::Accepted)
+        decided.map_or_else(Outcome::Refused, |()| {
+            if self.parked.len() > waiting { Outcome::Waiting } else { Outcome::Accepted }
+        })
     }
 
     /// The occupant who sent it.
@@ -69,7 +72,8 @@ impl Room {
             self.check_retractions()?;
         }
         let person = speaker.person();
-        let stanza = self.reflected(speaker, stanza);
+        let Some(stanza) = self.vet(now, stanza, effects)? else { return Ok(()) };
+        let stanza = self.reflected(self.speaker(&stanza)?, stanza);
         if matches!(self.stage, Stage::Locked) {
             // 10.1.1: the creator has sent a message before configuring the room, as simple clients do. This accepts
             // the default configuration.
@@ -122,8 +126,9 @@ impl Room {
         if is_lasting {
             self.check_outbox(&other.person().to_jid())?;
         }
+        let Some(stanza) = self.vet(now, stanza, effects)? else { return Ok(()) };
         let original = stanza.from().and_then(Jid::to_full).zip(stanza.to().cloned());
-        let mut whispered = self.reflected(speaker, stanza);
+        let mut whispered = self.reflected(self.speaker(&stanza)?, stanza);
         whispered.push(&ElementBuilder::new("x", ns::MUC_USER).build());
         for (place, client) in clients.into_iter().enumerate() {
             let mut stanza = whispered.clone();

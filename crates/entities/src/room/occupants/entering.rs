@@ -5,12 +5,13 @@ use super::presence::Notice;
 use super::table::{Client, Stay};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
-use crate::protocol::is_internal;
+use crate::protocol::scripts::Claims;
 use crate::protocol::stay::{Signal, plain};
-use crate::room::lifecycle::Stage;
+use crate::protocol::{Internal, is_internal};
+use crate::room::lifecycle::{Stage, changed};
 use crate::room::messages::Wanted;
 use crate::room::rights::{Affiliation, Role};
-use crate::room::{Fact, Room};
+use crate::room::{Admission, Fact, Room};
 use crate::stanza::xep_0045_status::{own_codes, with_codes};
 use crate::stanza::xep_0203_delay;
 use crate::{RoomCreators, limit};
@@ -47,7 +48,8 @@ impl Room {
             // 7.2.1: the address has no nickname.
             return self.refuse_entry(stanza, Condition::JidMalformed.into(), effects);
         };
-        if plain(stanza).size() > PRESENCE_BYTES_MAX {
+        let claims = stanza.child_in(Claims::NAMESPACE).map_or(0, |(_, claims)| claims.bytes.len());
+        if plain(stanza).size() > PRESENCE_BYTES_MAX + claims {
             let error =
                 limit::reached(Condition::PolicyViolation, "bytes of presence in a room", PRESENCE_BYTES_MAX);
             return self.refuse_entry(stanza, error, effects);
@@ -69,11 +71,8 @@ impl Room {
             // 7.1: a client that asks to enter first gets the list of occupants.
             (None, Some(join)) => {
                 let address = self.free_address(from, &address);
-                match self.admit(now, from, &address, &join) {
-                    Ok(()) => {
-                        self.begin_list(now, List::new(from, &address, Then::Enter(stanza.clone())), effects)
-                    }
-                    Err(error) => self.refuse_entry(stanza, error, effects),
+                if let Err(error) = self.enters(now, (from, &address), stanza, &join, effects) {
+                    self.refuse_entry(stanza, error, effects);
                 }
             }
             (Some(current), join) => {
@@ -90,6 +89,38 @@ impl Room {
                 }
             }
         }
+    }
+
+    /// Lets a client in, if the listeners and the room allow it. The affiliation that a listener gives can be the reason
+    /// why the room does.
+    fn enters(
+        &mut self,
+        now: Now,
+        (from, address): (&FullJid, &FullJid),
+        request: &Stanza,
+        join: &Element,
+        effects: &mut Effects,
+    ) -> Result<(), StanzaError> {
+        let (person, exists) = (from.to_bare(), self.stage.exists());
+        let had = self.affiliations.of(&person);
+        if !matches!(self.stage, Stage::Open) || had == Affiliation::Outcast {
+            self.admit(now, from, address, join)?;
+        }
+        let Some(Admission { affiliation, settings }) = self.vet_entry(now, request, effects)? else {
+            return Ok(());
+        };
+        if let Some(given) = affiliation.filter(|given| exists && *given != had && had != Affiliation::Owner)
+        {
+            self.affiliations.check_room_for(&person)?;
+            self.affiliate(now, &person, self.affiliations.changed(&person, given), None, effects);
+        }
+        self.admit(now, from, address, join)?;
+        self.begin_list(now, List::new(from, address, Then::Enter(request.clone())), effects);
+        if let Some(Ok(config)) = settings.map(|settings| changed(self.config.clone(), &settings, &[])) {
+            self.apply(now, config, effects);
+            self.unlock(now, effects);
+        }
+        Ok(())
     }
 
     /// 7.2.18: a client that is not in the room has sent presence as if it were. This presence tells the client that

@@ -1,5 +1,6 @@
 //! Who is in the room: entering and leaving, presence, and the list of occupants.
 
+mod admission;
 mod changes;
 mod crowd;
 mod entering;
@@ -16,6 +17,7 @@ mod unconfirmed;
 mod xep_0317_hats;
 mod xep_0421_occupant_ids;
 
+pub(crate) use admission::Admission;
 pub(super) use changes::Changes;
 pub(super) use crowd::Crowd;
 pub(super) use foreign::Foreign;

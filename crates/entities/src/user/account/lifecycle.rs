@@ -13,6 +13,8 @@ use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 /// An existing account. Its credentials are not here. The login reads them from the store.
 #[derive(Debug)]
 pub(crate) struct Existing {
+    /// When it was created here, in milliseconds since 1970 UTC.
+    pub created: u64,
     /// False for an account of a version in which nodes did not tell it of its rights at other hosts' services.
     pub knows_services: bool,
 }
@@ -51,7 +53,7 @@ impl User {
             }
             Command::Kick(name, text) => self.kick(now, name.as_deref(), &text, effects),
             Command::Called => Reply::NotFound,
-            Command::Deliver(delivery) => self.deliver_foreign(now, &delivery, effects),
+            Command::Deliver(delivery) => return self.deliver_foreign(now, ask, delivery, effects),
             Command::Settle => {
                 self.write_settled(now, effects);
                 Reply::Done
@@ -75,7 +77,7 @@ impl User {
         self.discard_import(now, effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1}}", now.unix));
-        self.account = Some(Existing { knows_services: true });
+        self.account = Some(Existing { created: now.unix, knows_services: true });
         self.mail.begin_at(now.unix);
         self.roster.version = now.unix;
         self.put_roster_version(effects);

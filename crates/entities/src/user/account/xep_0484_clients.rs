@@ -121,7 +121,7 @@ fn forget_one(user: &User, now: u64, records: &[Record], effects: &mut Effects) 
 /// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.
 fn bound(user: &User, id: &str, name: &str, records: &[Record], effects: &mut Effects) {
     let is_in_use = |name: &str| {
-        user.wakeable().iter().any(|it| it.client == name)
+        user.others().wakeable().iter().any(|it| it.client == name)
             || user.resources.iter().any(|it| it.name() == name)
     };
     for record in records {

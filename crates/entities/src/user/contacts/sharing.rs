@@ -78,7 +78,7 @@ impl User {
         }
         if is_shared && !was_shared && !(state.is_from() && state.is_to()) {
             self.tell(now, Fact::Subscribed(contact), effects);
-            if self.is_available() || self.has_records_in(NODES) {
+            if self.is_available() || self.others().has_records_in(NODES) {
                 self.probe(contact, GROUPED, effects);
             }
         }

@@ -13,6 +13,7 @@ use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{Confirm, Effects, Forward, Key, LogId, Now, StreamId};
+use stentor_engine::{Event, Outcome};
 use stentor_xmpp::{Kind, Stanza};
 
 /// Entries that one client has, and that stay in the log for the account's other clients. When there are more, the
@@ -264,10 +265,12 @@ impl User {
         }
         match self.mail.known(&name, previous) {
             Some(outcome) => self.mail.confirm(name, outcome, effects),
-            None => {
-                let outcome = self.received(now, stanza, true, effects);
-                self.mail.decided(name, previous, outcome, effects);
-            }
+            None => match self.received(now, stanza, true, effects) {
+                Outcome::Waiting => {
+                    self.parked.wrap_last(|stanza| Event::Forward(Forward { name, previous, stanza }))
+                }
+                outcome => self.mail.decided(name, previous, outcome, effects),
+            },
         }
     }
 

@@ -6,12 +6,16 @@ use crate::mail::{Letter, Mark};
 use crate::standing::Stopped;
 use crate::stanza::answer::Decided;
 use crate::stanza::xep_0334_hints;
+use crate::state::Verdict;
 use crate::submission::Submission;
 use crate::user::feature::Passing;
 use crate::user::iq::Origin;
 use crate::user::{Fact, User};
 use stentor_engine::{Effects, Event, Key, Now, Reply};
 use stentor_xmpp::{Condition, MessageType, Stanza, StanzaError};
+
+/// Bytes by which a listener's error can be larger than its message.
+const REFUSAL_BYTES_MAX: usize = 8 * 1024;
 
 impl User {
     /// Sends a message. It is archived, and the other clients get copies. A client's message has its sender, has passed
@@ -38,6 +42,21 @@ impl User {
         if mark.is_some_and(|mark| self.mail.recognise_resent(now, mark, &stanza)) {
             return Ok(());
         }
+        let may_repeat = is_kept && !self.has_room_for_error(stanza.size() + REFUSAL_BYTES_MAX);
+        let verdict = client.map(|index| (index, self.vet(now, &mut stanza, may_repeat, effects)));
+        let is_changed = match verdict {
+            None | Some((_, Verdict::Pass)) => false,
+            Some((_, Verdict::Changed)) => true,
+            Some((index, Verdict::Refuse(error))) => {
+                self.note_uncopied(&stanza);
+                self.refuse_message(now, index, &stanza, is_kept, error, effects);
+                return Ok(());
+            }
+            Some((index, Verdict::Wait)) => {
+                self.park(index, stanza);
+                return Ok(());
+            }
+        };
         let decision = self.decide(Passing::Sent, &stanza);
         if !decision.is_copied && client.is_some() {
             self.note_uncopied(&stanza);
@@ -66,7 +85,8 @@ impl User {
             self.make_ids(now.unix, effects);
         }
         let counted = client.and_then(|index| self.resources.get_mut(index)?.logged());
-        let letter = Letter { stanza: stanza.clone(), counted, mark, is_archived: decision.is_archived };
+        let letter =
+            Letter { stanza: stanza.clone(), counted, mark, is_archived: decision.is_archived, is_changed };
         let id = self.mail.send(now, target, letter, effects);
         let sent = Fact::Sent { message: &stanza, id: Some(id), is_archived: decision.is_archived };
         self.tell(now, sent, effects);

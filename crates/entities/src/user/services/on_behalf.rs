@@ -1,4 +1,4 @@
-//! Requests that an operator or a backend sends in the account's name. They get the answer that a client would get.
+//! Requests that an operator or a backend sends in the name of an account or a host. They get the answer that a client would get.
 
 use crate::user::User;
 use crate::user::feature::{Asked, Passing};
@@ -16,7 +16,7 @@ impl User {
         request.set_to(Some(to.clone()));
         let is_own = to.as_str() == self.jid.as_str();
         // A disabled account's data can still be changed, but it sends nothing.
-        let stopped = self.standing().may_act().err().filter(|_| !is_own);
+        let stopped = self.standing().may_act().err().filter(|_| !is_own && self.jid.local().is_some());
         let refusal = stopped.map(|it| StanzaError::new(Condition::NotAllowed).with_text(it.to_string()));
         let refusal = refusal.or(protocol::strip(&mut request).err().map(Into::into));
         let refusal =

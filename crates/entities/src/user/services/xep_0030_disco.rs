@@ -45,7 +45,9 @@ impl User {
             [("account", if is_guest { "anonymous" } else { "registered" })].into_iter().chain(others);
         let identities = identities.map(|(category, kind)| Identity { category, kind, lang: "", name: "" });
         let identities = identities.collect();
-        let features = of_host.iter().flat_map(|feature| feature.account_features).copied().collect();
+        let features = of_host.iter().flat_map(|feature| feature.account_features).copied();
+        let features =
+            features.map(|it| it as &str).chain(self.hosts.script_namespaces(self.jid.domain())).collect();
         info(request, Info { identities, features, forms: Vec::new() }, None)
     }
 

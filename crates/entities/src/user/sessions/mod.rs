@@ -3,7 +3,6 @@
 mod bind;
 mod compaction;
 mod events;
-mod handover;
 mod reattach;
 mod replay;
 mod resource;

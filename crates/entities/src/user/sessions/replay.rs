@@ -1,7 +1,7 @@
 //! Handles the unconfirmed stanzas of a session after its user was lost.
 
 use crate::user::User;
-use stentor_engine::{Effects, Now, Unconfirmed};
+use stentor_engine::{Effects, FromSession, Now, Unconfirmed};
 use stentor_xmpp::{Kind, PresenceType};
 
 /// Inbound stanzas that a session hands over.
@@ -20,7 +20,8 @@ impl User {
     pub(crate) fn replay(&mut self, now: Now, attachment: u64, replay: Replay, effects: &mut Effects) {
         let last = replay.copies.iter().rposition(is_broadcast);
         let last = last.map_or(0, |last| replay.first + last as u64);
-        for (number, copy) in (replay.first..).zip(replay.copies) {
+        let mut copies = (replay.first..).zip(replay.copies);
+        while let Some((number, copy)) = copies.next() {
             // A stanza may end a resource.
             let Some(index) = self.index_of(attachment) else { return };
             let Some(resource) = self.resources.get_mut(index) else { return };
@@ -38,7 +39,13 @@ impl User {
                 Unconfirmed::Stanza(_) => {}
             }
             if self.is_held_back(attachment, number) {
-                return;
+                let event = |(number, copy)| match copy {
+                    Unconfirmed::Stanza(it) => {
+                        FromSession::Inbound { attachment, first: number, stanzas: vec![it] }
+                    }
+                    Unconfirmed::Passed(answer) => FromSession::Passed { attachment, number, answer },
+                };
+                return self.parked.follow(attachment, copies.map(event));
             }
         }
         if let Some(index) = self.index_of(attachment) {

@@ -62,6 +62,8 @@ pub(crate) struct Resource {
     pub reading: Reading,
     /// True if messages that it still had to read were removed, since other clients are far ahead.
     pub is_overrun: bool,
+    /// True if its connection has ended, and it only waits for the decisions about its last stanzas.
+    pub is_leaving: bool,
     /// The last log entry that it has handled. It gets all later entries, even if another client has them. It gets
     /// earlier ones only if no client has them.
     pub reached: LogId,
@@ -196,6 +198,7 @@ impl Resource {
             takes_errors: false,
             reading: Reading::Live,
             is_overrun: false,
+            is_leaving: false,
             reached: LogId(0),
             offered: Seldom::default(),
             missed: None,
@@ -284,7 +287,10 @@ impl Resource {
             management.queue.len() >= limits.unacknowledged_stanzas_max
                 || management.queue.bytes() >= limits.unacknowledged_bytes_max
         });
-        is_full || self.sent - self.flushed >= UNFLUSHED_MAX || self.unflushed_bytes >= UNFLUSHED_BYTES_MAX
+        is_full
+            || self.is_leaving
+            || self.sent - self.flushed >= UNFLUSHED_MAX
+            || self.unflushed_bytes >= UNFLUSHED_BYTES_MAX
     }
 
     /// True if the client is connected, and has accepted nearly everything that it was sent. The limits leave some

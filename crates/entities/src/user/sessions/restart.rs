@@ -55,7 +55,8 @@ impl User {
     /// Restores the stored streams, if their time is not over. Their records are deleted, since the next stanza makes
     /// them outdated.
     pub(crate) fn load_resting(&mut self, now: Now, records: &[Record], effects: &mut Effects) {
-        for record in records.iter().filter(|record| &*record.key != LEFT) {
+        for record in records.iter().filter(|record| ![LEFT, crate::scripts::TIMERS].contains(&&*record.key))
+        {
             effects.delete(RESTING, record.key.clone());
             let resting = stored::read::<Resting>(&record.value);
             if let (Some(stream), Some(resting)) = (StreamId::parse(&record.key), resting) {

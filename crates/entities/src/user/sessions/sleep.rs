@@ -74,7 +74,7 @@ fn percent(stanzas: usize, bytes: usize, limits: &UserLimits) -> usize {
 
 impl User {
     fn can_wake(&self, name: &str) -> bool {
-        self.wakeable().iter().any(|it| it.client == name && !it.is_off)
+        self.others().wakeable().iter().any(|it| it.client == name && !it.is_off)
     }
 
     /// Seconds for which the stream of this resource waits. `max` is its time without push. With push, the client's

@@ -132,3 +132,10 @@ text = true
 "#
     )
 }
+
+/// The script of the cluster.
+pub(super) fn script(receiver: SocketAddr) -> String {
+    format!(
+        "[[script]]\nname = \"chaos\"\nfile = \"chaos.luau\"\nservices = {{ chaos = \"http://{receiver}/\" }}\n\n"
+    )
+}

@@ -54,6 +54,8 @@ pub(crate) struct Design {
     pub(crate) has_component: bool,
     /// The address and the secret of a webhook.
     pub(crate) webhook: Option<(SocketAddr, String)>,
+    /// True if a script asks that receiver too.
+    pub(crate) has_script: bool,
     pub(crate) has_standby: bool,
     pub(crate) shifts_clocks: bool,
     pub(crate) cuts_power: bool,
@@ -294,6 +296,10 @@ async fn configure(
     if let Some((receiver, secret)) = &design.webhook {
         write(&folder.join(config::WEBHOOK_SECRET_FILE), secret)?;
         webhook = config::webhook(*receiver);
+        if design.has_script {
+            write(&folder.join("chaos.luau"), super::verdict::SCRIPT)?;
+            webhook += &config::script(*receiver);
+        }
     }
 
     let single = config::server("other", OTHER_DOMAIN, &layout.other, (DOMAIN, layout.to_cluster));

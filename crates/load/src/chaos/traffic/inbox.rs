@@ -33,6 +33,7 @@ pub(super) fn record(traffic: &Traffic, stream: usize, text: &str, stay_in: impl
         stream,
         stay,
         is_carbon: copied.is_some(),
+        count: element::attribute_of(stanza, "counted", "n").and_then(|count| count.parse().ok()),
         is_delayed: element::descendant(text, "delay").is_some(),
         archive_id: archive_id(stanza, archive).map(str::to_owned),
     };

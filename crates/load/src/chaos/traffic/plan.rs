@@ -40,6 +40,8 @@ pub(crate) enum Kind {
     Federation,
     /// A webhook gets the events of all messages and publications
     Webhooks,
+    /// A script refuses, changes and counts messages, and asks the webhook's receiver about some
+    Scripts,
 }
 
 /// The addresses of a cluster or of a single server.

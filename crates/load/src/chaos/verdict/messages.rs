@@ -129,7 +129,9 @@ fn check_errors(history: &History, number: usize, message: &Message, findings: &
     let what = || format!("it was delivered, and its sender got the error {}", last.condition);
     findings.expect(Check::DeliveredAndRefused, holds, Some(number), what);
     let what = || format!("its sender got the error {}, and nothing had failed", last.condition);
-    findings.expect(Check::Refused, has_cause(history, message, last.at), Some(number), what);
+    let has_cause =
+        has_cause(history, message, last.at) || super::scripts::is_refused(history, number, message);
+    findings.expect(Check::Refused, has_cause, Some(number), what);
     let on = |stream| message.errors.iter().filter(|error| error.stream == Some(stream)).count();
     let is_repeat = message
         .errors

@@ -8,6 +8,7 @@ mod messages;
 mod pushes;
 mod recovery;
 mod rooms;
+mod scripts;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, HashSet};
 use serde::Serialize;
 
 pub(crate) use self::recovery::Recovery;
+pub(crate) use self::scripts::SCRIPT;
 use super::history::{Address, History, Message, Millis, Owner, Site, seconds};
 
 /// The violations of one check that are shown in full. All are counted.
@@ -36,12 +38,13 @@ pub(crate) enum Check {
     ThrownOut,
     Events,
     Pushes,
+    Scripts,
     Recovery,
     Evidence,
 }
 
 impl Check {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Lost,
         Self::Doubled,
         Self::OutOfOrder,
@@ -53,6 +56,7 @@ impl Check {
         Self::ThrownOut,
         Self::Events,
         Self::Pushes,
+        Self::Scripts,
         Self::Recovery,
         Self::Evidence,
     ];
@@ -71,6 +75,7 @@ impl Check {
             Self::ThrownOut => ("thrown out", "stays in rooms"),
             Self::Events => ("wrong events", "checks of the webhook's events"),
             Self::Pushes => ("not woken", "sleeps of phones"),
+            Self::Scripts => ("script disobeyed", "checks of the script's work"),
             Self::Recovery => ("not served again", "clients and recoveries"),
             Self::Evidence => ("too little traffic", "minimums"),
         }
@@ -134,6 +139,7 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
     let mut findings = Findings::default();
     messages::check_due(history, &mut findings);
     messages::check_arrivals(history, &mut findings);
+    scripts::check(history, &mut findings);
     rooms::check_due(history, &mut findings);
     rooms::check_order(history, &mut findings);
     rooms::check_occupants(history, &mut findings);

@@ -12,7 +12,7 @@ use stentor_testkit::mock_service::MockService;
 
 const BY_SECRET: &str = "provider = 'jwt'\njwt.secret_file = 'login.secret'\n";
 
-fn token(mut claims: Value) -> String {
+pub(crate) fn token(mut claims: Value) -> String {
     claims["exp"] = json!(32_503_680_000_u64);
     let [header, claims] =
         [json!({ "alg": "HS256" }), claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string()));

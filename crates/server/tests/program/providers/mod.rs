@@ -1,6 +1,6 @@
 //! Domains whose logins a provider checks. `example.net` gets one by a reload, and `example.org` keeps its passwords.
 
-mod jwt;
+pub(crate) mod jwt;
 mod web_service;
 
 use std::fs;
@@ -72,7 +72,7 @@ pub(crate) fn plain(server: &Server, jid: &str, password: &str) -> (Client, Stri
 }
 
 #[track_caller]
-fn online(server: &Server, jid: &str, password: &str) -> Client {
+pub(crate) fn online(server: &Server, jid: &str, password: &str) -> Client {
     let (mut client, answer) = plain(server, jid, password);
     has(&answer, "<success");
     client.open();

@@ -1,0 +1,117 @@
+//! `stentor script list`: what the scripts have done.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_entities::Hosts;
+use stentor_entities::scripts::{Details, Script};
+
+use super::overview;
+use crate::cli::table;
+use crate::{About, Answer, Caller, Context, Effect, Operation, Role, Target};
+
+/// List the scripts, with their calls, refusals and failures at all members since these started
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {}
+
+/// The scripts of the configuration.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScriptList {
+    /// One entry for each. If members have different versions of a script, each version has one.
+    pub scripts: Vec<ScriptEntry>,
+}
+
+/// A script, and what it has done.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ScriptEntry {
+    /// Its name.
+    pub name: String,
+    /// A digest of its code and its settings.
+    pub digest: String,
+    /// The hooks that it defines.
+    pub hooks: Vec<String>,
+    /// Calls of its hooks.
+    pub calls: u64,
+    /// Those that have refused.
+    pub refusals: u64,
+    /// Calls and actions that have failed.
+    pub failures: u64,
+    /// The reason of a member's last failure.
+    pub failure: Option<String>,
+    /// Its own counters.
+    pub counters: BTreeMap<String, u64>,
+}
+
+impl ScriptEntry {
+    /// The scripts of this process.
+    pub fn all(hosts: &Hosts) -> Vec<Self> {
+        hosts.scripts.iter().map(|script| Self::of(script)).collect()
+    }
+
+    fn of(script: &Script) -> Self {
+        let (figures, read) = (&script.figures, |count: &AtomicU64| count.load(Ordering::Relaxed));
+        let Details { failure, tallies } = figures.details();
+        Self {
+            name: script.name.clone(),
+            digest: script.digest.clone(),
+            hooks: script.declared.hooks.iter().map(|hook| hook.name().to_owned()).collect(),
+            calls: read(&figures.calls),
+            refusals: read(&figures.refusals),
+            failures: read(&figures.failures),
+            failure,
+            counters: tallies,
+        }
+    }
+
+    fn add(&mut self, other: Self) {
+        self.calls += other.calls;
+        self.refusals += other.refusals;
+        self.failures += other.failures;
+        self.failure = self.failure.take().or(other.failure);
+        other.counters.into_iter().for_each(|(name, count)| *self.counters.entry(name).or_default() += count);
+    }
+}
+
+impl Operation for List {
+    const ABOUT: About = About::new("script.list", Role::Read, Effect::Reads).level(3);
+    type Output = ScriptList;
+
+    fn target(&self) -> Target {
+        Target::server()
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<ScriptList> {
+        let mut scripts: Vec<ScriptEntry> = Vec::new();
+        for entry in
+            (overview::Show {}).run(context, caller).await?.members.into_iter().flat_map(|it| it.scripts)
+        {
+            match scripts.iter_mut().find(|it| (&it.name, &it.digest) == (&entry.name, &entry.digest)) {
+                Some(known) => known.add(entry),
+                None => scripts.push(entry),
+            }
+        }
+        Ok(ScriptList { scripts })
+    }
+
+    fn lines(&self, list: &ScriptList) -> Vec<String> {
+        if list.scripts.is_empty() {
+            return vec!["the configuration has no [[script]]".to_owned()];
+        }
+        let row = |it: &ScriptEntry| {
+            let counts = [it.calls, it.refusals, it.failures].map(|count| count.to_string());
+            [it.name.clone(), it.digest.clone(), it.hooks.join(", ")].into_iter().chain(counts).collect()
+        };
+        let rows: Vec<_> = list.scripts.iter().map(row).collect();
+        let mut lines = table(&["NAME", "DIGEST", "HOOKS", "CALLS", "REFUSALS", "FAILURES"], &rows);
+        lines.extend(
+            list.scripts
+                .iter()
+                .filter_map(|it| Some(format!("last failure of {}: {}", it.name, it.failure.as_ref()?))),
+        );
+        lines
+    }
+}

@@ -1,0 +1,63 @@
+//! The stages in the life of a room, and what remains of a destroyed one.
+
+use serde::{Deserialize, Serialize};
+use stentor_engine::Now;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, ns};
+
+/// Milliseconds for which only its former owners may create a destroyed room again.
+const TOMBSTONE_STAYS: u64 = 30 * 24 * 3_600 * 1_000;
+
+/// The stage in the life of a room.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Stage {
+    /// Nobody has created it.
+    #[default]
+    Vacant,
+    /// An owner has destroyed it.
+    Destroyed(Tombstone),
+    /// It was created, and must be configured before others may enter.
+    Locked,
+    Open,
+}
+
+impl Stage {
+    /// True if the room exists.
+    pub(crate) fn exists(&self) -> bool {
+        matches!(self, Self::Locked | Self::Open)
+    }
+
+    /// The element that tells an occupant that the room has ended (10.9), if it has.
+    pub(crate) fn end(&self) -> Option<Element> {
+        let mut destroy = ElementBuilder::new("destroy", ns::MUC_USER);
+        if let Self::Destroyed(Tombstone { venue, reason, .. }) = self {
+            if let Some(venue) = venue {
+                destroy = destroy.attr("jid", venue);
+            }
+            if let Some(reason) = reason {
+                destroy = destroy.open("reason", ns::MUC_USER).text(reason).close();
+            }
+        }
+        (!self.exists()).then(|| destroy.build())
+    }
+}
+
+/// The record that remains of a destroyed room.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Tombstone {
+    pub(super) v: u8,
+    /// When, milliseconds since 1970 UTC.
+    pub(super) at: u64,
+    /// The address of the room that replaces it.
+    pub venue: Option<String>,
+    pub reason: Option<String>,
+    pub(super) owners: Vec<String>,
+}
+
+impl Tombstone {
+    /// True if this person may create the room again.
+    pub(crate) fn yields_to(&self, now: Now, person: &BareJid) -> bool {
+        self.at.saturating_add(TOMBSTONE_STAYS) <= now.unix
+            || self.owners.iter().any(|owner| owner == person.as_str())
+    }
+}

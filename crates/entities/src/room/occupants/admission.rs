@@ -1,0 +1,43 @@
+//! What listeners give somebody who enters a room.
+
+use crate::room::lifecycle::{Config, changed};
+use crate::room::rights::Affiliation;
+use crate::scripts::Returned;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The terms on which somebody enters.
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    /// The person's affiliation from now on, unless the person owns the room.
+    pub affiliation: Option<Affiliation>,
+    /// For a new room: its settings, by their short names. It is then open at once.
+    pub settings: Option<BTreeMap<String, String>>,
+}
+
+fn text(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Bool(is_on) => u8::from(*is_on).to_string(),
+        Value::Array(values) => values.iter().map(text).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}
+
+impl Admission {
+    /// The terms that a script has returned. The error names what no room would take.
+    pub(crate) fn of(returned: &Returned) -> Result<Self, String> {
+        let named = |name: &str| {
+            let affiliation = Affiliation::from_name(name).filter(|it| *it != Affiliation::Outcast);
+            affiliation
+                .ok_or_else(|| format!("the affiliation is {name}; allowed: none, member, admin, owner"))
+        };
+        let affiliation = returned.affiliation.as_deref().map(named).transpose()?;
+        let settings = returned
+            .settings
+            .as_ref()
+            .map(|all| all.iter().map(|(name, it)| (name.clone(), text(it))).collect());
+        settings.iter().try_for_each(|settings| changed(Config::default(), settings, &[]).map(drop))?;
+        Ok(Self { affiliation, settings })
+    }
+}

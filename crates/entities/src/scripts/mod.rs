@@ -1,0 +1,202 @@
+//! Operators' scripts, without their language: the crate `scripting` runs Luau behind [`Program`].
+//! `docs/decisions/0041-scripts.md` gives the reasons.
+//!
+//! - `call.rs` has what one call of a hook can read and do, with its limits.
+//! - `values.rs` has the values and timers that scripts keep in an account or a room.
+//! - `chain.rs` runs all scripts for one case, and waits for web services.
+
+mod call;
+mod chain;
+mod values;
+
+pub use call::{Action, Call, Question, Returned, Work};
+pub(crate) use chain::{Case, Decision, Runs, Writes};
+pub use values::Kept;
+pub(crate) use values::{RECORD, TIMERS};
+
+use crate::Hosts;
+use crate::webhooks::Kind;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use stentor_engine::FormatLevel;
+
+/// The beginning of the name of a script's queues. No webhook has a dot in its name.
+pub const QUEUE: &str = "script.";
+/// Counters of one script, for the metrics.
+const TALLIES_MAX: usize = 32;
+
+/// A function that a script may define.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hook {
+    /// Somebody wants to create an account.
+    Register,
+    /// A client has authenticated, and wants to bind or resume.
+    Login,
+    /// A client sends a message.
+    Sent,
+    /// An account gets a message, or a contact request.
+    Received,
+    /// Somebody enters a room that does not exist.
+    RoomCreate,
+    /// Somebody enters a room.
+    RoomEnter,
+    /// An occupant sends a message.
+    RoomMessage,
+    /// A client sends a request in one of the script's namespaces.
+    Request,
+    /// Something has happened, or a timer has run out.
+    Event,
+}
+
+impl Hook {
+    /// All hooks, with the names of their functions.
+    pub const NAMED: &[(&str, Self)] = &[
+        ("register", Self::Register),
+        ("login", Self::Login),
+        ("sent", Self::Sent),
+        ("received", Self::Received),
+        ("room_create", Self::RoomCreate),
+        ("room_enter", Self::RoomEnter),
+        ("room_message", Self::RoomMessage),
+        ("request", Self::Request),
+        ("event", Self::Event),
+    ];
+
+    /// True if its first argument is a stanza.
+    pub fn has_stanza(self) -> bool {
+        matches!(self, Self::Sent | Self::Received | Self::RoomMessage | Self::Request)
+    }
+
+    /// The name of its function.
+    pub fn name(self) -> &'static str {
+        Self::NAMED.iter().find(|(_, hook)| *hook == self).map_or("", |(name, _)| name)
+    }
+}
+
+/// The compiled code of a script. The same call gives the same result.
+pub trait Program: fmt::Debug + Send + Sync {
+    /// Runs the hook. Returns the call with what the script has done, and the hook's value or the reason of its failure.
+    fn run(&self, call: Call) -> (Call, Result<Value, String>);
+
+    /// Writes a line about an account or a room into the server's log.
+    fn log(&self, owner: &str, is_failure: bool, line: &str);
+}
+
+/// What a script's file declares.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Declared {
+    /// The hooks that it defines.
+    pub hooks: Vec<Hook>,
+    /// The kinds of events that [`Hook::Event`] gets.
+    pub events: Vec<Kind>,
+    /// The namespaces of the requests that [`Hook::Request`] gets.
+    pub namespaces: Vec<String>,
+}
+
+/// A script of the settings.
+#[derive(Clone, Debug)]
+pub struct Script {
+    /// Its name: lower-case letters, digits and `-`.
+    pub name: String,
+    /// A digest of its code and its settings.
+    pub digest: String,
+    /// The hosts for which it runs. If it is empty, all.
+    pub domains: BTreeSet<String>,
+    /// True if a failed call allows what it was about.
+    pub allows_on_failure: bool,
+    /// True if it may call operations.
+    pub has_role: bool,
+    /// The names of the web services that it may ask.
+    pub services: Vec<String>,
+    /// The time for their answers.
+    pub answer_milliseconds_max: u64,
+    /// Its hooks.
+    pub declared: Declared,
+    /// Its code.
+    pub program: Arc<dyn Program>,
+    /// What it has done in this process. A reload keeps them.
+    pub figures: Arc<Figures>,
+}
+
+/// The counts of one script in one process.
+#[derive(Debug, Default)]
+pub struct Figures {
+    /// Calls of its hooks.
+    pub calls: AtomicU64,
+    /// Those that have refused.
+    pub refusals: AtomicU64,
+    /// Calls and actions that have failed.
+    pub failures: AtomicU64,
+    details: Mutex<Details>,
+}
+
+/// The counts and texts that a script chooses.
+#[derive(Clone, Debug, Default)]
+pub struct Details {
+    /// The reason of the last failure.
+    pub failure: Option<String>,
+    /// The script's own counters.
+    pub tallies: BTreeMap<String, u64>,
+}
+
+impl Figures {
+    /// A copy of the details.
+    pub fn details(&self) -> Details {
+        self.details.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns false if there is no room for another counter.
+    fn tally(&self, name: String) -> bool {
+        let tallies = &mut self.details.lock().unwrap_or_else(PoisonError::into_inner).tallies;
+        let has_room = tallies.len() < TALLIES_MAX || tallies.contains_key(&name);
+        has_room.then(|| *tallies.entry(name).or_default() += 1).is_some()
+    }
+}
+
+impl Script {
+    /// Logs and counts a failure of a call or an action.
+    pub fn fail(&self, owner: &str, reason: &str) {
+        self.figures.failures.fetch_add(1, Ordering::Relaxed);
+        self.figures.details.lock().unwrap_or_else(PoisonError::into_inner).failure = Some(reason.to_owned());
+        self.program.log(owner, true, reason);
+    }
+}
+
+impl Hosts {
+    /// The scripts that have this hook for a host, or for the host of a room service, in the order of the settings.
+    pub fn scripts_for<'a>(&'a self, hook: Hook, domain: &'a str) -> impl Iterator<Item = &'a Arc<Script>> {
+        self.scripts.iter().filter(move |script| {
+            self.level >= FormatLevel::V3
+                && script.declared.hooks.contains(&hook)
+                && (script.domains.is_empty() || script.domains.contains(self.host_of_source(domain)))
+        })
+    }
+
+    /// True if there is such a script.
+    #[inline]
+    pub fn has_hook(&self, hook: Hook, domain: &str) -> bool {
+        !self.scripts.is_empty() && self.scripts_for(hook, domain).next().is_some()
+    }
+
+    /// The script with this name.
+    pub fn script(&self, name: &str) -> Option<&Arc<Script>> {
+        self.scripts.iter().find(|script| script.name == name)
+    }
+
+    /// The namespaces of the requests that scripts answer for a host.
+    pub(crate) fn script_namespaces<'a>(&'a self, domain: &'a str) -> impl Iterator<Item = &'a str> {
+        self.scripts_for(Hook::Request, domain).flat_map(|it| &it.declared.namespaces).map(String::as_str)
+    }
+
+    /// These scripts, each with the figures that its name has had.
+    pub(crate) fn scripts_instead_of(&self, before: &Self) -> Arc<[Arc<Script>]> {
+        let continued = |script: &Arc<Script>| match before.script(&script.name) {
+            Some(old) => Arc::new(Script { figures: Arc::clone(&old.figures), ..Script::clone(script) }),
+            None => Arc::clone(script),
+        };
+        self.scripts.iter().map(continued).collect()
+    }
+}

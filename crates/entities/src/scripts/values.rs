@@ -1,0 +1,97 @@
+//! The values and timers that scripts keep in one account or room. Each is a record, and all arrive with their owner.
+
+use crate::stored;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The beginning of the names of the records.
+pub(crate) const RECORD: &str = "script ";
+/// A record in the collection `resting` while the owner has timers. So a start and a takeover load the owner.
+pub(crate) const TIMERS: &str = "timers";
+
+/// A value, or a timer with its data.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Kept {
+    v: u8,
+    /// The name of its script.
+    pub script: String,
+    /// The name that the script has given it.
+    pub name: String,
+    /// True for a timer.
+    pub is_timer: bool,
+    /// When the value ends, or the timer runs out, in milliseconds since 1970 UTC.
+    pub until: Option<u64>,
+    /// The value. Null removes a value.
+    pub value: Value,
+}
+
+impl Kept {
+    pub(super) fn new(script: &str, name: &str, is_timer: bool, until: Option<u64>, value: Value) -> Self {
+        Self { v: 1, script: script.to_owned(), name: name.to_owned(), is_timer, until, value }
+    }
+
+    /// The name of its record.
+    pub(crate) fn key(&self) -> String {
+        key(&self.script, &self.name, self.is_timer)
+    }
+
+    /// True if it stands for the end of a value or a timer.
+    pub fn is_removal(&self) -> bool {
+        if self.is_timer { self.until.is_none() } else { self.value.is_null() }
+    }
+
+    /// Its size in the store.
+    pub(super) fn bytes(&self) -> usize {
+        if self.is_removal() { 0 } else { stored::write(self).len() }
+    }
+}
+
+pub(super) fn key(script: &str, name: &str, is_timer: bool) -> String {
+    format!("{RECORD}{script} {} {name}", if is_timer { "timer" } else { "value" })
+}
+
+/// Everything that is kept, by the names of the records.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Values {
+    all: BTreeMap<String, Kept>,
+    /// Those that end, the soonest first: values, and timers.
+    ends: [BTreeSet<(u64, String)>; 2],
+    /// The size of what each script keeps.
+    bytes: BTreeMap<String, usize>,
+}
+
+impl Values {
+    pub(super) fn get(&self, key: &str) -> Option<&Kept> {
+        self.all.get(key)
+    }
+
+    pub(super) fn bytes_of(&self, script: &str) -> usize {
+        self.bytes.get(script).copied().unwrap_or_default()
+    }
+
+    fn ends(&mut self, is_timer: bool) -> &mut BTreeSet<(u64, String)> {
+        let [values, timers] = &mut self.ends;
+        if is_timer { timers } else { values }
+    }
+
+    /// Replaces or removes a value or a timer.
+    pub(super) fn put(&mut self, kept: Kept) {
+        let (key, before) = (kept.key(), self.bytes_of(&kept.script));
+        let old = self.all.remove(&key);
+        let bytes = (before + kept.bytes()).saturating_sub(old.as_ref().map_or(0, Kept::bytes));
+        self.bytes.insert(kept.script.clone(), bytes);
+        if let Some(until) = old.and_then(|old| old.until) {
+            self.ends(kept.is_timer).remove(&(until, key.clone()));
+        }
+        if !kept.is_removal() {
+            self.ends(kept.is_timer).extend(kept.until.map(|until| (until, key.clone())));
+            self.all.insert(key, kept);
+        }
+    }
+
+    /// The value, or the timer, that ends first.
+    pub(super) fn first_to_end(&self, is_timer: bool) -> Option<&Kept> {
+        self.all.get(&self.ends.get(usize::from(is_timer))?.first()?.1)
+    }
+}

@@ -1,0 +1,157 @@
+//! Stanzas that wait, undecided and unconfirmed, while a listener asks outside. Later ones of their senders wait behind.
+
+use super::Verdict;
+use crate::Hosts;
+use crate::seldom::{Empty, Seldom};
+use std::collections::VecDeque;
+use stentor_engine::{Command, Effects, Event, FromSession, SessionKey};
+use stentor_xmpp::{Jid, Stanza, StanzaError};
+
+/// Stanzas of one other sender that wait behind its first. Further ones are declined, and a sender that keeps them
+/// repeats them. Those of a client are limited by its session's window.
+const FOLLOWERS_MAX: usize = 64;
+/// Bytes of such stanzas, of all senders together.
+const FOLLOWERS_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// A client of the account whose stanzas wait.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Client {
+    pub session: SessionKey,
+    pub attachment: u64,
+    pub is_managed: bool,
+    /// True if its stream can be resumed. Then the client sends again what waits here.
+    pub is_resumable: bool,
+}
+
+/// The events of one sender, in order.
+#[derive(Debug)]
+pub(crate) struct Line {
+    /// The sender of the first stanza.
+    from: Jid,
+    pub client: Option<Client>,
+    pub events: VecDeque<Event>,
+    bytes: usize,
+}
+
+/// The lines of an entity. Listeners limit their number, by the questions that they ask.
+#[derive(Debug, Default)]
+pub(crate) struct Parked(Vec<Line>);
+
+impl Empty for Parked {
+    const EMPTY: &'static Self = &Self(Vec::new());
+}
+
+fn stanza_of(event: &Event) -> Option<&Stanza> {
+    match event {
+        Event::Relay(stanza) => Some(stanza),
+        Event::Forward(forward) => Some(&forward.stanza),
+        Event::Command(_, Command::Deliver(delivery)) => Some(&delivery.stanza),
+        _ => None,
+    }
+}
+
+impl Line {
+    fn takes(&self, event: &Event) -> bool {
+        use FromSession::{Detached, EnableManagement, Inbound, Passed, Request};
+        match (self.client, event) {
+            (Some(client), Event::Session(session, event)) if client.session == *session => match event {
+                Inbound { .. } | Passed { .. } | EnableManagement { .. } | Request { .. } => true,
+                Detached { resumable, .. } => !(client.is_resumable && *resumable),
+                _ => false,
+            },
+            (Some(_), _) => false,
+            (None, _) => {
+                stanza_of(event).and_then(Stanza::from).is_some_and(|it| it.bare() == self.from.bare())
+            }
+        }
+    }
+}
+
+impl Parked {
+    /// The number of senders that wait.
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Begins a line with a stanza of somebody else. It counts as relayed, unless [`Self::wrap_last`] follows.
+    pub(crate) fn begin(&mut self, stanza: &Stanza) {
+        let line = |from: &Jid| Line {
+            from: from.clone(),
+            client: None,
+            events: [Event::Relay(stanza.clone())].into(),
+            bytes: 0,
+        };
+        self.0.extend(stanza.from().map(line));
+    }
+
+    /// Puts the stanza that has just begun a line back into the event by which it came.
+    pub(crate) fn wrap_last(&mut self, wrap: impl FnOnce(Stanza) -> Event) {
+        if let Some(line) = self.0.last_mut()
+            && let Some(Event::Relay(stanza)) = line.events.pop_front()
+        {
+            line.events.push_front(wrap(stanza));
+        }
+    }
+
+    /// Begins a line with the stanza that has this number in a client's stream.
+    pub(crate) fn begin_for(&mut self, client: Client, first: u64, stanza: Stanza) {
+        let Some(from) = stanza.from().cloned() else { return };
+        let inbound = FromSession::Inbound { attachment: client.attachment, first, stanzas: vec![stanza] };
+        let events = [Event::Session(client.session, inbound)].into();
+        self.0.push(Line { from, client: Some(client), events, bytes: 0 });
+    }
+
+    /// Adds what a client has sent behind the stanza that waits, if one does.
+    pub(crate) fn follow(&mut self, attachment: u64, events: impl IntoIterator<Item = FromSession>) {
+        for line in &mut self.0 {
+            if let Some(client) = line.client.filter(|client| client.attachment == attachment) {
+                return line.events.extend(events.into_iter().map(|it| Event::Session(client.session, it)));
+            }
+        }
+    }
+
+    /// Returns the event, unless an earlier one of its sender waits.
+    pub(crate) fn pass(&mut self, event: Event, hosts: &Hosts, effects: &mut Effects) -> Option<Event> {
+        let bytes = self.0.iter().map(|line| line.bytes).sum::<usize>();
+        let Some(line) = self.0.iter_mut().find(|line| line.takes(&event)) else { return Some(event) };
+        if line.client.is_none() && (line.events.len() > FOLLOWERS_MAX || bytes > FOLLOWERS_BYTES_MAX) {
+            hosts.decline(event, effects);
+        } else {
+            line.bytes += stanza_of(&event).map_or(0, Stanza::size);
+            line.events.push_back(event);
+        }
+        None
+    }
+
+    /// The sender of each line.
+    pub(crate) fn senders(&self) -> Vec<Jid> {
+        self.0.iter().map(|line| line.from.clone()).collect()
+    }
+
+    /// Ends the line of this sender.
+    pub(crate) fn release(&mut self, sender: &Jid) -> Option<Line> {
+        self.0.extract_if(.., |line| line.from == *sender).next()
+    }
+
+    /// Declines the stanzas of others, since the entity ends. Sessions hand over their own.
+    pub(crate) fn decline(&mut self, hosts: &Hosts, effects: &mut Effects) {
+        let lines = self.0.extract_if(.., |line| line.client.is_none());
+        lines.flat_map(|line| line.events).for_each(|event| hosts.decline(event, effects));
+    }
+}
+
+impl Verdict {
+    /// True if the stanza of somebody else passes. If it has to wait, it begins a line.
+    pub(crate) fn passes(self, stanza: &Stanza, parked: &mut Seldom<Parked>) -> Result<bool, StanzaError> {
+        match self {
+            Self::Pass | Self::Changed => return Ok(true),
+            Self::Refuse(error) => return Err(error),
+            Self::Wait => parked.begin(stanza),
+        }
+        Ok(false)
+    }
+}

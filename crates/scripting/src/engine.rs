@@ -1,0 +1,243 @@
+//! One interpreter for each script and thread. The top of the file runs anew with each call, so no variable outlives
+//! one, and a call has the same result on every thread and member.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use mlua::chunk::{ChunkMode, Compiler};
+use mlua::{AnyUserData, Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value, VmState};
+use serde_json::Value as Json;
+use stentor_entities::protocol::is_internal;
+use stentor_entities::scripts::{Call, Declared, Hook, Program};
+use stentor_entities::webhooks::Kind;
+
+use crate::budget::Budget;
+use crate::json::{from_luau, to_luau};
+use crate::limits::{GARBAGE_BYTES_MAX, LINE_CHARS_MAX, LINES_PER_SECOND_MAX, MEMORY_BYTES_MAX};
+use crate::stanza::Handle;
+use crate::{Source, functions};
+
+thread_local! {
+    static ENGINES: RefCell<Vec<(Weak<Code>, Engine)>> = RefCell::default();
+}
+
+#[derive(Debug)]
+struct Code {
+    file: String,
+    bytecode: Vec<u8>,
+    options: Json,
+}
+
+/// A compiled script.
+#[derive(Debug)]
+struct Luau {
+    name: String,
+    code: Arc<Code>,
+    /// When the last second of logging began, its lines, and those that were left out since the last line.
+    logged: Mutex<(Instant, u64, u64)>,
+}
+
+/// The call that an interpreter runs.
+#[derive(Default)]
+pub(crate) struct Running {
+    call: RefCell<Option<Call>>,
+    pub budget: Budget,
+}
+
+impl Running {
+    pub(crate) fn with<T>(
+        &self,
+        work: impl FnOnce(&mut Call) -> std::result::Result<T, String>,
+    ) -> Result<T> {
+        let mut call = self.call.try_borrow_mut().map_err(Error::runtime)?;
+        let call = call.as_mut().ok_or_else(|| Error::runtime("this works only inside a hook"))?;
+        work(call).map_err(Error::RuntimeError)
+    }
+}
+
+struct Engine {
+    /// The top of the file.
+    top: Function,
+    /// The script's own variables. The standard ones are behind it, and cannot be changed.
+    globals: Table,
+    stanza: AnyUserData,
+    running: Rc<Running>,
+    lua: Lua,
+}
+
+impl Engine {
+    fn new(code: &Code) -> Result<Self> {
+        let libraries = StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::BIT | StdLib::MATH;
+        let (lua, running) = (Lua::new_with(libraries, LuaOptions::default())?, Rc::new(Running::default()));
+        functions::install(&lua, &running)?;
+        lua.globals().set("options", to_luau(&lua, &code.options, true)?)?;
+        let stanza = lua.create_userdata(Handle(Rc::clone(&running)))?;
+        lua.sandbox(true)?;
+        let chunk =
+            lua.load(&code.bytecode[..]).set_mode(ChunkMode::Binary).set_name(format!("={}", code.file));
+        let top = chunk.into_function()?;
+        lua.set_memory_limit(MEMORY_BYTES_MAX)?;
+        let counted = Rc::clone(&running);
+        let file = code.file.clone();
+        lua.set_interrupt(move |lua| {
+            let Err(error) = counted.budget.step(0) else { return Ok(VmState::Continue) };
+            // The library gives the error of an interrupt no place.
+            Err(match (counted.budget.spent.get(), lua.inspect_stack(0, |it| it.current_line()).flatten()) {
+                (Some(why), Some(line)) => Error::runtime(format!("{file}:{line}: {why}")),
+                _ => error,
+            })
+        });
+        let engine = Self { top, globals: lua.globals(), stanza, running, lua };
+        // This compiles the file's regular expressions, so that no call pays for that. The next run has the same error.
+        let _ = engine.begin(|| Ok(()));
+        Ok(engine)
+    }
+
+    /// Runs the top of the file, and then `work`.
+    fn begin<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        if self.lua.used_memory() > GARBAGE_BYTES_MAX {
+            self.lua.gc_collect()?;
+        }
+        self.running.budget.reset();
+        let done = self.top.call::<()>(()).and_then(|()| work());
+        self.globals.clear()?;
+        match self.running.budget.spent.get() {
+            Some(why) if done.is_ok() => Err(Error::runtime(why)),
+            _ => done,
+        }
+    }
+
+    fn run(&self, call: Call) -> (Call, Result<Json>) {
+        let (hook, about, has_stanza) = (call.hook, Arc::clone(&call.about), call.stanza.is_some());
+        let mut call = Some(call);
+        let value = self.begin(|| {
+            self.running.call.replace(call.take());
+            let (function, about) =
+                (self.globals.raw_get::<Function>(hook.name())?, to_luau(&self.lua, &about, false)?);
+            let value: Value =
+                if has_stanza { function.call((&self.stanza, about)) } else { function.call(about) }?;
+            Ok(from_luau(&value)?.0)
+        });
+        (call.or_else(|| self.running.call.take()).expect("it is in one of the two places"), value)
+    }
+
+    fn declared(&self) -> Result<Declared> {
+        let mistake = |text: String| Err(Error::RuntimeError(text));
+        let list = |name| self.globals.raw_get::<Option<Vec<String>>>(name).map(Option::unwrap_or_default);
+        let is_defined = |name| self.globals.raw_get::<Value>(name).is_ok_and(|it| it.is_function());
+        let hooks: Vec<_> =
+            Hook::NAMED.iter().filter(|(name, _)| is_defined(*name)).map(|(_, hook)| *hook).collect();
+        let (named, namespaces) = (list("events")?, list("namespaces")?);
+        // A node has no scripts.
+        let kinds = || Kind::NAMED.iter().filter(|(_, kind)| *kind != Kind::ItemPublished);
+        if let Some(unknown) = named.iter().find(|name| kinds().all(|(known, _)| known != name)) {
+            let known: Vec<_> = kinds().map(|(name, _)| *name).collect();
+            return mistake(format!("events has {unknown}; allowed: {}", known.join(", ")));
+        }
+        let events: Vec<_> =
+            kinds().filter(|(name, _)| named.iter().any(|it| it == name)).map(|(_, it)| *it).collect();
+        let names: Vec<_> = Hook::NAMED.iter().map(|(name, _)| *name).collect();
+        let mut globals = self.globals.pairs::<String, Value>().flatten();
+        // Such a function is most likely a hook with a mistake in its name.
+        match globals.find(|(name, value)| value.is_function() && !names.contains(&name.as_str())) {
+            Some((name, _)) => mistake(format!(
+                "{name} is no hook; write `local function {name}`, or one of: {}",
+                names.join(", ")
+            )),
+            None if hooks.is_empty() => {
+                mistake(format!("it defines no hook; there are: {}", names.join(", ")))
+            }
+            None if !events.is_empty() && !hooks.contains(&Hook::Event) => {
+                mistake("events needs the function event".to_owned())
+            }
+            None if namespaces.is_empty() == hooks.contains(&Hook::Request) => {
+                mistake("the function request and the list namespaces need each other".to_owned())
+            }
+            None if namespaces.iter().any(|it| is_internal(it)) => {
+                mistake("namespaces has one of the server's own".to_owned())
+            }
+            None => Ok(Declared { hooks, events, namespaces }),
+        }
+    }
+}
+
+pub(crate) fn shortened(mut text: String) -> String {
+    if let Some((end, _)) = text.char_indices().nth(LINE_CHARS_MAX) {
+        text.truncate(end);
+        text.push('…');
+    }
+    text
+}
+
+/// An error as one line, which begins with the file, and with the line if that is known.
+fn described(file: &str, error: &Error) -> String {
+    let (mut cause, mut trace) = (error, "");
+    while let Error::CallbackError { traceback, cause: inner } = cause {
+        (cause, trace) = (inner, traceback);
+    }
+    let text = match cause {
+        Error::SyntaxError { message, .. } => format!("{file}:{message}"),
+        Error::MemoryError(_) => format!("the call takes more than {} MiB of memory", MEMORY_BYTES_MAX >> 20),
+        Error::RuntimeError(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let (text, inner) = text.split_once("\nstack traceback:").unwrap_or((&text, ""));
+    let line = |trace: &str| trace.split_once(&format!("{file}:"))?.1.split(':').next()?.parse::<u32>().ok();
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    shortened(match line(trace).or_else(|| line(inner)) {
+        _ if text.starts_with(file) => text,
+        Some(line) => format!("{file}:{line}: {text}"),
+        None => format!("{file}: {text}"),
+    })
+}
+
+pub(crate) fn compile(source: Source<'_>) -> std::result::Result<(Arc<dyn Program>, Declared), String> {
+    let compiled = || {
+        let bytecode = Compiler::new().compile(source.text)?;
+        let code = Code { file: source.file.to_owned(), bytecode, options: source.options.clone() };
+        let engine = Engine::new(&code)?;
+        Ok((engine.begin(|| engine.declared())?, Arc::new(code)))
+    };
+    let (declared, code) = compiled().map_err(|error| described(source.file, &error))?;
+    Ok((
+        Arc::new(Luau { name: source.name.to_owned(), code, logged: Mutex::new((Instant::now(), 0, 0)) }),
+        declared,
+    ))
+}
+
+impl Program for Luau {
+    fn run(&self, call: Call) -> (Call, std::result::Result<Json, String>) {
+        let (call, value) = ENGINES.with_borrow_mut(|engines| {
+            if let Some((_, engine)) =
+                engines.iter().find(|(code, _)| code.as_ptr() == Arc::as_ptr(&self.code))
+            {
+                return engine.run(call);
+            }
+            // A reload has replaced the scripts.
+            engines.retain(|(code, _)| code.strong_count() > 0);
+            match Engine::new(&self.code) {
+                Ok(engine) => engines.push_mut((Arc::downgrade(&self.code), engine)).1.run(call),
+                Err(error) => (call, Err(error)),
+            }
+        });
+        (call, value.map_err(|error| described(&self.code.file, &error)))
+    }
+
+    fn log(&self, owner: &str, is_failure: bool, line: &str) {
+        let (since, lines, unsaid) = &mut *self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if since.elapsed() >= Duration::from_secs(1) {
+            (*since, *lines) = (Instant::now(), 0);
+        }
+        *lines += 1;
+        if *lines > LINES_PER_SECOND_MAX {
+            return *unsaid += 1;
+        }
+        let (script, unsaid) = (&self.name, std::mem::take(unsaid));
+        match is_failure {
+            true => tracing::warn!(script, owner, reason = line, unsaid, "a script has failed"),
+            false => tracing::info!(script, owner, line, unsaid, "a script says"),
+        }
+    }
+}

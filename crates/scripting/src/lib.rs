@@ -1,0 +1,57 @@
+//! Runs operators' scripts, which are written in Luau. [`stentor_entities::scripts`] decides when they run, and what
+//! becomes of their work.
+//!
+//! - `engine.rs` has one interpreter for each script and thread, and runs a call in it.
+//! - `budget.rs` ends a call that takes too many steps.
+//! - `functions.rs` has what a script can call, and `stanza.rs` the message as a script sees it.
+//! - `json.rs` converts values.
+//!
+//! Without the feature `luau`, no script compiles.
+
+#[cfg(feature = "luau")]
+mod budget;
+#[cfg(feature = "luau")]
+mod engine;
+#[cfg(feature = "luau")]
+mod functions;
+#[cfg(feature = "luau")]
+mod json;
+#[cfg(feature = "luau")]
+mod limits;
+#[cfg(feature = "luau")]
+mod stanza;
+#[cfg(test)]
+#[cfg(feature = "luau")]
+mod tests;
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use stentor_entities::scripts::{Declared, Program};
+
+/// A script's text, and what its settings give it.
+#[derive(Clone, Copy, Debug)]
+pub struct Source<'a> {
+    /// The script's name.
+    pub name: &'a str,
+    /// The file, as errors name it.
+    pub file: &'a str,
+    /// The content of the file.
+    pub text: &'a str,
+    /// The script's variable `options`.
+    pub options: &'a Value,
+}
+
+/// Compiles a script, and runs the top of its file.
+///
+/// # Errors
+/// A sentence, which begins with the file and the line if the mistake has one.
+pub fn compile(source: Source<'_>) -> Result<(Arc<dyn Program>, Declared), String> {
+    #[cfg(feature = "luau")]
+    return engine::compile(source);
+    #[cfg(not(feature = "luau"))]
+    Err(format!(
+        "{}: this program was compiled without scripts; `cargo install` and the packages have them",
+        source.file
+    ))
+}

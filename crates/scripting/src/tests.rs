@@ -1,0 +1,140 @@
+use std::sync::Arc;
+
+use serde_json::json;
+use stentor_entities::scripts::{Call, Hook, Script};
+use stentor_xmpp::Stanza;
+
+use crate::{Source, compile};
+
+fn script(text: &str) -> Result<Arc<Script>, String> {
+    let (program, declared) =
+        compile(Source { name: "t", file: "t.luau", text, options: &json!({ "list": [1] }) })?;
+    let (name, services) = ("t".to_owned(), vec!["s".to_owned()]);
+    let (domains, figures) = Default::default();
+    let (allows_on_failure, has_role, answer_milliseconds_max) = (false, false, 1);
+    Ok(Arc::new(Script {
+        name,
+        digest: String::new(),
+        domains,
+        allows_on_failure,
+        has_role,
+        services,
+        answer_milliseconds_max,
+        declared,
+        program,
+        figures,
+    }))
+}
+
+fn call(script: &Arc<Script>) -> Call {
+    let xml = "<message from='a@x/r' to='b@y' id='1' type='chat'><body>Ünë text</body><x xmlns='urn:x' a='1'><y>z</y></x></message>";
+    Call::new(script, Hook::Sent, 5_000, Stanza::parse(xml).ok(), Arc::new(json!({ "age": 7 })))
+}
+
+/// The text of the refusal with which these statements end, or the reason of their failure.
+fn outcome(statements: &str) -> String {
+    let script = script(&format!("function sent(message, it)\n{statements}\nend")).unwrap();
+    let outcome = || call(&script).run().1.map_or_else(|why| why, |it| it.refuse.unwrap_or_default());
+    let first = outcome();
+    // A failure leaves the interpreter as good as new.
+    assert_eq!(outcome(), first);
+    first
+}
+
+#[test]
+fn functions_give_their_results() {
+    for (expression, expected) in [
+        ("message.from .. message.to .. message.id .. message.type .. it.age", "a@x/rb@y1chat7"),
+        ("message:child('x', 'urn:x').attributes.a .. message:child('x').children[1].text", "1z"),
+        ("regex('(?i)ün.'):find(message.body) .. regex('t'):replace(message.body, '$0')", "ÜnëÜnë $0ex$0"),
+        ("bare(message.from) .. domain(message.to) .. now()", "a@xy5"),
+        (
+            "json.encode({ a = json.decode('[1, 2.5, \"c\"]'), b = options.list })",
+            r#"{"a":[1,2.5,"c"],"b":[1]}"#,
+        ),
+        ("sha256('abc'):sub(1, 8) .. hmac_sha256('key', ''):sub(1, 8)", "ba7816bf5d5d1395"),
+        (
+            "`{in_network('::ffff:10.1.2.3', '10.0.0.0/8')} {in_network('11.0.0.1', '10.0.0.0/8')}`",
+            "true false",
+        ),
+        ("escape('<a & \\'b\\'>')", "&lt;a &amp; &apos;b&apos;&gt;"),
+        ("count('n', 1) .. count('n') .. get('n')", "122"),
+        ("`{os}{io}{require}{loadstring}{debug}{coroutine}{math.random}{getfenv}`", &"nil".repeat(8)),
+    ] {
+        assert_eq!(outcome(&format!("return refuse({expression})")), expected, "{expression}");
+    }
+}
+
+#[test]
+fn bad_calls_end_in_a_failure() {
+    for (statements, expected) in [
+        ("while true do end", "t.luau:2: the call takes too many steps"),
+        ("while true do pcall(function() while true do end end) end", "too many steps"),
+        ("pcall(function() while true do end end)", "too many steps"),
+        ("local t = {} for i = 1, 100 do t[i] = string.rep('x', 1e6) .. i end", "16 MiB of memory"),
+        ("string.rep('x', 1e9)", "16 MiB of memory"),
+        ("string.rep('a', 60):find(string.rep('a*', 20) .. 'b')", "too many steps"),
+        ("string.rep('a', 2e6):find(string.rep('a', 1e6) .. 'b', 1, true)", "too long for find"),
+        ("local t = table.create(2e5, 1) while true do table.find(t, 2) end", "too much time"),
+        ("local function f() return 1 + f() end f()", "t.luau:2"),
+        ("local t = {} t.t = t set('t', t)", "in 32 levels"),
+        ("local t = {} for _ = 1, 30 do t = { t, t } end set('t', t)", "a value can have"),
+        ("for i = 1, 17 do send('a@x', 'x') end", "t.luau:2: a call can have 16 actions"),
+        ("for i = 1, 65 do set(i, 1) end", "can change 64"),
+        ("for i = 1, 3 do set(i, string.rep('x', 4e5)) end", "can keep 1048576 bytes"),
+        ("call('user.add')", "needs a role"),
+        ("ask('other', 1)", "no service other"),
+        ("timer('t', 1)", "needs the function event"),
+        ("message.to = 'c@x'", "t.luau:2"),
+        ("message.body = '\\0'", "U+0000"),
+        ("message.body = string.rep('x', 1e5)", "can grow by"),
+        ("message:add('<x xmlns=\"urn:stentor:admin:1\"/>')", "are the server's"),
+        ("message:remove('origin-id', 'urn:xmpp:sid:0')", "are the server's"),
+        ("options.list[1] = 2", "readonly"),
+        ("string.rep = nil", "readonly"),
+        ("regex('(')", "unclosed group"),
+        ("return false", "sent returns false"),
+        ("return { refuze = 'x' }", "unknown field `refuze`"),
+        ("return { affiliation = 'admin' }", "sent cannot return an affiliation"),
+        ("return refuse('x', 'nope')", "nope is no condition"),
+    ] {
+        let outcome = outcome(statements);
+        assert!(outcome.contains(expected), "{statements}: {outcome}");
+    }
+}
+
+#[test]
+fn no_variable_outlives_a_call() {
+    let script =
+        script("local n = 0\nfunction sent() n += 1 g = (g or 0) + 1 return refuse(n .. g) end").unwrap();
+    for _ in 0..3 {
+        assert_eq!(call(&script).run().1.unwrap().refuse.unwrap(), "11");
+    }
+}
+
+#[test]
+fn question_stands_even_if_the_script_catches_it() {
+    let script =
+        script("function sent() local _, it = pcall(ask, 's', { 1 }) return refuse(it.word) end").unwrap();
+    assert_eq!(call(&script).run().0.work.question.unwrap().body, json!([1]));
+    let mut again = call(&script);
+    again.answers.push(("s".to_owned(), Ok(json!({ "word": "no" }))));
+    assert_eq!(again.run().1.unwrap().refuse.unwrap(), "no");
+}
+
+#[test]
+fn mistakes_of_a_file_are_named() {
+    for (text, expected) in [
+        ("function sent()\nif then end", "t.luau:2: "),
+        ("\n\nerror('no')", "t.luau:3: no"),
+        ("while true do end", "t.luau:1: the call takes too many steps"),
+        ("get('x')", "t.luau:1: this works only inside a hook"),
+        ("local x = 1", "t.luau: it defines no hook"),
+        ("function recieved() end", "recieved is no hook"),
+        ("events = { 'account.new' } function event() end", "events has account.new; allowed: "),
+        ("function request() end", "need each other"),
+    ] {
+        let mistake = script(text).expect_err(text);
+        assert!(mistake.contains(expected), "{text}: {mistake}");
+    }
+}

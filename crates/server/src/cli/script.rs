@@ -1,0 +1,166 @@
+//! `stentor script try`
+
+use std::sync::Arc;
+
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use serde_json::{Value, json};
+use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::{Failure, FailureKind, Output};
+use stentor_entities::scripts::{Action, Call, Hook, Returned, Work};
+use stentor_xmpp::Stanza;
+
+use super::source::ConfigSource;
+
+/// `stentor script try`
+#[derive(Debug, Args)]
+pub struct TryArguments {
+    /// The script's name in the configuration
+    name: String,
+    /// The hook to call
+    #[arg(value_parser = PossibleValuesParser::new(Hook::NAMED.iter().map(|(name, _)| *name)))]
+    hook: String,
+    /// The stanza as XML, or just the text of a message. Only sent, received, room_message and request get one
+    stanza: Option<String>,
+    /// Fields of the hook's last argument, as JSON: '{"age": 60, "groups": ["staff"]}'
+    #[arg(long, value_name = "JSON", value_parser = object)]
+    with: Option<Value>,
+    /// Values that the script has kept, as JSON: '{"strangers": 5}'
+    #[arg(long, value_name = "JSON", value_parser = object)]
+    values: Option<Value>,
+    /// The answer of a web service, as JSON. Repeat the option for each question
+    #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<Value>(text))]
+    answer: Vec<Value>,
+}
+
+fn object(text: &str) -> Result<Value, String> {
+    let value: Value = serde_json::from_str(text).map_err(|why| why.to_string())?;
+    Some(value).filter(Value::is_object).ok_or_else(|| "this is no JSON object".to_owned())
+}
+
+fn fields(object: Option<&Value>) -> impl Iterator<Item = (String, Value)> + use<> {
+    object.and_then(Value::as_object).cloned().into_iter().flatten()
+}
+
+/// The stanza of the command line, with the addresses that it lacks.
+fn stanza(given: &str, from: &str, to: &str, hook: Hook) -> Result<Stanza, String> {
+    let kind = if hook == Hook::RoomMessage { "groupchat" } else { "chat" };
+    let mut stanza = match given.trim_start().starts_with('<') {
+        true => Stanza::parse(given),
+        false => Stanza::parse(&format!(
+            "<message type='{kind}'><body>{}</body></message>",
+            given.replace('&', "&amp;").replace('<', "&lt;")
+        )),
+    }
+    .map_err(|why| format!("the stanza cannot be read: {why}"))?;
+    stanza.set_from(stanza.from().cloned().or(from.parse().ok()));
+    stanza.set_to(stanza.to().cloned().or(to.parse().ok()));
+    Ok(stanza)
+}
+
+/// Runs the hook for Juliet, who writes to Romeo, or is in the room `ball`.
+pub(super) fn run(source: &ConfigSource, arguments: &TryArguments, output: &Output) -> Result<(), Failure> {
+    let (config, usage) = (source.load()?.config, |message: String| Failure::of(FailureKind::Usage, message));
+    let TryArguments { name, with, values, answer, .. } = arguments;
+    let settings = config.scripts.iter().find(|script| script.name == *name);
+    let settings = settings.ok_or_else(|| {
+        Failure::new(ControlErrorKind::NotFound, format!("the configuration has no script {name}"))
+    })?;
+    let script = settings.compile().map_err(|why| Failure::new(ControlErrorKind::Refused, why))?;
+    let hook = script.declared.hooks.iter().copied().find(|hook| hook.name() == arguments.hook);
+    let hook = hook.ok_or_else(|| {
+        Failure::new(ControlErrorKind::NotFound, format!("{name} has no function {}", arguments.hook))
+    })?;
+    let domain = settings
+        .domains
+        .first()
+        .or(config.hosts.first().map(|host| &host.domain))
+        .cloned()
+        .unwrap_or_default();
+    let [juliet, romeo, room] = ["juliet@", "romeo@", "ball@rooms."].map(|start| format!("{start}{domain}"));
+    let (from, to) = match hook {
+        Hook::Received => (&romeo, &juliet),
+        Hook::RoomMessage => (&juliet, &room),
+        Hook::Request => (&juliet, &juliet),
+        _ => (&juliet, &romeo),
+    };
+    let stanza = match (&arguments.stanza, hook.has_stanza()) {
+        (Some(given), true) => Some(stanza(given, &format!("{from}/phone"), to, hook).map_err(usage)?),
+        (None, false) => None,
+        (_, needs) => {
+            return Err(usage(format!("{} needs {} stanza", hook.name(), if needs { "a" } else { "no" })));
+        }
+    };
+    let usual = json!({
+        "account": juliet, "name": "juliet", "age": 0, "groups": [], "is_contact": false, "address": "192.0.2.1",
+        "mechanism": "SCRAM-SHA-256", "is_invited": false, "is_guest": false, "room": room, "person": juliet,
+        "nickname": "Juliet", "affiliation": "none", "role": "participant", "occupants": 0,
+    });
+    let about = Arc::new(fields(Some(&usual)).chain(fields(with.as_ref())).collect::<Value>());
+    let (mut asked, mut answers) = (Vec::new(), answer.iter());
+    let mut given = Vec::new();
+    let (call, returned) = loop {
+        let mut call =
+            Call::new(&script, hook, stentor_jobs::Context::now(), stanza.clone(), Arc::clone(&about));
+        call.suppose(fields(values.as_ref()));
+        call.answers.clone_from(&given);
+        let (mut call, returned) = call.run();
+        let Some(question) = call.work.question.take() else { break (call, Some(returned)) };
+        asked.push(question.clone());
+        let Some(answer) = answers.next() else { break (Call::new(&script, hook, 0, None, about), None) };
+        given.push((question.service, Ok(answer.clone())));
+    };
+    let (verdict, returned, failure) = match returned {
+        None => ("wait", Returned::default(), None),
+        Some(Ok(returned)) => (if returned.refuse.is_some() { "refuse" } else { "allow" }, returned, None),
+        Some(Err(why)) => {
+            (if script.allows_on_failure { "allow" } else { "refuse" }, Returned::default(), Some(why))
+        }
+    };
+    let Call { stanza, is_changed, work, .. } = call;
+    let changed = stanza
+        .filter(|_| is_changed && failure.is_none())
+        .map(|it| String::from_utf8_lossy(&it.to_bytes()).into_owned());
+    let work = if failure.is_some() { Work::default() } else { work };
+    let data = json!({
+        "verdict": verdict, "failure": failure, "returned": returned, "stanza": changed, "asked": asked,
+        "kept": Vec::from_iter(work.changes.values()), "actions": work.actions, "log": work.lines, "counters": work.tallies,
+    });
+    output.print(&data, |_| {
+        let mut lines: Vec<_> = asked.iter().map(|it| format!("asks {}: {}", it.service, it.body)).collect();
+        lines.push(match (verdict, &returned.refuse) {
+            ("wait", _) => "waits for the answer; give one with --answer".to_owned(),
+            (_, Some(text)) => format!("refuses: {text}"),
+            _ if failure.is_some() => format!("fails, and the settings {verdict} then"),
+            _ => "allows".to_owned(),
+        });
+        let terms =
+            fields(Some(&json!(returned))).filter(|(name, value)| name != "refuse" && !value.is_null());
+        lines.extend(terms.map(|(name, value)| format!("returns the {name} {value}")));
+        lines.extend(changed.iter().map(|stanza| format!("changes the message: {stanza}")));
+        lines.extend(effects(&work, call.now));
+        lines
+    })?;
+    failure.map_or(Ok(()), |why| Err(Failure::new(ControlErrorKind::Refused, why)))
+}
+
+fn effects(work: &Work, now: u64) -> Vec<String> {
+    let kept = work.changes.values().map(|it| {
+        let (name, value, seconds) =
+            (&it.name, &it.value, it.until.map(|until| until.saturating_sub(now) / 1_000));
+        match seconds {
+            _ if it.is_removal() => format!("removes {name}"),
+            Some(seconds) if it.is_timer => {
+                format!("starts the timer {name} of {seconds} seconds, with {value}")
+            }
+            Some(seconds) => format!("keeps {name} = {value} for {seconds} seconds"),
+            None => format!("keeps {name} = {value}"),
+        }
+    });
+    let actions = work.actions.iter().map(|action| match action {
+        Action::Send { to, text } => format!("sends to {to}: {text}"),
+        Action::Call { operation, input } => format!("calls {operation}: {input}"),
+    });
+    let said = work.lines.iter().map(|line| format!("logs: {line}"));
+    kept.chain(actions).chain(said).chain(work.tallies.iter().map(|name| format!("counts {name}"))).collect()
+}
