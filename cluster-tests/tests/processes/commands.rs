@@ -1,5 +1,5 @@
-//! Tests with slixmpp: the server's features from the compliance suites, and the commands with which users manage
-//! their own accounts.
+//! Tests with slixmpp: the server's features from the compliance suites, the commands with which users manage
+//! their own accounts, and the examples of scripts.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -52,6 +52,16 @@ fn administrator_manages_an_account_by_xep_0133() -> Result {
     let address = server.address(Tls::Starttls);
     command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
     story::tell(command.arg(server.authority()), &server).map(drop)
+}
+
+#[test]
+fn clients_meet_each_example_of_a_script() -> Result {
+    let Some(mut command) = script("rules.py")? else { return Ok(()) };
+    let server = Stentor::with_plain("[web]\nlisten = []\n")?;
+    ["juliet", "romeo", "device-1"].into_iter().try_for_each(|name| server.add_user(name, name))?;
+    let address = server.address(Tls::Starttls);
+    command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]).arg(server.authority());
+    story::tell(command.arg(server.log().with_file_name("stentor.toml")), &server).map(drop)
 }
 
 /// The operator gets the report as a message, as a log line and as a metric.
