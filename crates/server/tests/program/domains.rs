@@ -395,9 +395,9 @@ fn reload_adds_and_drops_hosts() {
     stop(server);
 }
 
-/// What the server does for an account at a stored domain: entities that it loads and write sets that it stores, for
-/// a login, and then for a reload. Also the length of an error that names an unknown domain.
-pub(crate) fn costs(server: &Server, account: &str) -> [f64; 5] {
+/// What the server does for an account at a stored domain: entities that it loads and write sets that it stores for
+/// a login, and entities for a reload. Also the length of an error that names an unknown domain.
+pub(crate) fn costs(server: &Server, account: &str) -> [f64; 4] {
     let count = || {
         let figures = figures(server.http.unwrap());
         [figures["stentor_entities"], figures["stentor_store_write_sets_total{outcome=\"committed\"}"]]
@@ -407,10 +407,12 @@ pub(crate) fn costs(server: &Server, account: &str) -> [f64; 5] {
     let login = count();
     runs(server, "reload");
     let reload = count();
+    // The second one can be stored after the command has ended.
+    assert!(reload[1] - login[1] <= 2.0, "a reload stores two write sets: {login:?}, then {reload:?}");
     drop(client);
     let error = server.command(&["user", "show", "nobody@nowhere.example"]).stderr.len()
         + server.command(&["user", "list", "--host", "nowhere.example"]).stderr.len();
-    [login[0] - start[0], login[1] - start[1], reload[0] - login[0], reload[1] - login[1], error as f64]
+    [login[0] - start[0], login[1] - start[1], reload[0] - login[0], error as f64]
 }
 
 #[test]
@@ -431,7 +433,7 @@ fn ten_thousand_domains_cost_a_login_nothing() {
     server.account("two@d9999.many.example");
     let server = server.kill_and_restart();
     assert_eq!(costs(&server, "two@d9999.many.example"), with_one);
-    println!("entities and write sets of a login and of a reload, and bytes of errors: {with_one:?}");
+    println!("entities and write sets of a login, entities of a reload, and bytes of errors: {with_one:?}");
     assert_eq!(server.told(&["domain", "list"]).as_array().unwrap().len(), 10_002);
     assert_eq!(server.told(&["status"])["stored_domains"], 10_000);
 
