@@ -33,14 +33,14 @@ pub(crate) fn configure(server: &Server, login: &str, more: &str) {
 }
 
 /// All that a command prints, as the error if it fails.
-fn run(server: &Server, command: &str) -> Result<String, String> {
+pub(crate) fn run(server: &Server, command: &str) -> Result<String, String> {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
 #[track_caller]
-fn has(text: &str, part: &str) {
+pub(crate) fn has(text: &str, part: &str) {
     assert!(text.contains(part), "no {part:?} in {text}");
 }
 

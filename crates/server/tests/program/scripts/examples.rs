@@ -115,7 +115,7 @@ fn new_account_is_welcomed() {
         &format!("role = 'administer'\noptions = {{ contact = '{ROMEO}', room = '{BALL}' }}"),
     );
     server.account("nurse@example.org");
-    // Whatever has not happened yet happens after the start, and nothing twice.
+    // Pending actions run after the restart. The greeting arrives once.
     let server = with_queues(server.kill_and_restart());
     let mut nurse = Client::bound(&server, address("scripts"), "nurse@example.org/a");
     nurse.send("<presence/>");

@@ -12,6 +12,8 @@ use stentor_testkit::checked::{Server, address, wait_for};
 use stentor_testkit::client::Client;
 use stentor_testkit::metrics::figures;
 
+use crate::providers::{has, run};
+
 const JULIET: &str = "juliet@example.org";
 const ROMEO: &str = "romeo@example.org";
 const MUC: &str = "http://jabber.org/protocol/muc";
@@ -47,18 +49,6 @@ fn install(server: &Server, text: &str, settings: &str) {
 /// The server's last check sends a message, which must pass unchanged.
 fn uninstall(server: &Server) {
     install(server, "function sent() end", "");
-}
-
-/// All that a command prints, as the error if it fails.
-fn run(server: &Server, command: &str) -> Result<String, String> {
-    let output = server.command(&command.split(' ').collect::<Vec<_>>());
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if output.status.success() { Ok(text) } else { Err(text) }
-}
-
-#[track_caller]
-fn has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in {text}");
 }
 
 fn online(server: &Server, jid: &str) -> Client {
