@@ -1,4 +1,4 @@
-//! What a listener of rooms is, and how a room calls all listeners.
+//! The trait of a room's listeners, and the room's calls to them.
 
 use super::requests::Request;
 use super::{Admission, Fact, InRoom, Room};

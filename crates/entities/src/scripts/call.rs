@@ -45,7 +45,7 @@ pub struct Question {
     pub body: Value,
 }
 
-/// What a call has done.
+/// The effects of a call.
 #[derive(Debug, Default)]
 pub struct Work {
     /// The values and timers that it has changed, by the names of their records.
@@ -91,7 +91,7 @@ pub struct Call {
     pub about: Arc<Value>,
     /// The answers to its questions so far, each with its service.
     pub answers: Vec<(String, Result<Value, String>)>,
-    /// What it has done.
+    /// Its effects.
     pub work: Work,
     /// True if it has changed the stanza.
     pub is_changed: bool,

@@ -55,7 +55,7 @@ pub(crate) struct Decision {
     pub verdict: Verdict,
     /// The stanza, if a script has changed it.
     pub changed: Option<Stanza>,
-    /// What they have returned. A later script has the last word.
+    /// Their merged return values. A later script has the last word.
     pub returned: Returned,
     /// The values and timers for [`Runs::keep`].
     pub changes: Vec<Kept>,

@@ -117,7 +117,7 @@ pub struct Script {
     pub declared: Declared,
     /// Its code.
     pub program: Arc<dyn Program>,
-    /// What it has done in this process. A reload keeps them.
+    /// Its counters in this process. A reload keeps them.
     pub figures: Arc<Figures>,
 }
 

@@ -100,7 +100,7 @@ impl<'a, L: Listener> Account<'a, L> {
         self.user.has_archive() && self.user.wants_archived(with)
     }
 
-    /// What all listeners know together.
+    /// A view of all listeners, for questions such as the groups of the account.
     pub(crate) fn others(&self) -> Others<'_> {
         self.user.others()
     }

@@ -1,4 +1,4 @@
-//! What the server does for scripts outside the entities: it asks their web services, and carries out their actions.
+//! Asks the web services of scripts, and carries out their actions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub struct Due {
     pub host: String,
     /// The idempotency key.
     pub id: String,
-    /// What to do.
+    /// The message to send, or the operation to call.
     pub action: Action,
 }
 

@@ -186,7 +186,7 @@ impl<'a> Scripted<'a> {
         Some(&self.claims).filter(|claims| has_provider && !claims.is_null())
     }
 
-    /// What a hook learns about the account, and about its relation to another address.
+    /// A hook's last argument. It describes the account, and says whether `other` is a contact.
     fn about(&self, other: Option<&Jid>) -> Value {
         let contact = other.and_then(|other| self.roster().get(&other.to_bare()));
         json!({

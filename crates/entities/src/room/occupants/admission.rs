@@ -1,4 +1,4 @@
-//! What listeners give somebody who enters a room.
+//! The affiliation and the room settings that listeners choose when somebody enters.
 
 use crate::room::lifecycle::{Config, changed};
 use crate::room::rights::Affiliation;
