@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import rows
 from archives import (MILLION, SMALL, EjabberdArchived, Loading, ProsodyArchive, Starting, StentorArchive,
                       StentorMillions, StentorUnarchived)
+from filters import ProsodyFiltering, StentorFiltering, StentorFilteringKept
 from pairs import DOWN, THEIRS, ProsodyPair, StentorPair, StentorWaiting
 from rows import Ratio, Row, cpu, per_session
 from servers import CONTACTS
@@ -83,6 +84,10 @@ def web(size):
     ]
 
 
+def rules(size):
+    return [Row("CPU per chat message, flat out", "us", cpu, "chat", "--clients", 100, "--sm", "--seconds", size["seconds"])]
+
+
 def federation(size):
     return [Row("CPU of the sender's server per message", "us", cpu, "chat", "--clients", 100, "--to-domain", THEIRS,
                 "--seconds", size["seconds"])]
@@ -118,6 +123,9 @@ TABLES = [
         "stentor-unarchived": StentorUnarchived, "stentor-millions": StentorMillions,
     }, archives, 1_100),
     Table("WebSocket", WITH_SERVICES, web, 110),
+    Table("A filter of five words", {
+        "prosody-filter": ProsodyFiltering, "stentor-filter": StentorFiltering, "stentor-kept-filter": StentorFilteringKept,
+    }, rules),
     Table("Other servers", {"prosody-pair": ProsodyPair, "stentor-pair": StentorPair}, federation),
     Table("A server that is down", {"stentor-waiting": StentorWaiting}, down, 10_000),
 ]
