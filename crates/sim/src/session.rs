@@ -184,6 +184,13 @@ impl Session {
     /// Handles a message of the user.
     pub(crate) fn user(&mut self, message: ToSession, stage: &mut Stage) {
         stage.trace(|| format!("{} -> session {}: {}", self.user.jid(), self.key.serial, shown(&message)));
+        // If nothing is kept, the error for a refused message is lost when its stream ends.
+        if let ToSession::Outbound { stanza, .. } = &message
+            && !stage.plan.keeps
+            && stentor_xmpp::Stanza::from_bytes(stanza).is_some_and(|it| it.is_error())
+        {
+            stage.history.handed_over(stanza);
+        }
         if self.is_over {
             if let ToSession::Outbound { stanza, .. } = &message
                 && !self.was_managed
