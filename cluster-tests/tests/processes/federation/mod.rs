@@ -154,7 +154,7 @@ fn story(bench: &Bench, [first, second]: [Peer; 2], proof: Proof, proved: &str) 
     until(&mut juliet, "<iq type='result' id='kept'/>")?;
     drop((juliet, stentor));
     stentor = bench.stentor(proof)?;
-    other = second.start(bench, proof)?;
+    other = second.start_unseen(bench, proof, &stentor)?;
     let mut romeo = bench.log_in(THEIRS, "romeo")?;
     romeo.try_send("<presence/>")?;
     until(

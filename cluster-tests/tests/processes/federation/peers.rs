@@ -30,12 +30,25 @@ impl Peer {
             Self::Ejabberd => ejabberd(bench),
         }
     }
+
+    /// The same while `ours` is paused. ejabberd opens its ports before it has loaded its modules, and keeps no message
+    /// for an absent user until then.
+    pub(crate) fn start_unseen(self, bench: &Bench, proof: Proof, ours: &Process) -> Result<Process> {
+        signal(ours, "STOP")?;
+        let process = self.start(bench, proof)?;
+        signal(ours, "CONT")?;
+        Ok(process)
+    }
+}
+
+fn signal(process: &Process, name: &str) -> Result {
+    run(Command::new("kill").args(["-s", name, &process.id().to_string()])).map(drop)
 }
 
 /// Kills a server. ejabberd is stopped normally, because it writes rosters to disk with a delay.
 pub(crate) fn end(peer: Peer, mut process: Process) -> Result {
     if peer == Peer::Ejabberd {
-        run(Command::new("kill").args(["-s", "TERM", &process.id().to_string()]))?;
+        signal(&process, "TERM")?;
         process.wait(super::DEADLINE).ok_or("ejabberd does not end")?;
     }
     Ok(())
