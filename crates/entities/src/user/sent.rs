@@ -72,7 +72,11 @@ impl User {
             self.sent(now, index, stanza, effects);
             if self.is_held_back(attachment, number) {
                 let rest = FromSession::Inbound { attachment, first: number + 1, stanzas: stanzas.collect() };
-                return self.parked.follow(attachment, [rest]);
+                self.parked.follow(attachment, [rest]);
+                if !is_told {
+                    return;
+                }
+                break;
             }
         }
         if let Some(index) = self.index_of(attachment) {

@@ -45,7 +45,8 @@ impl User {
                     }
                     Unconfirmed::Passed(answer) => FromSession::Passed { attachment, number, answer },
                 };
-                return self.parked.follow(attachment, copies.map(event));
+                self.parked.follow(attachment, copies.map(event));
+                break;
             }
         }
         if let Some(index) = self.index_of(attachment) {
