@@ -223,6 +223,8 @@ pub enum Query {
     },
     /// The greatest log id that this owner has ever used, even if its entry was removed: [`Rows::Tail`].
     Tail,
+    /// A question about another owner. The answer includes the writes on which that owner's messages have waited.
+    Of(Key, Box<Self>),
 }
 
 /// A record as stored.

@@ -172,16 +172,44 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 fn answer(reader: &dyn Reader, questions: Vec<Question>) {
     let parts = |Question { owner, queries, reply, .. }| ((owner, queries), Some(reply));
     let (asked, mut replies): (Vec<_>, Vec<_>) = questions.into_iter().map(parts).unzip();
-    shielded(|| {
-        reader.query_all(&asked, &mut |at, rows| {
-            if let Some(reply) = replies.get_mut(at).and_then(Option::take) {
-                shielded(|| reply(rows));
-            }
-        });
+    let mut done = |at: usize, rows| {
+        if let Some(reply) = replies.get_mut(at).and_then(Option::take) {
+            shielded(|| reply(rows));
+        }
+    };
+    shielded(|| match asked.iter().flat_map(|(_, queries)| queries).any(is_of_other) {
+        true => query_by_owner(reader, &asked, &mut done),
+        false => reader.query_all(&asked, &mut done),
     });
     for ((_, queries), reply) in asked.iter().zip(replies) {
         if let Some(reply) = reply {
             shielded(|| reply(vec![Rows::Failed("the engine panicked".to_owned()); queries.len()]));
         }
+    }
+}
+
+fn is_of_other(query: &Query) -> bool {
+    matches!(query, Query::Of(..))
+}
+
+/// Splits the questions so that each part is about one owner, as engines expect, and joins the answers.
+fn query_by_owner(reader: &dyn Reader, asked: &[(Key, Vec<Query>)], done: &mut dyn FnMut(usize, Vec<Rows>)) {
+    let (mut parts, mut counts) = (Vec::new(), Vec::new());
+    for (owner, queries) in asked {
+        let before = parts.len();
+        let runs = queries.chunk_by(|one, next| !is_of_other(one) && !is_of_other(next));
+        parts.extend(runs.map(|run| match run {
+            [Query::Of(other, query)] => (other.clone(), vec![(**query).clone()]),
+            own => (owner.clone(), own.to_vec()),
+        }));
+        counts.push(parts.len() - before);
+    }
+    let mut answers = vec![Vec::new(); parts.len()];
+    reader.query_all(&parts, &mut |at, rows| {
+        answers.get_mut(at).into_iter().zip([rows]).for_each(|(to, rows)| *to = rows)
+    });
+    let mut answers = answers.into_iter();
+    for (at, count) in counts.into_iter().enumerate() {
+        done(at, answers.by_ref().take(count).flatten().collect());
     }
 }

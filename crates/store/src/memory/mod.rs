@@ -99,6 +99,9 @@ impl Memory {
 
     /// The answer to one question.
     pub fn query(&self, owner: &Key, query: &Query) -> Rows {
+        if let Query::Of(other, query) = query {
+            return self.query(other, query);
+        }
         match self.owners.get(&Owner::from(owner)) {
             Some(stored) => stored.query(query),
             None => Stored::default().query(query),
@@ -260,6 +263,7 @@ impl Stored {
                 Err(fault) => Rows::Failed(fault.to_string()),
             },
             Query::Tail => Rows::Tail(self.tail),
+            Query::Of(_, query) => self.query(query),
         }
     }
 
