@@ -1,5 +1,6 @@
 //! A client's stays in rooms, each with the last message that the client got. The client's user and its session both
-//! remember them. So the user that replaces a lost one knows where each room has to continue.
+//! remember them. So the user that replaces a lost one knows where each room has to continue. A client's *cursor* in a
+//! room to which its account subscribes is kept in the same way.
 //!
 //! The stays are kept as the text in which user and session hand them to each other: a line for each, sorted by room.
 //! Both share it until one changes it. So handing it over costs the same for any number of stays.
@@ -10,8 +11,11 @@ use core::ops::Range;
 use memchr::{memchr, memchr_iter, memrchr, memrchr_iter};
 use std::sync::Arc;
 
-/// Stays of one client. It can be in half as many rooms, and a stay lasts until its room has confirmed the end.
-const STAYS_MAX: usize = 2_000;
+/// Stays and cursors of one client. It can be in a third as many rooms, and subscribe to as many. A stay lasts until
+/// its room has confirmed the end.
+const STAYS_MAX: usize = 3_000;
+/// The end of a cursor's name, behind the room's address.
+const CURSOR: char = '/';
 /// The longest id that is remembered. Those of this server's rooms are shorter.
 const ID_MAX: usize = 64;
 /// The name of the switch in which user and session hand the stays to each other.
@@ -53,11 +57,24 @@ impl Heard {
         }
     }
 
-    /// Notes a stanza for the client, if it is a message of a room in which the client is.
+    /// The name under which the cursor in this room is kept, in place of a room's address.
+    pub fn cursor_name(room: &str) -> String {
+        format!("{room}{CURSOR}")
+    }
+
+    /// The room and the id of a room's message, as an occupant or a subscriber gets it.
+    pub fn position_in(stanza: &[u8]) -> Option<(&[u8], &str)> {
+        read(stanza).or_else(|| read_wrapped(stanza))
+    }
+
+    /// Notes a stanza for the client, if it is a message of a room in which the client has a stay or a cursor.
     pub fn note(&mut self, stanza: &[u8]) {
-        if let Some((room, id)) = read(stanza).filter(|(_, id)| is_position(id))
-            && let Some(last) = self.place_of_last(room)
-        {
+        let of_stay = read(stanza).map(|(room, id)| (self.place_of_last(room), id));
+        let of_cursor = || {
+            let (room, id) = read_wrapped(stanza)?;
+            Some((self.place_of_last(&[room, &[CURSOR as u8]].concat()), id))
+        };
+        if let Some((Some(last), id)) = of_stay.or_else(of_cursor).filter(|(_, id)| is_position(id)) {
             self.replace(last, id);
         }
     }
@@ -70,7 +87,7 @@ impl Heard {
 
     /// All stays.
     pub fn iter(&self) -> impl Iterator<Item = Stay<'_>> {
-        self.0.lines().filter_map(Stay::parse)
+        self.0.lines().filter_map(Stay::parse).filter(|stay| !stay.room.ends_with(CURSOR))
     }
 
     /// The stay in this room.
@@ -170,6 +187,16 @@ fn read(stanza: &[u8]) -> Option<(&[u8], &str)> {
     let (id, _) = value(tag, b" id='")?;
     from.strip_prefix(room).filter(|nick| matches!(nick, [] | [b'/', ..]))?;
     Some((room, str::from_utf8(id).ok()?))
+}
+
+/// The same for a message that is wrapped for a subscriber (MucSub). Only the room sends from its bare address.
+fn read_wrapped(stanza: &[u8]) -> Option<(&[u8], &str)> {
+    const EVENT: &[u8] =
+        b"><event xmlns='http://jabber.org/protocol/pubsub#event'><items node='urn:xmpp:mucsub:";
+    let (_, header) = value(stanza, b"<message to='")?;
+    let (room, header) = value(header, b" from='")?;
+    let (id, rest) = value(header, b" id='")?;
+    rest.starts_with(EVENT).then_some((room, str::from_utf8(id).ok()?))
 }
 
 /// The value of the attribute with which `text` starts, and the text behind it.

@@ -17,7 +17,7 @@ use stentor_xmpp::BareJid;
 pub(crate) const IDS: &str = "ids";
 
 /// The key of one log. `None` until the log has an entry.
-#[derive(Default)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Ids(Option<[u128; 2]>);
 
 impl core::fmt::Debug for Ids {
@@ -57,6 +57,11 @@ impl Ids {
         self.0 = Some(key);
         let stored = Stored { v: 1, key: key.map(|number| format!("{number:032x}")) };
         serde_json::to_vec(&stored).ok()
+    }
+
+    /// The key for a reader of the log, which can read each name that [`Self::text`] writes.
+    pub(crate) fn for_reader(&self) -> Self {
+        Self(Some(self.0.unwrap_or_default()))
     }
 
     /// The name of an entry.

@@ -64,6 +64,6 @@ impl InRoom<'_, Listed> {
         });
         let service = self.jid().to_domain();
         let stanza = rooms::Listed { listing }.to_message(self.jid(), &service);
-        self.post(Key::Service(service), stanza);
+        self.post([(Key::Service(service), stanza)]);
     }
 }

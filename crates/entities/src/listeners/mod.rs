@@ -13,6 +13,7 @@ pub(crate) mod pep;
 pub(crate) mod push;
 pub(crate) mod reports;
 pub(crate) mod scripts;
+pub(crate) mod subscriptions;
 pub(crate) mod trace;
 pub(crate) mod webhooks;
 pub(crate) mod xep_0452_mentions;
@@ -35,6 +36,7 @@ macro_rules! each_of_account {
             reports::Reports,
             // Behind all that answer requests, so that a script cannot take one of theirs.
             scripts::OfAccount,
+            subscriptions::OfAccount,
             trace::Watches,
             webhooks::OfAccount,
         )
@@ -50,6 +52,7 @@ macro_rules! each_of_room {
             groups::Claimed,
             reports::Nicknames,
             scripts::OfRoom,
+            subscriptions::OfRoom,
             webhooks::OfRoom,
             xep_0452_mentions::Mentions,
             xep_0486_avatar::Avatar,

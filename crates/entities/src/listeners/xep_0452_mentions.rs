@@ -50,7 +50,7 @@ impl InRoom<'_, Mentions> {
         for person in mentioned {
             let Some(target) = self.hosts().entity_of(&person.to_jid()) else { continue };
             // If too much waits already, for example because a server is down, he finds the message in the archive.
-            if self.is_mail_full(&target) {
+            if self.mail().is_full(&self.hosts().limits, &target) {
                 left_out += 1;
                 continue;
             }
@@ -60,7 +60,7 @@ impl InRoom<'_, Mentions> {
             if let Some(author) = author {
                 protocol::rooms::name_author(&mut told, author, self.hosts());
             }
-            self.post(target, told);
+            self.post([(target, told)]);
         }
         if let Some(client) = client.filter(|_| left_out > 0) {
             self.tell_of_left_out(&client, left_out);

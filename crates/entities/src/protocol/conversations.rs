@@ -13,7 +13,11 @@ one_of! {
 
 /// Brings the list up to date.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Refresh {}
+pub(crate) struct Refresh {
+    /// Set if a listener wants the number of unread messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket: Option<String>,
+}
 
 /// Asks for a page, the newest chat first.
 #[derive(Debug, Serialize, Deserialize)]

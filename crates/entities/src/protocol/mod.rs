@@ -18,6 +18,7 @@ pub mod remote;
 pub mod rooms;
 pub mod scripts;
 pub mod stay;
+pub(crate) mod subscriptions;
 
 pub(crate) use element::json;
 use element::{Children, Flag, Json, Place, SortedJson, Text, Texts};

@@ -1,5 +1,6 @@
 //! The facts that a room tells its listeners.
 
+use super::{Affiliation, Said};
 use crate::webhooks::Change;
 use stentor_xmpp::{BareJid, FullJid, Stanza};
 
@@ -16,8 +17,16 @@ pub(crate) enum Fact<'a> {
     Changed,
     /// This client has entered, and has got the subject.
     Entered(&'a FullJid),
+    /// The presence of these nicknames has changed in this event.
+    Shown(&'a [Box<str>]),
+    /// The affiliation of this person, or domain, was set. Somebody who was only invited had none before.
+    Affiliated { person: &'a BareJid, before: Affiliation },
     /// A request has ended this person's affiliation or ban.
     Unaffiliated(&'a BareJid),
+    /// A message of any kind was appended to the log, and sent.
+    Logged { by: &'a BareJid, said: &'a Said },
+    /// A message for all occupants was sent, and is not stored.
+    Passed(&'a Stanza),
     /// A message that people read was stored and sent. It has this id, if it is archived.
     Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
     /// A message of an occupant or a backend was handled.

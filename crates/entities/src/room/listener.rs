@@ -1,7 +1,7 @@
 //! The trait of a room's listeners, and the room's calls to them.
 
 use super::requests::Request;
-use super::{Admission, Fact, InRoom, Room};
+use super::{Admission, Fact, InRoom, Room, Subscribers};
 use crate::listeners::each_of_room as each;
 use crate::stanza::answer::{Answer, Answered};
 use crate::state::{Verdict, is_named, timer_of};
@@ -45,7 +45,7 @@ pub(crate) trait Listener: Default + Send + 'static {
         true
     }
 
-    /// May take an IQ before the room reads it, also if the room does not exist.
+    /// May take an IQ, or a message from a bare address, before the room reads it, also if the room does not exist.
     fn take(_: &mut InRoom<'_, Self>, _: &Stanza) -> bool {
         false
     }
@@ -70,6 +70,11 @@ pub(crate) trait Listener: Default + Send + 'static {
 
     /// May store an imported piece.
     fn import(_: &mut InRoom<'_, Self>, _: &Piece) -> Option<Taken> {
+        None
+    }
+
+    /// The people who follow the room without being in it.
+    fn subscribers(&self) -> Option<&Subscribers> {
         None
     }
 
@@ -183,6 +188,12 @@ impl Room {
         let mut taken = None;
         each!(L => taken = taken.or_else(|| L::import(&mut InRoom::new(self, now, effects), piece)));
         taken.unwrap_or_else(|| Err("a room has no such data".to_owned()))
+    }
+
+    pub(super) fn subscribers(&self) -> &Subscribers {
+        let mut found = None;
+        each!(L => found = found.or_else(|| self.listeners.get().and_then(L::subscribers)));
+        found.unwrap_or(Subscribers::NONE)
     }
 
     pub(super) fn is_governed(&self) -> bool {

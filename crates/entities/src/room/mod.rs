@@ -27,8 +27,10 @@ pub(crate) use crate::stanza::answer::Answer;
 pub(crate) use fact::Fact;
 pub(crate) use lifecycle::Stage;
 pub(crate) use listener::Listener;
+pub(crate) use messages::{Said, is_subject};
 pub(crate) use occupants::Admission;
-pub(crate) use rights::Affiliation;
+pub(crate) use readers::{Subscriber, Subscribers};
+pub(crate) use rights::{Affiliation, Role};
 pub(crate) use view::InRoom;
 
 use crate::Hosts;
@@ -215,6 +217,7 @@ impl Entity for Room {
         self.settle_crowd(effects);
         let changed = self.occupants.take_changed();
         self.note_unconfirmed(now, &changed, effects);
+        self.tell(now, Fact::Shown(&changed), effects);
         self.note_changes(now, changed, effects);
         self.tell(now, Fact::EventEnds, effects);
         self.rest(effects);

@@ -23,6 +23,7 @@ const FEATURES: &[&str] = &[
     ns::MUC_REGISTER,
     ns::MUC_ROOMCONFIG,
     ns::MUC_ROOMINFO,
+    ns::MUCSUB,
     ns::OCCUPANT_ID,
     ns::STANZA_IDS,
     ns::PING,

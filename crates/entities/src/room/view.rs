@@ -3,17 +3,19 @@
 use super::Fact;
 use super::lifecycle::{Config, Stage};
 use super::listener::{Listener, place_of};
-use super::occupants::{Notice, Occupants};
+use super::occupants::{Notice, Occupant, Occupants};
 use super::rights::{Affiliated, Affiliation, Affiliations};
-use super::{Due, Room};
+use super::{Due, Room, Subscribers};
 use crate::Hosts;
+use crate::mail::Mail;
 use crate::state::{Out, READS_MAX};
 use crate::webhooks::Change;
+use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use stentor_engine::{Effects, Key, Now, Query, Rows};
-use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaError};
+use stentor_engine::{Effects, Event, Key, LogId, Now, Query, Rows};
+use stentor_xmpp::{BareJid, Condition, FullJid, Jid, Stanza, StanzaError, ns};
 
 /// A room during one event. It dereferences to the listener's state, which takes no memory before its first change.
 pub(crate) struct InRoom<'a, L> {
@@ -84,13 +86,57 @@ impl<'a, L: Listener> InRoom<'a, L> {
         self.room.is_readable_by(who)
     }
 
+    pub(crate) fn subscribers(&self) -> &Subscribers {
+        self.room.subscribers()
+    }
+
+    /// The last message in the log.
+    pub(crate) fn last_said(&self) -> LogId {
+        self.room.last_said
+    }
+
+    /// The occupant or subscriber who has sent a stanza.
+    pub(crate) fn speaker(&self, stanza: &Stanza) -> Option<Cow<'_, Occupant>> {
+        self.room.speaker(stanza).ok()
+    }
+
+    /// True if somebody else has this nickname.
+    pub(crate) fn is_anothers(&self, nick: &str, person: &BareJid) -> bool {
+        self.room.is_anothers(nick, person)
+    }
+
+    /// The presence that a participant sees of an occupant.
+    pub(crate) fn presence_of(&self, occupant: &Occupant) -> Stanza {
+        self.room.presence_of(occupant, &Notice::default(), self.room.config.is_non_anonymous, false)
+    }
+
+    /// Decides a request as the presence `entry` would be decided, but lets nobody in. Creates a room that does not
+    /// exist. Returns false if the request waits for a listener, and comes again.
+    pub(crate) fn admit(&mut self, request: &Stanza, entry: &Stanza) -> Result<bool, StanzaError> {
+        let [from, address] = [entry.from(), entry.to()].map(|it| it.and_then(Jid::to_full));
+        let ((from, address), join) =
+            from.zip(address).zip(entry.child("x", ns::MUC)).ok_or(Condition::BadRequest)?;
+        let (now, person, is_new) = (self.now, from.to_bare(), !self.room.stage.exists());
+        let then = |room: &mut Room, effects: &mut Effects| match is_new {
+            true => room.found(now, Some(&person), effects),
+            false if request.from() == entry.from() => room.accept_invitation(now, &person, effects),
+            false => {}
+        };
+        let is_admitted =
+            self.room.let_pass(now, (&from, &address), (entry, &join), then, self.out.effects)?;
+        match is_admitted {
+            true => self.room.unlock(now, self.out.effects),
+            false => self.room.parked.wrap_last(|_| Event::Relay(request.clone())),
+        }
+        Ok(is_admitted)
+    }
+
     pub(crate) fn is_imported(&self) -> bool {
         self.room.imported.is_some()
     }
 
-    /// True if the outbox has no room for a message to this entity.
-    pub(crate) fn is_mail_full(&self, to: &Key) -> bool {
-        self.room.mail.is_full(&self.room.hosts.limits, to)
+    pub(crate) fn mail(&self) -> &Mail {
+        &self.room.mail
     }
 
     /// Asks the store, and goes on with its answers. Returns false if too many such questions wait.
@@ -108,9 +154,9 @@ impl<'a, L: Listener> InRoom<'a, L> {
         }
     }
 
-    /// Sends a stanza that must not be lost.
-    pub(crate) fn post(&mut self, to: Key, stanza: Stanza) {
-        self.room.mail.post(self.now, to, stanza, self.out.effects);
+    /// Sends stanzas that must not be lost.
+    pub(crate) fn post(&mut self, stanzas: impl IntoIterator<Item = (Key, Stanza)>) {
+        self.room.mail.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
     /// Tells the listeners of an event, and sends it to each webhook that wants it.

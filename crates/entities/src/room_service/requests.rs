@@ -23,6 +23,7 @@ const FEATURES: &[&str] = &[
     ns::MUC,
     ns::MUC_STABLE_ID,
     ns::MUC_SELF_PING,
+    ns::MUCSUB,
     ns::OCCUPANT_ID,
     ns::PING,
     ns::RESULT_SETS,
@@ -102,6 +103,8 @@ impl RoomService {
     fn answer(&self, payload: &Element) -> Result<Answer, StanzaError> {
         Ok(match (payload.name(), payload.namespace()) {
             ("ping", ns::PING) => Answer::Now(None),
+            // The asker's account has filled in the list.
+            ("subscriptions", ns::MUCSUB) => Answer::Now(Some(payload.clone())),
             ("search", ns::CHANNEL_SEARCH) => match Search::read(payload)? {
                 None => Answer::Now(Some(search::template())),
                 Some(search) if !search.is_for_rooms => Answer::Now(Some(search::nothing())),

@@ -68,6 +68,12 @@ pub(crate) enum Fact<'a> {
     Answered(Option<usize>, &'a Stanza),
     /// One of the account's nodes has stored an item.
     ItemPublished { node: &'a str, id: &'a str, xml: &'a str },
+    /// A room to which the account subscribes has new messages, or the subscription has begun or ended.
+    Subscription(&'a str),
+    /// A listener needs the number of unread messages. [`Self::Unread`] follows with this text, unless the store fails.
+    UnreadWanted(&'a str),
+    /// The answer. It has no count if the account has no list of chats.
+    Unread { ticket: &'a str, count: Option<u64> },
     /// The user has reported an address.
     Reported(&'a Report),
     /// A listener has made an event of a change.

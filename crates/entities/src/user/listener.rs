@@ -7,9 +7,11 @@ use super::received::{Received, Step};
 use super::{Account, User};
 use crate::Hosts;
 use crate::listeners::each_of_account as each;
+use crate::protocol::subscriptions::Subscription;
 use crate::state::{States, Verdict, is_named, timer_of};
 use crate::transfer::{Stage, Taken};
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use stentor_engine::{Collection, Effects, Now, Outcome, Record};
 use stentor_transfer::Piece;
 use stentor_xmpp::{Jid, Stanza};
@@ -48,6 +50,11 @@ pub(crate) trait Listener: Default + Send + 'static {
     /// The groups of which it knows that the account is a member.
     fn groups(&self) -> Vec<&str> {
         Vec::new()
+    }
+
+    /// The account's subscriptions to rooms, if it keeps them.
+    fn subscriptions(&self) -> Option<&Subscriptions> {
+        None
     }
 
     /// May change what a client sends: a message, available presence, or an IQ to another entity.
@@ -91,6 +98,9 @@ pub(crate) trait Listener: Default + Send + 'static {
         true
     }
 }
+
+/// Subscriptions by the addresses of their rooms.
+pub(crate) type Subscriptions = BTreeMap<Box<str>, Subscription>;
 
 /// Restores a listener's state from the value of a record.
 pub(crate) type Recover<L> = fn(&mut L, &[u8]);
@@ -234,7 +244,7 @@ impl User {
     }
 }
 
-/// What all listeners of an account know together.
+/// The knowledge of all listeners of an account together.
 #[derive(Clone, Copy)]
 pub(crate) struct Others<'a>(&'a States);
 
@@ -251,6 +261,13 @@ impl<'a> Others<'a> {
         let mut all = Vec::new();
         each!(L => all.extend(self.0.get().into_iter().flat_map(L::groups)));
         all
+    }
+
+    /// The account's subscriptions to rooms.
+    pub(crate) fn subscriptions(self) -> &'a Subscriptions {
+        let mut found = None;
+        each!(L => found = found.or_else(|| self.0.get().and_then(L::subscriptions)));
+        found.unwrap_or(const { &BTreeMap::new() })
     }
 
     /// True if a listener has records in this collection.

@@ -58,7 +58,7 @@ pub use feature::Feature;
 pub(crate) use features::FEATURES;
 pub(crate) use foreign::changes_subscription;
 pub(crate) use iq::{Answer, Origin, Reply, Request, is_for_operator, only_get, with};
-pub(crate) use listener::{Listener, Recover, Wakeable, features as listeners_features};
+pub(crate) use listener::{Listener, Recover, Subscriptions, Wakeable, features as listeners_features};
 pub(crate) use messages::is_marker;
 pub(crate) use messages::{add_stanza_id, strip_forged, strip_own};
 pub(crate) use received::Step;

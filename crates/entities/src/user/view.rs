@@ -18,7 +18,7 @@ use crate::webhooks::Change;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use stentor_engine::{Effects, Key, Now, Query, Rows};
+use stentor_engine::{Effects, Heard, Key, Now, Query, Rows, Switches};
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
 
 /// An account during one event. It dereferences to the listener's state, which takes no memory before its first change.
@@ -120,12 +120,15 @@ impl<'a, L: Listener> Account<'a, L> {
         self.user.resources.get_mut(client).map(|resource| &mut resource.notes)
     }
 
-    /// Marks a client. The mark moves with it to the next user.
-    pub(crate) fn set_switch(&mut self, client: usize, name: &'static str) {
-        if let Some(resource) =
-            self.user.resources.get_mut(client).filter(|it| it.switches.get(name).is_none())
+    /// Changes the marks that move with a client to the next user. Its session is told if `change` returns true.
+    pub(crate) fn mark_client(
+        &mut self,
+        client: usize,
+        change: impl FnOnce(&mut Switches, &mut Option<Heard>) -> bool,
+    ) {
+        if let Some(resource) = self.user.resources.get_mut(client)
+            && change(&mut resource.switches, &mut resource.heard)
         {
-            resource.switches.set(name, Some(""));
             resource.show(self.out.effects);
         }
     }

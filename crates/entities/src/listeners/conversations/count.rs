@@ -11,7 +11,7 @@ use crate::stanza::notable::notable_message;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{LogId, LogRow};
 use stentor_xml::Element;
-use stentor_xmpp::{MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
 
 /// The highest count. Apps show it as "999+".
 const UNREAD_MAX: u64 = 999;
@@ -42,33 +42,50 @@ pub(super) struct Count {
     /// The ids in read marks, and the entries that those of the archive name.
     marks: BTreeSet<String>,
     marked: BTreeSet<LogId>,
-    /// Ids with true for the person's own messages, and the entry that corrects each. `None` is a retraction.
-    changed: BTreeMap<(bool, String), Option<LogId>>,
+    /// Ids with their authors, and the entry that corrects each. `None` is a retraction.
+    changed: BTreeMap<(Option<BareJid>, String), Option<LogId>>,
+    own: BareJid,
     is_read: bool,
     entries: usize,
 }
 
 impl Count {
-    pub(super) fn new(chat: Chat, marks: BTreeSet<String>, ids: &Ids) -> Self {
+    pub(super) fn new(chat: Chat, marks: BTreeSet<String>, ids: &Ids, own: &BareJid) -> Self {
         let marked = marks.iter().filter_map(|id| ids.parse(id)).collect();
         let (previous, chat) = (chat.last, Chat { last: 0, behind: 0, ..chat });
-        Self { chat, previous, marks, marked, changed: BTreeMap::new(), is_read: false, entries: 0 }
+        Self {
+            chat,
+            previous,
+            marks,
+            marked,
+            changed: BTreeMap::new(),
+            own: own.clone(),
+            is_read: false,
+            entries: 0,
+        }
     }
 
     /// Takes the next older entry. Returns true if the count needs no further one.
     pub(super) fn take(&mut self, row: &LogRow) -> bool {
         self.entries += 1;
-        if let Some(entry) = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived) {
+        if let Some(entry) =
+            Entry::parse(&row.value).ok().filter(|it| it.is_archived || matches!(it.way, Way::Said(_)))
+        {
             self.count(row.id, &entry);
         }
         self.chat.last != 0 && self.is_read || self.chat.behind >= UNREAD_MAX || self.entries >= ENTRIES_MAX
     }
 
     fn count(&mut self, id: LogId, entry: &Entry) {
-        let (message, is_own) = (&entry.stanza, !matches!(entry.way, Way::In(_)));
-        if matches!(message.message_type(), MessageType::Error | MessageType::Groupchat) {
-            return;
-        }
+        let message = &entry.stanza;
+        // The other side of a chat needs no name.
+        let author = match &entry.way {
+            Way::Said(by) => Some(by.clone()),
+            _ if matches!(message.message_type(), MessageType::Error | MessageType::Groupchat) => return,
+            Way::In(_) => None,
+            Way::Out(_) | Way::Own(..) => Some(self.own.clone()),
+        };
+        let is_own = author.as_ref() == Some(&self.own);
         let names = [message.id().map(str::to_owned), id_in(message, "origin-id", ns::STANZA_IDS)];
         let names = || names.iter().flatten();
         let is_marked = self.marked.contains(&id)
@@ -79,14 +96,14 @@ impl Count {
         }
         self.marks.extend(displayed(message).filter(|_| is_own));
         if let Some(retracted) = id_in(message, "retract", ns::RETRACT) {
-            self.changed.insert((is_own, retracted), None);
+            self.changed.insert((author, retracted), None);
         } else if let Some(corrected) = id_in(message, "replace", CORRECT) {
-            self.changed.entry((is_own, corrected)).or_insert(Some(id));
+            self.changed.entry((author, corrected)).or_insert(Some(id));
         } else if notable_message(message).is_some() {
             if is_own {
                 self.read_up_to(id);
             }
-            let change = names().find_map(|name| self.changed.get(&(is_own, name.clone())));
+            let change = names().find_map(|name| self.changed.get(&(author.clone(), name.clone())));
             let Some(shown) = change.copied().unwrap_or(Some(id)) else { return };
             if self.chat.last == 0 {
                 (self.chat.last, self.chat.at, self.chat.shown) = (id.0, entry.at, shown.0);
@@ -103,7 +120,10 @@ impl Count {
     }
 
     /// The chat, unless it has no message any more. A new message brings it back from the archived ones.
-    pub(super) fn finish(mut self) -> Option<Chat> {
+    pub(super) fn finish(mut self, room: Option<&BareJid>) -> Option<Chat> {
+        if let Some(room) = room.filter(|_| self.chat.last != 0) {
+            self.chat.last = super::rooms::place_of(room, self.chat.last);
+        }
         if self.chat.last > self.previous && self.chat.folder == Folder::Archive {
             self.chat.folder = Folder::Inbox;
         }

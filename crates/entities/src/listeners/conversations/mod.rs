@@ -8,9 +8,9 @@ mod mongooseim;
 mod page;
 mod records;
 mod refresh;
+mod rooms;
 mod xep_0430_inbox;
 
-use crate::mail::entry::contact;
 use crate::protocol::Internal;
 use crate::protocol::conversations::{AboutChats, Refresh};
 use crate::stored;
@@ -47,7 +47,10 @@ impl Listener for Conversations {
     #[inline]
     fn hear(chats: &mut Chats<'_>, fact: Fact<'_>) {
         match fact {
-            Fact::Sent { .. } | Fact::Stored(..) | Fact::ItemPublished { .. } if chats.summary.is_none() => {}
+            Fact::Sent { .. } | Fact::Stored(..) | Fact::ItemPublished { .. } | Fact::Subscription(_)
+                if chats.summary.is_none() => {}
+            Fact::Subscription(room) => chats.note_room(room),
+            Fact::UnreadWanted(ticket) => chats.count_unread(ticket),
             Fact::Sent { message, is_archived, .. } => match message.to().zip(count::displayed(message)) {
                 Some((with, id)) => chats.mark(with, &id),
                 None if is_archived => chats.refresh_later(),
@@ -72,7 +75,11 @@ impl Listener for Conversations {
             (Asked::OwnAccount, mongooseim::CONVERSATION) => mongooseim::conversation,
             (Asked::Operator, Refresh::NAMESPACE) => |chats, request| match request.decode()? {
                 AboutChats::ListChats(list) => page::for_operator(chats, &list),
-                AboutChats::Refresh(_) => Ok(Reply::Done),
+                AboutChats::Refresh(Refresh { ticket }) => {
+                    let count = Some(chats.summary()?.unread_messages);
+                    ticket.iter().for_each(|ticket| chats.tell(Fact::Unread { ticket, count }));
+                    Ok(Reply::Done)
+                }
             },
             _ => return None,
         };
@@ -89,7 +96,7 @@ impl Listener for Conversations {
     fn go_on(chats: &mut Chats<'_>, _: u64) {
         chats.is_timer_set = false;
         if chats.summary.is_some() {
-            chats.refresh_now();
+            chats.refresh_now(None);
         }
     }
 }
@@ -108,15 +115,16 @@ impl Chats<'_> {
 
     /// Notes that the person has read a chat up to a message.
     fn mark(&mut self, with: &Jid, id: &str) {
+        let with = self.chat_with(with);
         let Some(summary) = self.summary.as_mut().filter(|_| id.len() <= ID_BYTES_MAX) else { return };
         if summary.marks.len() >= MARKS_MAX {
             return self
                 .out
                 .limit_reached("Read marks arrive too fast, so a chat may stay unread in the list.");
         }
-        summary.marks.push(Mark { with: contact(with), id: id.into() });
+        summary.marks.push(Mark { with, id: id.into() });
         match summary.marks.len() % MARKS_SOON {
-            0 => self.refresh_now(),
+            0 => self.refresh_now(None),
             _ => self.refresh_later(),
         }
         self.put_summary();
@@ -128,9 +136,17 @@ impl Chats<'_> {
         }
     }
 
+    /// Tells the listeners the number of unread messages, once the list is up to date.
+    fn count_unread(&mut self, ticket: &str) {
+        match self.check() {
+            Ok(()) => self.refresh_now(Some(ticket.to_owned())),
+            Err(_) => self.tell(Fact::Unread { ticket, count: None }),
+        }
+    }
+
     /// A refresh is a request, so that it waits for its turn. Nobody gets the answer.
-    fn refresh_now(&mut self) {
-        let request = Refresh {}.to_order(self.jid());
+    fn refresh_now(&mut self, ticket: Option<String>) {
+        let request = Refresh { ticket }.to_order(self.jid());
         self.serve(Origin::Operator, Asked::Operator, &request);
     }
 }

@@ -3,7 +3,6 @@
 use super::Chats;
 use super::page::{self, Wanted, forwarded};
 use super::records::Chat;
-use crate::mail::entry::contact;
 use crate::protocol::conversations::Folder;
 use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
 use crate::stanza::xep_0203_delay::{parse_timestamp, timestamp};
@@ -94,7 +93,7 @@ pub(super) fn list(chats: &mut Chats<'_>, request: &Request<'_>) -> Answer {
                 Ok(Reply::With(fin.child(found.set(chats).root()).build()))
             }),
         ),
-        (_, "reset") => with_chat(request, |chats, _, old| {
+        (_, "reset") => with_chat(chats, request, |chats, _, old| {
             chats.put_chat(Some(&old), Some(&read(old.clone(), true)))?;
             Ok(Reply::Done)
         }),
@@ -129,27 +128,33 @@ fn wanted(chats: &Chats<'_>, inbox: &Element) -> Result<Wanted, StanzaError> {
 }
 
 /// Goes on with the chat that a request names.
-fn with_chat(request: &Request<'_>, then: fn(&mut Chats<'_>, &Request<'_>, Chat) -> Answer) -> Answer {
+fn with_chat(
+    chats: &Chats<'_>,
+    request: &Request<'_>,
+    then: fn(&mut Chats<'_>, &Request<'_>, Chat) -> Answer,
+) -> Answer {
     let with = value("jid", request.payload.attribute("jid").or(Some("")), |jid| Jid::parse(jid).ok())?;
-    ask(with.iter().map(|with| Chat::query(&contact(with))).collect(), move |chats, request, rows| {
+    ask(with.iter().map(|with| Chat::query(&chats.chat_with(with))).collect(), move |chats, request, rows| {
         then(chats, request, Chat::all_in(rows.first()).pop().ok_or(Condition::ItemNotFound)?)
     })
 }
 
 fn read(chat: Chat, is_read: bool) -> Chat {
+    // The place of a room's chat is no entry.
+    let last = if chat.address() == &*chat.with { chat.last } else { chat.shown };
     match is_read {
-        true => Chat { read: chat.read.max(chat.last), behind: 0, is_flagged: false, ..chat },
+        true => Chat { read: chat.read.max(last), behind: 0, is_flagged: false, ..chat },
         false => Chat { is_flagged: true, ..chat },
     }
 }
 
 /// Shows or changes the properties of a chat. All clients hear of a change.
-pub(super) fn conversation(_: &mut Chats<'_>, request: &Request<'_>) -> Answer {
-    with_chat(request, |chats, request, old| {
+pub(super) fn conversation(chats: &mut Chats<'_>, request: &Request<'_>) -> Answer {
+    with_chat(chats, request, |chats, request, old| {
         let (now, mut chat) = (request.now.unix, old.clone());
         let element = |name, chat: &Chat| {
             properties(
-                ElementBuilder::new(name, CONVERSATION).attr("jid", &chat.with),
+                ElementBuilder::new(name, CONVERSATION).attr("jid", chat.address()),
                 CONVERSATION,
                 chat,
                 now,

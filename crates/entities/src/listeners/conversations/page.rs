@@ -9,7 +9,7 @@ use crate::stanza::xep_0059_paging::{self, Page};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::stanza::xep_0297_forwarding::Forwarded;
 use crate::user::{Answer, Reply, Request, after, ask, strip_own, with};
-use stentor_engine::{LogId, Query};
+use stentor_engine::LogId;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Condition, MessageType, Stanza, StanzaError, ns};
 
@@ -75,27 +75,25 @@ pub(super) fn read(wanted: Wanted, then: Then) -> Answer {
 /// Finds one chat more than the page takes, in the part of the range that is left.
 fn select(left: (u64, u64), mut selected: Vec<Chat>, wanted: Wanted, then: Then) -> Answer {
     let limit = wanted.max.max(16) + 1;
-    ask(vec![Chat::between(left, wanted.is_backward, limit as u32)], move |_: &mut Chats<'_>, _, rows| {
+    ask(vec![Chat::between(left, wanted.is_backward, limit as u32)], move |chats: &mut Chats<'_>, _, rows| {
         let read = Chat::all_in(rows.first());
         let edge = read.last().map(|chat| chat.last).filter(|_| read.len() == limit);
         selected.extend(read.into_iter().filter(&wanted.filter));
         match edge.filter(|_| selected.len() <= wanted.max) {
             Some(edge) if wanted.is_backward => select((left.0, edge), selected, wanted, then),
             Some(edge) => select((edge, left.1), selected, wanted, then),
-            None => fill(selected, wanted, then),
+            None => fill(chats, selected, wanted, then),
         }
     })
 }
 
 /// Reads the messages. If one has left the archive, its chat is counted anew, and the page is read again.
-fn fill(selected: Vec<Chat>, wanted: Wanted, then: Then) -> Answer {
-    let shown = |chat: &Chat| Query::LogAfter { after: LogId(chat.shown.saturating_sub(1)), limit: 1 };
-    let queries = selected.iter().take(wanted.max).map(shown).collect();
+fn fill(chats: &Chats<'_>, selected: Vec<Chat>, wanted: Wanted, then: Then) -> Answer {
+    let queries = selected.iter().take(wanted.max).map(|chat| chats.shown(chat)).collect();
     ask(queries, move |chats: &mut Chats<'_>, request, rows| {
         let (count, mut found, mut gone, mut bytes) = (selected.len(), Vec::new(), Changed::new(), 0);
         for (chat, rows) in selected.into_iter().zip(rows) {
-            let row = log_in(Some(rows)).pop().filter(|row| row.id.0 == chat.shown);
-            match row.and_then(|row| Entry::parse(&row.value).ok()).filter(|entry| entry.is_archived) {
+            match log_in(Some(rows)).pop().and_then(|row| chats.entry_of(&chat, &row)) {
                 None => _ = gone.insert(chat.with),
                 Some(mut entry) if bytes < BYTES_MAX => {
                     bytes += entry.stanza.size();
@@ -121,7 +119,7 @@ fn fill(selected: Vec<Chat>, wanted: Wanted, then: Then) -> Answer {
 impl Chats<'_> {
     /// The id that the archive has for the message that a chat shows.
     pub(super) fn archive_id(&self, (chat, entry): &(Chat, Entry)) -> String {
-        entry.alias.as_deref().map_or_else(|| self.ids().text(LogId(chat.shown)), str::to_owned)
+        entry.alias.as_deref().map_or_else(|| self.ids_of(&chat.with).text(LogId(chat.shown)), str::to_owned)
     }
 
     /// Sends the client that has asked a message with these elements.
@@ -166,9 +164,9 @@ pub(super) fn for_operator(chats: &mut Chats<'_>, list: &ListChats) -> Answer {
         Box::new(|chats, request, found| {
             let name = |id: u64| chats.ids().text(LogId(id));
             let listed = |found @ (chat, entry): &(Chat, Entry)| Listed {
-                with: chat.with.to_string(),
+                with: chat.address().to_owned(),
                 unread: chat.unread(),
-                read: (chat.read > 0).then(|| name(chat.read)),
+                read: (chat.read > 0).then(|| chats.ids_of(&chat.with).text(LogId(chat.read))),
                 folder: chat.folder,
                 muted_until: chat.muted_until(request.now.unix).map(timestamp),
                 id: chats.archive_id(found),

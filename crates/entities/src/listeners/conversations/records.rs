@@ -5,6 +5,7 @@ use crate::protocol::conversations::Folder;
 use crate::stored;
 use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use stentor_engine::{Collection, Query, Rows};
 use stentor_xmpp::Condition;
 
@@ -23,6 +24,9 @@ pub(super) struct Summary {
     pub unread_chats: u64,
     pub unread_messages: u64,
     pub marks: Vec<Mark>,
+    /// The subscribed rooms that have to be counted, each named as its chat.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub rooms: BTreeSet<Box<str>>,
 }
 
 /// A read mark that is not counted yet. It names a message by the sender's id, or by that of the archive.
@@ -35,6 +39,7 @@ pub(super) struct Mark {
 /// The messages with one address. Messages are named by their entries in the log.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Chat {
+    /// The address. That of a subscribed room ends with a slash, and its entries are those of the room's log.
     pub with: Box<str>,
     /// The last message, its time in milliseconds since 1970 UTC, and its last correction or else itself.
     pub last: u64,
@@ -52,6 +57,20 @@ pub(super) struct Chat {
 }
 
 impl Chat {
+    /// The other address.
+    pub(super) fn address(&self) -> &str {
+        super::rooms::room_of(&self.with).unwrap_or(&self.with)
+    }
+
+    /// Its name in the order of last messages. Entries of two logs can have one number.
+    fn place(&self) -> String {
+        format!(
+            "{:016x}{}",
+            self.last,
+            super::rooms::room_of(&self.with).map_or(String::new(), |it| format!(" {it}"))
+        )
+    }
+
     pub(super) fn unread(&self) -> u64 {
         self.behind.max(self.is_flagged.into())
     }
@@ -67,7 +86,7 @@ impl Chat {
 
     /// Asks for chats whose last message lies between two entries.
     pub(super) fn between((after, before): (u64, u64), is_backward: bool, limit: u32) -> Query {
-        let (after, before) = (Some(name(after)), Some(name(before)));
+        let (after, before) = (Some(format!("{after:016x}~").into()), Some(format!("{before:016x}").into()));
         Query::RecordsBetween { collection: BY_LAST, after, before, is_backward, limit }
     }
 
@@ -76,10 +95,6 @@ impl Chat {
         let Some(Rows::Records(records)) = rows else { return Vec::new() };
         records.iter().filter_map(|record| stored::read(&record.value)).collect()
     }
-}
-
-fn name(last: u64) -> Box<str> {
-    format!("{last:016x}").into()
 }
 
 impl Chats<'_> {
@@ -107,13 +122,13 @@ impl Chats<'_> {
         change(&mut summary.unread_chats, |chat| chat.unread().min(1));
         change(&mut summary.unread_messages, Chat::unread);
         if let Some(old) = old.filter(|old| new.is_none_or(|new| new.last != old.last)) {
-            self.out.delete(BY_LAST, name(old.last));
+            self.out.delete(BY_LAST, old.place());
         }
         match (old, new) {
             (Some(old), None) => self.out.delete(BY_ADDRESS, &*old.with),
             (_, Some(new)) if old != Some(new) => {
                 self.out.put(BY_ADDRESS, &*new.with, stored::write(new));
-                self.out.put(BY_LAST, name(new.last), stored::write(new));
+                self.out.put(BY_LAST, new.place(), stored::write(new));
             }
             _ => {}
         }

@@ -3,7 +3,8 @@
 
 use super::Chats;
 use super::count::{Count, synchronised};
-use super::records::{Chat, Mark};
+use super::records::{Chat, Mark, Summary};
+use super::rooms::{chat_of, room_of};
 use crate::mail::entry::{Entry, Way, contact};
 use crate::pubsub::model::item;
 use crate::user::{Answer, Reply, ask};
@@ -32,20 +33,24 @@ pub(super) fn begin(chats: &mut Chats<'_>) -> Answer {
     if !chats.standing().exists {
         return Err(Condition::ServiceUnavailable.into());
     }
-    chats.summary.get_or_insert_default();
+    if chats.summary.is_none() {
+        let rooms = chats.others().subscriptions().keys().map(|room| chat_of(room)).collect();
+        chats.summary = Some(Summary { rooms, ..Summary::default() });
+    }
     ask(vec![Query::LogAfter { after: LogId(0), limit: 1 }], |_: &mut Chats<'_>, _, mut rows| {
-        drop_expired(log_in(rows.pop()).first().map_or(LogId::END, |row| row.id))
+        drop_expired(0, log_in(rows.pop()).first().map_or(LogId::END, |row| row.id))
     })
 }
 
-/// Removes the chats whose last message is older than the log's oldest entry.
-fn drop_expired(oldest: LogId) -> Answer {
-    ask(vec![Chat::between((0, oldest.0), false, ROWS)], move |chats: &mut Chats<'_>, _, rows| {
-        let expired = Chat::all_in(rows.first());
-        expired.iter().try_for_each(|chat| chats.put_chat(Some(chat), None))?;
-        match expired.len() == ROWS as usize {
-            true => drop_expired(oldest),
-            false => read_on(LogId(chats.summary()?.cursor), Changed::new()),
+/// Removes the chats whose last message is older than the log's oldest entry. Rooms have their own logs.
+fn drop_expired(after: u64, oldest: LogId) -> Answer {
+    ask(vec![Chat::between((after, oldest.0), false, ROWS)], move |chats: &mut Chats<'_>, _, rows| {
+        let old = Chat::all_in(rows.first());
+        let mut expired = old.iter().filter(|chat| room_of(&chat.with).is_none());
+        expired.try_for_each(|chat| chats.put_chat(Some(chat), None))?;
+        match old.last().filter(|_| old.len() == ROWS as usize) {
+            Some(last) => drop_expired(last.last, oldest),
+            None => read_on(LogId(chats.summary()?.cursor), Changed::new()),
         }
     })
 }
@@ -63,6 +68,7 @@ fn read_on(after: LogId, mut changed: Changed) -> Answer {
             return read_on(cursor, changed);
         }
         changed.extend(chats.summary()?.marks.iter().map(|mark| mark.with.clone()));
+        changed.extend(chats.summary()?.rooms.iter().cloned());
         count_all(
             chats,
             changed,
@@ -82,21 +88,28 @@ pub(super) fn count_all(chats: &mut Chats<'_>, mut changed: Changed, then: Then)
     let Some(with) = changed.pop_first() else { return then(chats) };
     // A later mark may name a message that this question does not find yet.
     let marks: Vec<Mark> = chats.summary()?.marks.iter().filter(|it| it.with == with).cloned().collect();
-    let queries =
-        vec![Chat::query(&with), item::query(ns::DISPLAYED, &with), older(&with, LogId::END, FIRST_ROWS)];
+    let displayed = item::query(ns::DISPLAYED, room_of(&with).unwrap_or(&with));
+    let queries = vec![Chat::query(&with), displayed, chats.older(&with, LogId::END, FIRST_ROWS)];
+    let room = chats.room_log(&with).map(|(room, log)| (room, log.last));
     ask(queries, move |chats: &mut Chats<'_>, _, mut rows| {
         let old = Chat::all_in(rows.first()).pop();
         let published = item::read(rows.get(1)).and_then(|item| synchronised(&item.payload()?));
         let mut chat = old.clone().unwrap_or_else(|| Chat { with: with.clone(), ..Chat::default() });
         chat.is_flagged &= marks.is_empty();
         let ids = marks.iter().map(|mark| mark.id.to_string()).chain(published).collect();
-        let count = Count::new(chat, ids, chats.ids());
+        let count = Count::new(chat, ids, &chats.ids_of(&with), chats.jid());
+        let name = with.clone();
         count_on(
             chats,
             with,
             count,
             (log_in(rows.pop()), FIRST_ROWS),
-            Box::new(move |chats, new| {
+            Box::new(move |chats, count| {
+                let new = count.finish(room.as_ref().map(|(room, _)| room));
+                // A room that has changed during the count is counted again.
+                if chats.room_log(&name).map(|(room, log)| (room, log.last)) == room {
+                    chats.summary()?.rooms.remove(&name);
+                }
                 chats.summary()?.marks.retain(|mark| !marks.contains(mark));
                 chats.put_chat(old.as_ref(), new.as_ref())?;
                 count_all(chats, changed, then)
@@ -105,7 +118,7 @@ pub(super) fn count_all(chats: &mut Chats<'_>, mut changed: Changed, then: Then)
     })
 }
 
-type Counted = Box<dyn FnOnce(&mut Chats<'_>, Option<Chat>) -> Answer + Send>;
+type Counted = Box<dyn FnOnce(&mut Chats<'_>, Count) -> Answer + Send>;
 
 fn count_on(
     chats: &mut Chats<'_>,
@@ -115,12 +128,8 @@ fn count_on(
     then: Counted,
 ) -> Answer {
     let is_done = rows.iter().any(|row| count.take(row)) || rows.len() < limit as usize;
-    let Some(last) = rows.last().filter(|_| !is_done) else { return then(chats, count.finish()) };
-    ask(vec![older(&with, last.id, ROWS)], |chats: &mut Chats<'_>, _, mut rows| {
+    let Some(last) = rows.last().filter(|_| !is_done) else { return then(chats, count) };
+    ask(vec![chats.older(&with, last.id, ROWS)], |chats: &mut Chats<'_>, _, mut rows| {
         count_on(chats, with, count, (log_in(rows.pop()), ROWS), then)
     })
-}
-
-fn older(with: &str, before: LogId, limit: u32) -> Query {
-    Query::LogBetween { contact: Some(with.into()), after: LogId(0), before, is_backward: true, limit }
 }

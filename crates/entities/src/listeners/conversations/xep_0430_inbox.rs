@@ -32,7 +32,7 @@ pub(super) fn answer(chats: &mut Chats<'_>, request: &Request<'_>) -> Answer {
             for found @ (chat, last) in &found.chats {
                 let id = chats.archive_id(found);
                 let entry = ElementBuilder::new("entry", NS).attr("unread", chat.unread().to_string());
-                let entry = entry.attr("jid", &chat.with).attr("id", &id).build();
+                let entry = entry.attr("jid", chat.address()).attr("id", &id).build();
                 let result = ElementBuilder::new("result", ns::ARCHIVE);
                 let result = result.attr("queryid", request.stanza.id().unwrap_or_default()).attr("id", &id);
                 chats.hand(

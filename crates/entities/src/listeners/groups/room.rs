@@ -52,7 +52,7 @@ impl InRoom<'_, Claimed> {
         }
         let (id, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(&host));
         let report = RoomLoss { id, local }.to_message(self.jid(), key.jid());
-        self.post(key, report);
+        self.post([(key, report)]);
     }
 
     /// Applies and confirms an update of the group, unless a later one was applied.

@@ -222,7 +222,11 @@ impl Nodes<'_> {
                 let answers = pep.answers.get_or_insert_with(new);
                 let stamp = answers.stamp(mark, Mark::of_texts([id]), sender, out);
                 answers.keep_ticking(now, TICKS, out);
-                self.set_switch(client, PUBLISHES);
+                self.mark_client(client, |switches, _| {
+                    let is_new = switches.get(PUBLISHES).is_none();
+                    switches.set(PUBLISHES, Some(""));
+                    is_new
+                });
                 stamp.to_element()
             }
             _ => return,

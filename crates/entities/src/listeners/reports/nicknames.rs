@@ -41,7 +41,7 @@ impl Listener for Nicknames {
             let host = BareJid::parse(&report.reporter).map(|reporter| reporter.to_domain());
             if let Some((author, host)) = author.zip(host.ok()) {
                 let message = Report { author: Some(author.to_string()), ..report }.to_message(&host, &host);
-                room.post(Key::User(host), message);
+                room.post([(Key::User(host), message)]);
             }
         });
         true

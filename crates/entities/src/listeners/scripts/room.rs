@@ -63,7 +63,7 @@ impl Listener for OfRoom {
 
     fn vet(room: &mut Scripted<'_>, message: &mut Stanza) -> Verdict {
         let from = message.from().filter(|_| room.has(Hook::RoomMessage));
-        let speaker = from.and_then(|from| room.occupants().of(&from.to_full()?));
+        let speaker = from.and_then(|_| room.speaker(message));
         let Some((from, speaker)) = from.zip(speaker) else { return Verdict::Pass };
         let about = json!({
             "room": room.jid().as_str(),

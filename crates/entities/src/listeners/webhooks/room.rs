@@ -49,7 +49,7 @@ impl InRoom<'_, OfRoom> {
         {
             return;
         }
-        for absent in self.absent_members() {
+        for absent in self.absent_members(by) {
             let data =
                 message_data(said, archive_id, json!({ "room": room, "author": author, "absent": absent }));
             let change = Change::new(Kind::RoomMessageOffline, data).with(Text::Message(said));
@@ -57,14 +57,16 @@ impl InRoom<'_, OfRoom> {
         }
     }
 
-    /// The members, admins and owners who are not in the room, in portions. Somebody who was only invited is no member
-    /// yet: otherwise anybody could cause events about anybody.
-    fn absent_members(&self) -> Vec<Vec<String>> {
-        let present: HashSet<BareJid> = self.occupants().clients().map(|client| client.to_bare()).collect();
+    /// The members and subscribers who are not in the room, in portions. Somebody who was only invited is no member yet:
+    /// otherwise anybody could cause events about anybody.
+    fn absent_members(&self, author: &BareJid) -> Vec<Vec<String>> {
+        let mut seen: HashSet<BareJid> = self.occupants().clients().map(|client| client.to_bare()).collect();
         let ranks = [Affiliation::Owner, Affiliation::Admin, Affiliation::Member];
+        let members = ranks.into_iter().flat_map(|rank| self.affiliations().list(rank));
+        let members = members.filter(|(_, it)| !it.is_invited).map(|(person, _)| person);
         let (mut portions, mut bytes) = (Vec::<Vec<String>>::new(), 0);
-        for (person, affiliated) in ranks.into_iter().flat_map(|rank| self.affiliations().list(rank)) {
-            if person.local().is_none() || affiliated.is_invited || present.contains(person) {
+        for person in members.chain(self.subscribers().all().keys()) {
+            if person.local().is_none() || person == author || !seen.insert(person.clone()) {
                 continue;
             }
             bytes += person.as_str().len();

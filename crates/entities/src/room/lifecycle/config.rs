@@ -87,6 +87,9 @@ pub(crate) struct Config {
     pub announces_picture: bool,
     /// Days for which messages are kept. Zero: as long as the host allows.
     pub archive_days: usize,
+    /// True if each member with an account here becomes a subscriber.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub subscribes_members: bool,
 }
 
 impl Default for Config {
@@ -117,6 +120,7 @@ impl Default for Config {
             forwards_mentions: true,
             announces_picture: true,
             archive_days: 0,
+            subscribes_members: false,
         }
     }
 }
@@ -217,6 +221,11 @@ const FIELDS: &[(&str, &str, Value)] = &[
         "{urn:stentor:room-config:0}archivedays",
         "Days for which messages are archived; 0: as long as the server keeps them",
         Value::Number(|config| &mut config.archive_days, ARCHIVE_DAYS_MAX),
+    ),
+    (
+        "{urn:stentor:room-config:0}subscribemembers",
+        "Members get the messages without entering (MucSub)",
+        Value::Flag(|config| &mut config.subscribes_members),
     ),
 ];
 

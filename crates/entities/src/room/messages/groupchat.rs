@@ -7,6 +7,7 @@ use crate::room::rights::Role;
 use crate::room::{Fact, Room};
 use crate::stanza::{xep_0203_delay, xep_0334_hints};
 use crate::{protocol, user};
+use std::borrow::Cow;
 use stentor_engine::{Effects, Now, Outcome};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Condition, Jid, MessageType, Stanza, StanzaError, ns};
@@ -24,7 +25,8 @@ impl Room {
             self.forget_person(now, &stanza, effects);
             return Outcome::Accepted;
         }
-        if self.answer_ask(&stanza, effects)
+        if stanza.from().is_some_and(Jid::is_bare) && self.offer_to_listeners(now, &stanza, effects)
+            || self.answer_ask(&stanza, effects)
             || self.take_progress(&stanza, effects)
             || self.take_receipt(&stanza, effects)
         {
@@ -50,10 +52,20 @@ impl Room {
         })
     }
 
-    /// The occupant who sent it.
-    fn speaker(&self, stanza: &Stanza) -> Result<&Occupant, Condition> {
-        let from = stanza.from().and_then(Jid::to_full);
-        let occupant = from.and_then(|from| self.occupants.of(&from));
+    /// The occupant who sent it. A subscriber counts as one.
+    pub(crate) fn speaker(&self, stanza: &Stanza) -> Result<Cow<'_, Occupant>, Condition> {
+        let occupant = stanza.from().and_then(Jid::to_full).and_then(|from| {
+            self.occupants.of(&from).map(Cow::Borrowed).or_else(|| {
+                let person = from.to_bare();
+                let address = self.jid.with_resource(&self.subscribers().all().get(&person)?.nick).ok()?;
+                Some(Cow::Owned(Occupant::absent(
+                    address,
+                    self.first_role(&person),
+                    self.secret.id_of(&person),
+                    from,
+                )))
+            })
+        });
         // 17.2: a locked room does not exist yet for anybody but its creator.
         let is_locked = matches!(self.stage, Stage::Locked);
         occupant.ok_or(if is_locked { Condition::ItemNotFound } else { Condition::NotAcceptable })
@@ -73,7 +85,7 @@ impl Room {
         }
         let person = speaker.person();
         let Some(stanza) = self.vet(now, stanza, effects)? else { return Ok(()) };
-        let stanza = self.reflected(self.speaker(&stanza)?, stanza);
+        let stanza = self.reflected(&*self.speaker(&stanza)?, stanza);
         if matches!(self.stage, Stage::Locked) {
             // 10.1.1: the creator has sent a message before configuring the room, as simple clients do. This accepts
             // the default configuration.
@@ -86,6 +98,7 @@ impl Room {
         }
         if !xep_0334_hints::is_lasting(&stanza) {
             self.send_to_all(&stanza, effects);
+            self.tell(now, Fact::Passed(&stanza), effects);
             return Ok(());
         }
         let id = self.mail.next_id(now.unix);
@@ -111,7 +124,10 @@ impl Room {
     fn whispered(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> Result<(), StanzaError> {
         let speaker = self.speaker(&stanza)?;
         let nick = stanza.to().and_then(Jid::resource).unwrap_or_default();
-        let other = self.occupants.get(nick).ok_or(Condition::ItemNotFound)?;
+        let clients: Vec<Jid> = match self.occupants.get(nick) {
+            Some(other) => other.clients.iter().map(|client| client.jid.to_jid()).collect(),
+            None => vec![self.subscribers().holder_of(nick).ok_or(Condition::ItemNotFound)?.to_jid()],
+        };
         let least = match self.config.private_messages {
             Senders::Anyone => Role::Visitor,
             Senders::Participants => Role::Participant,
@@ -121,14 +137,11 @@ impl Room {
         if speaker.role < least {
             return Err(Condition::Forbidden.into());
         }
-        let clients: Vec<Jid> = other.clients.iter().map(|client| client.jid.to_jid()).collect();
         let is_lasting = xep_0334_hints::is_lasting(&stanza);
-        if is_lasting {
-            self.check_outbox(&other.person().to_jid())?;
-        }
+        clients.first().filter(|_| is_lasting).map_or(Ok(()), |other| self.check_outbox(other))?;
         let Some(stanza) = self.vet(now, stanza, effects)? else { return Ok(()) };
         let original = stanza.from().and_then(Jid::to_full).zip(stanza.to().cloned());
-        let mut whispered = self.reflected(self.speaker(&stanza)?, stanza);
+        let mut whispered = self.reflected(&*self.speaker(&stanza)?, stanza);
         whispered.push(&ElementBuilder::new("x", ns::MUC_USER).build());
         for (place, client) in clients.into_iter().enumerate() {
             let mut stanza = whispered.clone();

@@ -1,12 +1,16 @@
 //! The last messages of a room, from the end of its log. They are shown to clients that enter (XEP-0045 7.2.13,
 //! 7.2.14). They are kept in memory, so that the history ends exactly where live messages begin.
 
+use crate::archive::Ids;
+use crate::mail::entry::{Entry, Way};
+use crate::protocol::{Internal, rooms::Follows, stay::plain};
 use crate::room::lifecycle::HISTORY_MAX;
 use crate::stanza::xep_0203_delay;
+use crate::user;
 use std::collections::VecDeque;
-use stentor_engine::LogId;
+use stentor_engine::{LogId, LogRow};
 use stentor_xml::Node;
-use stentor_xmpp::{BareJid, Stanza};
+use stentor_xmpp::{BareJid, Stanza, ns};
 
 /// The limit of bytes of the stored messages. An entering client gets them at once, after the end of the list of
 /// occupants, and it may enter many rooms at once. The largest message does not count. Otherwise, one long message would
@@ -25,7 +29,42 @@ pub(crate) struct Said {
     pub stanza: Stanza,
 }
 
+/// A message from a room's log as clients get it, with the id that it has in the archive.
+pub(super) fn named(room: &BareJid, id: &str, stanza: &Stanza) -> Stanza {
+    let mut stanza = plain(stanza);
+    user::strip_own(&mut stanza, room);
+    user::add_stanza_id(&mut stanza, room, id);
+    stanza
+}
+
 impl Said {
+    /// The message in an entry of a room's log, and its author. `None` for other entries.
+    pub(crate) fn in_row(row: &LogRow, room: &BareJid, ids: &Ids) -> Option<(Self, BareJid)> {
+        let Ok(Entry { at, way: Way::Said(by), stanza, alias, .. }) = Entry::parse(&row.value) else {
+            return None;
+        };
+        let after = Follows::within(&stanza).map_or(LogId(0), |follows| follows.id);
+        let name = alias.map_or_else(|| ids.text(row.id), Into::into);
+        Some((Self { id: row.id, after, at, stanza: named(room, &name, &stanza) }, by))
+    }
+
+    /// True if newcomers get it. A read marker or a receipt would take the place of a message that people read.
+    pub(super) fn is_history(&self) -> bool {
+        let is_read = |namespace: &str, name: &str| match namespace {
+            ns::MARKERS | ns::RECEIPTS | ns::CHAT_STATES | ns::HINTS => false,
+            ns::STANZA_IDS | ns::OCCUPANT_ID | ns::DELAY => false,
+            _ => (namespace, name) != (ns::CLIENT, "thread"),
+        };
+        self.stanza.children().any(|child| is_read(child.namespace, child.name))
+            && !super::is_subject(&self.stanza)
+            && !self.is_retracted()
+    }
+
+    /// True if only a tombstone is left of it.
+    pub(crate) fn is_retracted(&self) -> bool {
+        self.stanza.has_child("retracted", ns::RETRACT)
+    }
+
     /// The message as the room repeats it, with the time at which it was said.
     pub(crate) fn repeated(&self, room: &BareJid) -> Stanza {
         let mut stanza = self.stanza.clone();

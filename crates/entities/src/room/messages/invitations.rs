@@ -118,10 +118,10 @@ impl Room {
     }
 
     /// An invited person has entered, and stays a member.
-    pub(crate) fn accept_invitation(&mut self, person: &BareJid, effects: &mut Effects) {
+    pub(crate) fn accept_invitation(&mut self, now: Now, person: &BareJid, effects: &mut Effects) {
         if let Some(own) = self.affiliations.get(person).filter(|own| own.is_invited) {
             let member = Affiliated { is_invited: false, ..own.clone() };
-            self.affiliations.set(person, member, effects);
+            self.set_affiliation(now, person, member, effects);
         }
     }
 

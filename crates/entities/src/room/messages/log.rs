@@ -1,14 +1,13 @@
 //! The messages in a room's log. Each is stored with the id of the message before it, so a gap in the log is noticed.
 //! Without an archive, the log has only the history, and the last messages for readers that catch up.
 
-use super::groupchat as messages;
-use super::history::Said;
+use super::history::{Said, named};
+use crate::Archive;
 use crate::mail::entry::{Entry, Way};
-use crate::protocol::stay::{Signal, plain};
+use crate::protocol::stay::Signal;
 use crate::protocol::{Internal, rooms::Follows};
 use crate::room::{Due, Fact, Room};
 use crate::transfer::append_entry;
-use crate::{Archive, user};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, Event, Key, LogId, LogRow, Now, Query, Rows};
 use stentor_transfer::Message;
@@ -46,7 +45,7 @@ impl Room {
         append_entry(id, &mut entry, message, effects);
         self.mail.close(id, |_| false);
         let name = entry.alias.map_or_else(|| self.ids.text(id), Into::into);
-        self.keep(Said { id, after, at: entry.at, stanza: self.named(&name, &entry.stanza) }, effects);
+        self.keep(Said { id, after, at: entry.at, stanza: named(&self.jid, &name, &entry.stanza) }, effects);
     }
 
     /// Stores a message of this person, and sends it to all occupants. Returns it as clients get it.
@@ -60,7 +59,7 @@ impl Room {
     ) -> Stanza {
         let after = std::mem::replace(&mut self.last_said, id);
         let name = self.ids.text(id);
-        let said = Said { id, after, at: now.unix, stanza: self.named(&name, &stanza) };
+        let said = Said { id, after, at: now.unix, stanza: named(&self.jid, &name, &stanza) };
         let mut entry = Entry::new(now, Way::Said(by.clone()), stanza);
         entry.is_archived =
             self.archive() != Archive::Off && !entry.stanza.has_child("no-permanent-store", ns::HINTS);
@@ -69,6 +68,7 @@ impl Room {
         self.untold.push(id);
         self.reads.note(&said);
         self.send_said(&said, effects);
+        self.tell(now, Fact::Logged { by, said: &said }, effects);
         if said.is_history() {
             let archive_id = Some(&*name).filter(|_| entry.is_archived);
             self.tell(now, Fact::Stored { by, message: &said.stanza, archive_id }, effects);
@@ -126,22 +126,9 @@ impl Room {
         if self.log.is_loading() { Some(LogId(0)) } else { oldest }
     }
 
-    /// A message from the log as clients get it, with the id that it has in the archive.
-    fn named(&self, id: &str, stanza: &Stanza) -> Stanza {
-        let mut stanza = plain(stanza);
-        user::strip_own(&mut stanza, &self.jid);
-        user::add_stanza_id(&mut stanza, &self.jid, id);
-        stanza
-    }
-
     /// The message in an entry of the log. `None` for other entries.
     pub(crate) fn said_in(&self, row: &LogRow) -> Option<Said> {
-        let Ok(Entry { at, way: Way::Said(_), stanza, alias, .. }) = Entry::parse(&row.value) else {
-            return None;
-        };
-        let after = Follows::within(&stanza).map_or(LogId(0), |follows| follows.id);
-        let name = alias.map_or_else(|| self.ids.text(row.id), Into::into);
-        Some(Said { id: row.id, after, at, stanza: self.named(&name, &stanza) })
+        Said::in_row(row, &self.jid, &self.ids).map(|(said, _)| said)
     }
 
     /// Restores the end of the log from its entries, newest first. Asks for older ones as long as they are needed.
@@ -189,24 +176,5 @@ impl Room {
             _ => self.log.loading = None,
         }
         self.let_in_if_ready(now, effects);
-    }
-}
-
-impl Said {
-    /// True if newcomers get it. A read marker or a receipt would take the place of a message that people read.
-    fn is_history(&self) -> bool {
-        let is_read = |namespace: &str, name: &str| match namespace {
-            ns::MARKERS | ns::RECEIPTS | ns::CHAT_STATES | ns::HINTS => false,
-            ns::STANZA_IDS | ns::OCCUPANT_ID | ns::DELAY => false,
-            _ => (namespace, name) != (ns::CLIENT, "thread"),
-        };
-        self.stanza.children().any(|child| is_read(child.namespace, child.name))
-            && !messages::is_subject(&self.stanza)
-            && !self.is_retracted()
-    }
-
-    /// True if only a tombstone is left of it.
-    pub(crate) fn is_retracted(&self) -> bool {
-        self.stanza.has_child("retracted", ns::RETRACT)
     }
 }

@@ -13,7 +13,9 @@ mod submitted;
 mod xep_0313_archive;
 
 pub(super) use chores::Chore;
-pub(super) use history::{Recent, Said, Wanted};
+pub(crate) use groupchat::is_subject;
+pub(crate) use history::Said;
+pub(super) use history::{Recent, Wanted};
 pub(super) use invited_abroad::InvitedAbroad;
 pub(super) use log::{LOG_READ, Log};
 pub(super) use message_relay::Errands;

@@ -25,7 +25,7 @@ impl Room {
         let refused = |condition, text| Err(StanzaError::new(condition).with_text(text));
         let accept = |this: &mut Self, mut message: Stanza, effects: &mut Effects| {
             let (room, nick) = (this.jid.clone(), message.from().and_then(Jid::resource).unwrap_or_default());
-            if this.occupants.is_anothers(nick, &room) || this.affiliations.is_reserved(nick, &room) {
+            if this.is_anothers(nick, &room) {
                 return refused(Condition::Conflict, "somebody in the room has this nickname");
             }
             if !xep_0334_hints::is_lasting(&message) {

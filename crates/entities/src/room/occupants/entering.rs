@@ -17,7 +17,7 @@ use crate::stanza::xep_0203_delay;
 use crate::{RoomCreators, limit};
 use stentor_engine::{Effects, Key, Now};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, ErrorType, FullJid, Jid, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Condition, ErrorType, FullJid, Jid, PresenceType, Stanza, StanzaError, ns};
 
 /// Bytes of one client's presence, which every occupant gets.
 const PRESENCE_BYTES_MAX: usize = 8 * 1024;
@@ -71,7 +71,9 @@ impl Room {
             // 7.1: a client that asks to enter first gets the list of occupants.
             (None, Some(join)) => {
                 let address = self.free_address(from, &address);
-                if let Err(error) = self.enters(now, (from, &address), stanza, &join, effects) {
+                let list = List::new(from, &address, Then::Enter(stanza.clone()));
+                let enter = |room: &mut Self, effects: &mut Effects| room.begin_list(now, list, effects);
+                if let Err(error) = self.let_pass(now, (from, &address), (stanza, &join), enter, effects) {
                     self.refuse_entry(stanza, error, effects);
                 }
             }
@@ -91,23 +93,23 @@ impl Room {
         }
     }
 
-    /// Lets a client in, if the listeners and the room allow it. The affiliation that a listener gives can be the reason
-    /// why the room does.
-    fn enters(
+    /// Calls `then` if the listeners and the room allow a client to enter. The affiliation that a listener gives can be
+    /// the reason why the room does. Returns false if the request waits.
+    pub(crate) fn let_pass(
         &mut self,
         now: Now,
         (from, address): (&FullJid, &FullJid),
-        request: &Stanza,
-        join: &Element,
+        (request, join): (&Stanza, &Element),
+        then: impl FnOnce(&mut Self, &mut Effects),
         effects: &mut Effects,
-    ) -> Result<(), StanzaError> {
+    ) -> Result<bool, StanzaError> {
         let (person, exists) = (from.to_bare(), self.stage.exists());
         let had = self.affiliations.of(&person);
         if !matches!(self.stage, Stage::Open) || had == Affiliation::Outcast {
             self.admit(now, from, address, join)?;
         }
         let Some(Admission { affiliation, settings }) = self.vet_entry(now, request, effects)? else {
-            return Ok(());
+            return Ok(false);
         };
         if let Some(given) = affiliation.filter(|given| exists && *given != had && had != Affiliation::Owner)
         {
@@ -115,12 +117,12 @@ impl Room {
             self.affiliate(now, &person, self.affiliations.changed(&person, given), None, effects);
         }
         self.admit(now, from, address, join)?;
-        self.begin_list(now, List::new(from, address, Then::Enter(request.clone())), effects);
+        then(self, effects);
         if let Some(Ok(config)) = settings.map(|settings| changed(self.config.clone(), &settings, &[])) {
             self.apply(now, config, effects);
             self.unlock(now, effects);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// 7.2.18: a client that is not in the room has sent presence as if it were. This presence tells the client that
@@ -197,7 +199,7 @@ impl Room {
         if is_new {
             self.found(now, Some(&person), effects);
         }
-        self.accept_invitation(&person, effects);
+        self.accept_invitation(now, &person, effects);
         let role = self.role_of(from, address);
         let is_shown = self.should_show(role, false);
         let client =
@@ -301,11 +303,18 @@ impl Room {
         if nick.chars().all(char::is_whitespace) {
             // 17.1: a nickname of spaces would be invisible.
             Err(StanzaError::new(Condition::NotAcceptable).with_type(ErrorType::Cancel))
-        } else if self.occupants.is_anothers(nick, &person) || self.affiliations.is_reserved(nick, &person) {
+        } else if self.is_anothers(nick, &person) {
             Err(Condition::Conflict.into())
         } else {
             Ok(())
         }
+    }
+
+    /// True if somebody else has this nickname: an occupant, a subscriber, or a member who has reserved it.
+    pub(crate) fn is_anothers(&self, nick: &str, person: &BareJid) -> bool {
+        self.occupants.is_anothers(nick, person)
+            || self.affiliations.is_reserved(nick, person)
+            || self.subscribers().holder_of(nick).is_some_and(|holder| holder != person)
     }
 
     /// Shows a client the history and the subject. Live messages follow (7.2.13, 7.2.15).

@@ -74,6 +74,12 @@ impl Client {
 }
 
 impl Occupant {
+    /// A subscriber who speaks by this client, without being in the room.
+    pub(crate) fn absent(address: FullJid, role: Role, id: OccupantId, jid: FullJid) -> Self {
+        let client = Client { jid, stay: Stay::default(), presence: Box::default() };
+        Self { address, role, is_shown: false, id, clients: [client].into() }
+    }
+
     /// The nickname.
     pub(crate) fn nick(&self) -> &str {
         self.address.resource()

@@ -7,7 +7,7 @@ use crate::room::lifecycle::Stage;
 use stentor_xmpp::Jid;
 
 impl Room {
-    /// True if somebody may read what is said here: he is in the room, or could enter it without a password.
+    /// True if somebody may read what is said here: he is in the room, subscribes to it, or could enter it without a password.
     pub(crate) fn is_readable_by(&self, reader: &Jid) -> bool {
         // Some apps query the archive right after their request to enter, which had the password.
         let is_in = |client| self.occupants.of(&client).is_some() || self.lists.lets_in(&client);
@@ -16,6 +16,7 @@ impl Room {
             Affiliation::Outcast => false,
             _ if matches!(self.stage, Stage::Locked) => false,
             _ if reader.to_full().is_some_and(is_in) => true,
+            _ if self.subscribers().all().contains_key(&reader.to_bare()) => true,
             _ if self.config.password().is_some() => false,
             affiliation => affiliation >= Affiliation::Member || !self.config.is_members_only,
         }

@@ -2,8 +2,8 @@
 
 use super::privileges::Affiliation;
 use crate::protocol::{Internal, rooms::Belongs};
-use crate::room::Room;
 use crate::room::collection::AFFILIATIONS;
+use crate::room::{Fact, Room};
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::hash_map::Entry;
@@ -90,6 +90,11 @@ impl Affiliations {
         self.people.get(person).map(Box::as_ref)
     }
 
+    /// A person's own affiliation. An invitation does not count before the person has entered.
+    pub(crate) fn accepted(&self, person: &BareJid) -> Affiliation {
+        self.get(person).filter(|it| !it.is_invited).map_or(Affiliation::None, |it| it.affiliation)
+    }
+
     /// Another affiliation for a person, who keeps the reserved nickname.
     pub(crate) fn changed(&self, person: &BareJid, affiliation: Affiliation) -> Affiliated {
         let nick = self.get(person).and_then(|before| before.nick.clone());
@@ -144,9 +149,10 @@ impl Room {
         to: Affiliated,
         effects: &mut Effects,
     ) {
-        let did_belong = self.knows(person);
+        let (did_belong, before) = (self.knows(person), self.affiliations.accepted(person));
         self.affiliations.set(person, to, effects);
         self.tell_account(now, person, did_belong, effects);
+        self.tell(now, Fact::Affiliated { person, before }, effects);
     }
 
     /// True if something is stored about this person.

@@ -1,0 +1,76 @@
+//! The elements of MucSub, as ejabberd has them. `docs/rooms.md` lists the differences.
+
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
+
+/// A kind of event. Its value is its bit in a set of nodes, and is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Node {
+    Messages = 1,
+    Presence = 2,
+    Affiliations = 4,
+    Subscribers = 8,
+    Config = 16,
+    Subject = 32,
+}
+
+impl Node {
+    const ALL: [Self; 6] =
+        [Self::Messages, Self::Presence, Self::Affiliations, Self::Subscribers, Self::Config, Self::Subject];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Messages => "urn:xmpp:mucsub:nodes:messages",
+            Self::Presence => "urn:xmpp:mucsub:nodes:presence",
+            Self::Affiliations => "urn:xmpp:mucsub:nodes:affiliations",
+            Self::Subscribers => "urn:xmpp:mucsub:nodes:subscribers",
+            Self::Config => "urn:xmpp:mucsub:nodes:config",
+            Self::Subject => "urn:xmpp:mucsub:nodes:subject",
+        }
+    }
+
+    pub(super) fn is_in(self, nodes: u16) -> bool {
+        nodes & self as u16 != 0
+    }
+
+    /// The node of a message in the room's log.
+    pub(super) fn of(message: &Stanza) -> Self {
+        if crate::room::is_subject(message) { Self::Subject } else { Self::Messages }
+    }
+}
+
+/// The nodes that a request names. Unknown ones are left out.
+pub(super) fn nodes_in(request: &Element) -> u16 {
+    let is_named = |node: &Node| request.children().any(|event| event.attribute("node") == Some(node.name()));
+    Node::ALL.into_iter().filter(is_named).map(|node| node as u16).sum()
+}
+
+/// Adds a child for each of these nodes.
+pub(super) fn with_events(parent: ElementBuilder, nodes: u16) -> ElementBuilder {
+    let wanted = Node::ALL.into_iter().filter(|node| node.is_in(nodes));
+    wanted.fold(parent, |parent, node| parent.open("event", ns::MUCSUB).attr("node", node.name()).close())
+}
+
+/// A list of subscriptions, each with an address, a nickname and its nodes.
+pub(super) fn list<'a>(all: impl Iterator<Item = (Option<&'a str>, &'a str, u16)>) -> Element {
+    let add = |list: ElementBuilder, (jid, nick, nodes): (Option<&str>, &str, u16)| {
+        let item = jid.iter().fold(list.open("subscription", ns::MUCSUB), |item, jid| item.attr("jid", jid));
+        with_events(item.attr("nick", nick), nodes).close()
+    };
+    all.fold(ElementBuilder::new("subscriptions", ns::MUCSUB), add).build()
+}
+
+/// An event of a room. Only a message of the log has an id. Sessions read it from this form (`Heard` in `engine`).
+pub(super) fn event(room: &BareJid, node: Node, id: Option<&str>, payload: &Element) -> Stanza {
+    let items = ElementBuilder::new("event", ns::PUBSUB_EVENT).open("items", ns::PUBSUB_EVENT);
+    let item = items.attr("node", node.name()).open("item", ns::PUBSUB_EVENT);
+    let item = id.iter().fold(item, |item, id| item.attr("id", id));
+    let mut event = Stanza::message(MessageType::Normal).with_from(room);
+    event.set_id(id);
+    event.with(&item.child(payload.root()).close().close().build())
+}
+
+/// A stanza as the payload of an event.
+pub(super) fn payload(stanza: &Stanza) -> Option<Element> {
+    Element::parse(str::from_utf8(&stanza.to_bytes()).ok()?, ns::CLIENT).ok()
+}

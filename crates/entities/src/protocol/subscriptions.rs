@@ -1,0 +1,53 @@
+//! Between a room and the account of a subscriber ([decision 0042](../../../../docs/decisions/0042-subscribers.md)).
+
+use crate::archive::Ids;
+use serde::{Deserialize, Serialize};
+use stentor_engine::LogId;
+use stentor_xmpp::BareJid;
+
+pub(crate) const NS: &str = "urn:stentor:subscriptions:1";
+
+/// An account's subscription to a room. The room sends it by mail, and the account stores it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Subscription {
+    pub room: String,
+    pub nick: String,
+    /// True once it has ended. It then stays until the messages of its time are delivered.
+    pub is_over: bool,
+    pub log: RoomLog,
+}
+
+/// The part of a room's log that a subscriber may read. Entries are named by their numbers.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct RoomLog {
+    pub ids: Ids,
+    /// The wanted nodes, with a bit for each.
+    pub nodes: u16,
+    /// The part lies behind `start`, and ends with `last`. Only the room's word moves `last`.
+    pub start: u64,
+    pub last: u64,
+    /// A client has acknowledged all messages up to here.
+    pub position: u64,
+}
+
+as_json! { NS; Subscription = "subscribed" }
+
+elements! { NS;
+    /// From the room, by mail: the subscription has ended behind this message. `None` if the room has ended.
+    Unsubscribed = "unsubscribed" { last: Option<LogId> }
+    /// In a new message of the room: its place in the log, and its author.
+    Logged = "logged" { after: LogId, id: LogId, by: BareJid }
+    /// In an event that the room does not store.
+    Unlogged = "unlogged" {}
+    /// From the room, until the account confirms: the last message of the log.
+    LogEnds = "ends" { id: LogId }
+    /// From the account: it has stored that.
+    Confirmed = "confirmed" { id: LogId }
+    /// From the account: it has no such subscription, or wants none.
+    Declined = "declined" {}
+}
+
+one_of! {
+    /// An element for an account.
+    pub(crate) ToSubscriber: Logged, LogEnds, Unlogged, Subscription, Unsubscribed
+}
