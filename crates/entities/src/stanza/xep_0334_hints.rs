@@ -18,7 +18,8 @@ pub(crate) fn is_lasting(stanza: &Stanza) -> bool {
             // A result of an archive is in that archive already (XEP-0313 4.2).
             (ns::HINTS, "no-store") | (ns::ARCHIVE, "result") => return false,
             (ns::HINTS, "store") => says_something = true,
-            (ns::HINTS | ns::CHAT_STATES, _) | (ns::CLIENT, "thread") => {}
+            // A room adds the id of the occupant to every message.
+            (ns::HINTS | ns::CHAT_STATES | ns::OCCUPANT_ID, _) | (ns::CLIENT, "thread") => {}
             _ => says_something = true,
         }
     }
