@@ -1,7 +1,9 @@
-//! An HTTP/1.1 client. It follows no redirect and uses no proxy, so a request reaches only the address that was named.
+//! An HTTP client. It follows no redirect and uses no proxy, so a request reaches only the address that was named.
 
 use std::convert::Infallible;
 use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -15,17 +17,52 @@ use hyper::{Request, Response};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use tokio::sync::mpsc;
 
 use crate::limits::{IDLE_CONNECTIONS_MAX, IDLE_TIME};
-use crate::tls_client;
+use crate::{is_public, tls_client};
 
 /// A pool of connections to HTTP services. Its copies share their connections. It needs a Tokio runtime.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
-    client: Client<HttpsConnector<HttpConnector>, Either<Full<Bytes>, Parts>>,
+    client: Client<HttpsConnector<HttpConnector<Reach>>, Either<Full<Bytes>, Parts>>,
+    reach: Reach,
 }
+
+/// The services that a client calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Those that the operator names, by HTTP/1.1.
+    Named,
+    /// The same by HTTP/2.
+    NamedHttp2,
+    /// Those that a user names. They must have TLS and a public address.
+    Public,
+}
+
+/// Resolves names. The connection goes to the addresses that were checked.
+impl tower_service::Service<Name> for Reach {
+    type Response = std::vec::IntoIter<SocketAddr>;
+    type Error = io::Error;
+    type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, name: Name) -> Self::Future {
+        let reach = *self;
+        Box::pin(async move {
+            let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
+            let allowed: Vec<_> = found.filter(|it| reach != Self::Public || is_public(it.ip())).collect();
+            if allowed.is_empty() { Err(io::Error::other(NOT_PUBLIC)) } else { Ok(allowed.into_iter()) }
+        })
+    }
+}
+
+const NOT_PUBLIC: &str = "the URL must have https and a public address";
 
 /// A request got no whole answer. The service may have carried it out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,16 +84,32 @@ impl HttpClient {
     /// # Errors
     /// Those of [`tls_client`].
     pub fn new(authority: Option<&Path>) -> Result<Self, String> {
-        let mut tcp = HttpConnector::new();
+        Self::reaching(Reach::Named, authority)
+    }
+
+    /// The same for these services.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn reaching(reach: Reach, authority: Option<&Path>) -> Result<Self, String> {
+        let mut tcp = HttpConnector::new_with_resolver(reach);
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
-        let tls = HttpsConnectorBuilder::new().with_tls_config(tls_client(authority)?);
+        let tls = HttpsConnectorBuilder::new().with_tls_config(tls_client(authority)?).https_or_http();
+        let connector = match reach {
+            Reach::NamedHttp2 => tls.enable_http2().wrap_connector(tcp),
+            Reach::Named | Reach::Public => tls.enable_http1().wrap_connector(tcp),
+        };
         let client = Client::builder(TokioExecutor::new())
+            .timer(TokioTimer::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIME)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
-            .build(tls.https_or_http().enable_http1().wrap_connector(tcp));
-        Ok(Self { client })
+            .http2_only(reach == Reach::NamedHttp2)
+            // All requests share one connection, so a dead one must be noticed.
+            .http2_keep_alive_interval(IDLE_TIME)
+            .build(connector);
+        Ok(Self { client, reach })
     }
 
     /// Sends a request, and reads the whole answer, whatever its status. `time_max` covers all of it. The answer is a text,
@@ -104,6 +157,12 @@ impl HttpClient {
         &self,
         mut request: Request<Either<Full<Bytes>, Parts>>,
     ) -> Result<Response<AnswerBody>, CallError> {
+        let (uri, host) = (request.uri(), request.uri().host().unwrap_or_default());
+        // The resolver never sees a host that is an address.
+        let is_private = host.trim_matches(['[', ']']).parse().is_ok_and(|address| !is_public(address));
+        if self.reach == Reach::Public && (is_private || uri.scheme_str() != Some("https")) {
+            return Err(CallError::Connection(NOT_PUBLIC.to_owned()));
+        }
         // Web firewalls refuse a request without it.
         let program = HeaderValue::from_static(concat!("Stentor/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().entry(USER_AGENT).or_insert(program);

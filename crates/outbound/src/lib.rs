@@ -5,8 +5,12 @@
 
 mod http;
 mod limits;
+mod public;
+mod retry_after;
 mod tls;
 
-pub use http::{AnswerBody, CallError, HttpClient};
+pub use http::{AnswerBody, CallError, HttpClient, Reach};
 pub use hyper::{Method, Request, Response, StatusCode, Uri, header};
+pub use public::is_public;
+pub use retry_after::retry_after;
 pub use tls::{tls_client, tls_client_for_any_name};

@@ -14,7 +14,6 @@ use stentor_outbound::{Request, Response, StatusCode};
 
 use super::limits::{ACME_ANSWER_BYTES_MAX, ORDER_TIME, RETRY_AFTER_MAX};
 use super::record::now;
-use crate::retry_after;
 
 /// The connections to an authority. Its copies share them.
 #[derive(Clone)]
@@ -65,7 +64,7 @@ fn limit_in<B>(answer: &Response<B>, now: u64) -> Option<u64> {
         StatusCode::SERVICE_UNAVAILABLE => 60,
         _ => return None,
     };
-    let named = retry_after::asked_by(answer, UNIX_EPOCH + Duration::from_secs(now));
+    let named = stentor_outbound::retry_after(answer, UNIX_EPOCH + Duration::from_secs(now));
     Some(now + named.map_or(unnamed, |named| named.as_secs()).min(RETRY_AFTER_MAX))
 }
 

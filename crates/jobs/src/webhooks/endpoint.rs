@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 
 use super::limits::{ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
 use super::scripts::Services;
-use crate::{Context, retry_after};
+use crate::Context;
 
 /// The keys that sign requests.
 pub(super) type Keys = Vec<Zeroizing<Vec<u8>>>;
@@ -131,7 +131,8 @@ impl Endpoint {
         let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
         Err(Failure {
             reason: format!("the answer has the status {}{hint}", status.as_u16()),
-            retry_after: retry_after::asked_by(&answer, SystemTime::now()).map(|it| it.min(RETRY_AFTER_MAX)),
+            retry_after: stentor_outbound::retry_after(&answer, SystemTime::now())
+                .map(|it| it.min(RETRY_AFTER_MAX)),
         })
     }
 }

@@ -3,7 +3,7 @@
 use super::certificate::ascii;
 use super::failure::Failure;
 use super::limits::{ADDRESSES_MAX, CONNECT_TIME, STAGGER, TARGETS_MAX};
-use super::targets::{Service, Target, is_public, order};
+use super::targets::{Service, Target, order};
 use super::watched::Watched;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::LookupIpStrategy;
@@ -12,6 +12,7 @@ use hickory_resolver::proto::rr::RData;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use stentor_outbound::is_public;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use stentor_outbound::{Response, header};
+use crate::{Response, header};
 
 /// The pause that an answer asks for, as seconds or as a date. A date in the past asks for none.
-pub(crate) fn asked_by<B>(answer: &Response<B>, now: SystemTime) -> Option<Duration> {
+pub fn retry_after<B>(answer: &Response<B>, now: SystemTime) -> Option<Duration> {
     let value = answer.headers().get(header::RETRY_AFTER)?.to_str().ok()?;
     let until = || Some(httpdate::parse_http_date(value).ok()?.duration_since(now).unwrap_or_default());
     value.parse().ok().map(Duration::from_secs).or_else(until)
@@ -27,7 +27,7 @@ mod tests {
             ("soon", None),
         ] {
             let answer = Response::builder().header(header::RETRY_AFTER, value).body(()).unwrap();
-            assert_eq!(asked_by(&answer, now), expected.map(Duration::from_secs), "{value}");
+            assert_eq!(retry_after(&answer, now), expected.map(Duration::from_secs), "{value}");
         }
     }
 }
