@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 use serde_json::Value;
 use stentor_engine::Key;
-use stentor_entities::protocol::{Internal, scripts::Asks};
+use stentor_entities::protocol::{Internal, push::Notify, scripts::Asks};
 use stentor_entities::scripts::Action;
 use stentor_jobs::webhooks::Due;
 use stentor_runtime::OnCall;
@@ -15,7 +15,8 @@ use crate::submit::Repeatable;
 use crate::{Answer, Caller, Context, ControlError, Entry, Identity, Role, ad_hoc};
 
 impl Context {
-    /// The receiver of the requests: questions of scripts, notifications of block lists, and administrators' commands.
+    /// The receiver of the requests: questions of scripts, notifications of block lists and for apps, requests to the
+    /// proxy, and administrators' commands.
     /// From now on, the actions of scripts are carried out too.
     pub fn receiver(&self) -> OnCall {
         let context = self.clone();
@@ -25,6 +26,13 @@ impl Context {
             (Kind::Message, Some(from)) => jobs.block_lists.notified_by(from),
             // Entities and the services' places limit these tasks.
             _ if Asks::is_in(&request) => drop(thread.spawn(jobs.clone().ask_for_script(request))),
+            _ if Notify::is_in(&request) => drop(thread.spawn(jobs.clone().notify_app(request))),
+            _ if request.has_child("query", ns::BYTESTREAMS) => {
+                let jobs = jobs.clone();
+                thread.spawn(async move {
+                    jobs.proxy.answer(&request).await.map(|it| jobs.administration.answer_call(it))
+                });
+            }
             _ => commands(request),
         })
     }

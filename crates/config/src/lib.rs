@@ -10,6 +10,7 @@ mod admin;
 mod auth;
 mod block_list;
 mod by_domain;
+mod bytestreams;
 mod calls;
 mod certificate;
 mod chain;
@@ -36,6 +37,7 @@ mod misnamed;
 mod mistake;
 mod named;
 mod profile;
+mod push_app;
 mod rule;
 mod runtime;
 mod s3;
@@ -60,6 +62,7 @@ pub use acme::AcmeConfig;
 pub use admin::AdminConfig;
 pub use auth::{AuthConfig, Mechanism};
 pub use block_list::BlockListConfig;
+pub use bytestreams::BytestreamsConfig;
 pub use calls::{CallServerConfig, CallsConfig};
 pub use certificate::{certificate_names, certificate_problems, covers};
 pub use chain::in_order;
@@ -80,6 +83,7 @@ pub use log::{LogConfig, LogFormat};
 pub use misnamed::MISNAMED_PREFIX;
 pub use mistake::{Mistake, Mistakes, Place, Severity};
 pub use profile::{DEFAULT_PROFILE, ProfileConfig};
+pub use push_app::PushAppConfig;
 pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use script::ScriptConfig;
@@ -144,6 +148,10 @@ pub struct Config {
     pub scripts: Vec<ScriptConfig>,
     /// Lists of spammers.
     pub block_lists: Vec<BlockListConfig>,
+    /// The operator's own apps, for push notifications.
+    pub push_apps: Vec<PushAppConfig>,
+    /// The proxy for file transfers.
+    pub bytestreams: BytestreamsConfig,
     /// Servers for calls.
     pub calls: CallsConfig,
     /// The domains served, at least one.
@@ -176,6 +184,8 @@ impl Default for Config {
             webhooks: Vec::new(),
             scripts: Vec::new(),
             block_lists: Vec::new(),
+            push_apps: Vec::new(),
+            bytestreams: BytestreamsConfig::default(),
             calls: CallsConfig::default(),
             hosts: Vec::new(),
             profiles: Vec::new(),
@@ -206,6 +216,8 @@ impl Component for Config {
         live("webhook", &At(|config: &mut Self| &mut config.webhooks, named::Each)),
         live("script", &At(|config: &mut Self| &mut config.scripts, named::Each)),
         live("block_list", &At(|config: &mut Self| &mut config.block_lists, named::Each)),
+        live("push_app", &At(|config: &mut Self| &mut config.push_apps, named::Each)),
+        live("bytestreams", &At(|config: &mut Self| &mut config.bytestreams, Section)),
         live("calls", &At(|config: &mut Self| &mut config.calls, Section)),
         live("host", &At(|config: &mut Self| &mut config.hosts, host::Hosts)),
         live("profile", &At(|config: &mut Self| &mut config.profiles, profile::Profiles)),
@@ -262,6 +274,7 @@ impl Config {
         }
         mistakes.extend(cluster::check_files(&config, &root, now));
         mistakes.extend(webhook::check_files(&config, &root));
+        mistakes.extend(push_app::check_files(&config, &root));
         mistakes.extend(secrets::check(&config, &root));
         mistakes.extend(login::check_files(&config, &root));
         mistakes.extend(s3::check_key(&config.s3, root.get("s3")));
@@ -385,6 +398,7 @@ impl Config {
         }
         self.webhooks.iter_mut().for_each(|webhook| webhook.resolve(base));
         self.scripts.iter_mut().for_each(|script| script.resolve(base));
+        self.push_apps.iter_mut().for_each(|app| app.resolve(base));
         self.components.secrets.values_mut().for_each(|path| *path = base.join(&path));
         self.federation.authorities.iter_mut().for_each(|path| *path = base.join(&path));
         for host in self.host_settings() {

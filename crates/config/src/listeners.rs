@@ -32,7 +32,7 @@ impl Config {
     pub fn listeners(&self) -> Vec<Listener> {
         let link = self.cluster.as_ref().map(|cluster| cluster.link);
         let federated = |addresses| if self.federation.enabled { addresses } else { &[][..] };
-        let all: [(_, _, &[SocketAddr]); 12] = [
+        let all: [(_, _, &[SocketAddr]); 13] = [
             ("listen.c2s", "clients", &self.listen.c2s),
             ("listen.c2s_tls", "clients", &self.listen.c2s_tls),
             ("listen.c2s_proxied", "load balancers of clients", &self.listen.c2s_proxied),
@@ -41,6 +41,7 @@ impl Config {
             ("federation.listen_tls", "other servers", federated(&self.federation.listen_tls)),
             ("components.listen", "components", &self.components.listen),
             ("components.listen_tls", "components", &self.components.listen_tls),
+            ("bytestreams.listen", "file transfers", &self.bytestreams.listen),
             ("acme.listen", "the certificate authority", self.acme.addresses()),
             ("http.listen", "health and metrics", &self.http.listen),
             ("admin.listen", "administrators", &self.admin.listen),

@@ -7,10 +7,12 @@ use stentor_entities::{Hosts, State};
 use stentor_runtime::Administration;
 
 use crate::block_lists::BlockLists;
+use crate::bytestreams::Proxy;
 use crate::certificates::Keystore;
 use crate::domains::{Keeper, state_name};
 use crate::job::Statuses;
 use crate::providers::Providers;
+use crate::push::PushApps;
 use crate::webhooks::Webhooks;
 use crate::{Answer, ControlError};
 
@@ -29,6 +31,10 @@ pub struct Context {
     pub block_lists: Arc<BlockLists>,
     /// The services that check logins.
     pub providers: Arc<Providers>,
+    /// The apps that get push notifications.
+    pub push_apps: Arc<PushApps>,
+    /// The proxy for file transfers.
+    pub proxy: Arc<Proxy>,
     /// The state of each job.
     pub statuses: Arc<Statuses>,
 }

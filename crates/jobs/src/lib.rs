@@ -3,6 +3,7 @@
 //! Each kind of work is a `Job`. One loop in `job.rs` runs them all, and keeps the [`Status`] of each.
 
 pub mod block_lists;
+pub mod bytestreams;
 pub mod certificates;
 mod context;
 pub mod domains;
@@ -12,10 +13,10 @@ mod job;
 pub mod limits;
 pub mod members;
 pub mod providers;
+pub mod push;
 pub mod registry;
 pub mod requests;
 mod retention;
-mod retry_after;
 mod uploads;
 pub mod walk;
 pub mod webhooks;

@@ -112,6 +112,7 @@ impl Server {
             .map_err(refused)?;
         let endpoints = Endpoints::new(&next).map_err(refused)?;
         let provider_table = ProviderTable::new(&next).map_err(refused)?;
+        let push_apps = stentor_jobs::push::AppTable::new(&next).map_err(refused)?;
         let peer_tls = self.connections.federation.as_ref().map(|_| wiring::peer_tls(&next, &certificates));
         let peer_tls = peer_tls.transpose().map_err(|error| refused(error.to_string()))?;
         if let (Some(handle), Some(config)) = (&self.cluster, &next.cluster) {
@@ -122,6 +123,7 @@ impl Server {
         let Connections { services, federation, jobs } = &self.connections;
         jobs.webhooks.reconfigure(endpoints);
         jobs.providers.replace(provider_table);
+        jobs.push_apps.replace(push_apps);
         jobs.keystore.reconfigure(key_settings);
         services.certificates.replace(certificates);
         if let (Some(federation), Some(tls)) = (federation, peer_tls) {

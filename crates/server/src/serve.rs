@@ -12,9 +12,11 @@ use stentor_auth::ServerSecret;
 use stentor_cluster::Ending;
 use stentor_config::{Config, settings_digest};
 use stentor_entities::Hosts;
+use stentor_jobs::bytestreams::Proxy;
 use stentor_jobs::certificates::Keystore;
 use stentor_jobs::domains::{Keeper, Member};
 use stentor_jobs::providers::{ProviderTable, Providers};
+use stentor_jobs::push::{AppTable, PushApps};
 use stentor_jobs::webhooks::{Endpoints, Webhooks};
 use stentor_net::{Addresses, Listener, Services};
 use stentor_runtime::cluster::ClusterHandle;
@@ -46,6 +48,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let (ports, peer_ports) = (bind_ports(&config)?, bind_peer_ports(&config)?);
     let (web_ports, component_ports) = (wiring::bind_web_ports(&config)?, bind_component_ports(&config)?);
     let admin_ports = wiring::bind_http(wiring::ADMIN_SETTING, &config.admin.listen)?;
+    let proxy_ports = wiring::bind_http(wiring::PROXY_SETTING, &config.bytestreams.listen)?;
     let challenge_ports = wiring::bind_challenge_ports(&config)?;
     let http = Http::start(&config)?;
     let (sender, mut phase) = watch::channel(Phase::Running);
@@ -87,6 +90,11 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         keystore: Keystore::new(administration.clone(), keys, key_settings),
         webhooks: Webhooks::new(administration.clone(), endpoints),
         providers: Providers::new(administration.clone(), providers),
+        push_apps: PushApps::new(AppTable::new(&config).map_err(ServeError::PushApp)?),
+        proxy: Proxy::new(
+            &config.bytestreams,
+            proxy_ports.iter().flat_map(|it| it.local_addr()).map(|it| it.port()).next().unwrap_or(0),
+        ),
         block_lists: Arc::default(),
         statuses: Arc::default(),
         administration,
@@ -117,6 +125,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         })?);
     }
     accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
+    accepting.extend(wiring::accept_transfers(proxy_ports, &jobs.proxy));
     let _challenges = wiring::answer_challenges(challenge_ports, &jobs.keystore)?;
     let uploads = files.clone().filter(|_| config.has_uploads());
     accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));

@@ -137,6 +137,8 @@ pub const FORWARD: &str = "urn:xmpp:forward:0";
 pub const HINTS: &str = "urn:xmpp:hints";
 /// Client state indication (XEP-0352).
 pub const CLIENT_STATE: &str = "urn:xmpp:csi:0";
+/// File transfers through SOCKS5 (XEP-0065).
+pub const BYTESTREAMS: &str = "http://jabber.org/protocol/bytestreams";
 /// Subscriptions to rooms, as ejabberd has them.
 pub const MUCSUB: &str = "urn:xmpp:mucsub:0";
 /// Push notifications (XEP-0357).

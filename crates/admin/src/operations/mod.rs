@@ -31,6 +31,7 @@ pub mod overview;
 pub mod password_reset;
 pub mod profiles;
 pub mod push;
+pub mod push_apps;
 pub mod reports;
 pub mod room_defaults;
 pub mod room_settings;
@@ -143,6 +144,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<sending::Publish>(),
     Entry::of::<webhooks::List>(),
     Entry::of::<webhooks::Test>(),
+    Entry::of::<push_apps::List>(),
+    Entry::of::<push_apps::Test>(),
     Entry::of::<scripts::List>(),
     Entry::of::<s2s::List>(),
     Entry::of::<s2s::Check>(),
@@ -206,6 +209,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("stanza", "Send any message or request without a client"),
     ("node", "Create PubSub nodes, subscribe and publish, without a client"),
     ("webhook", "Show the state of the webhooks, and try one"),
+    ("push", "List your own apps, and try their push notifications"),
     ("token", "Create, list and revoke the tokens of the HTTP API"),
     ("admin", "Give accounts the rights of an administrator"),
     ("s2s", "Show and control the connections with other servers, and block some"),

@@ -65,8 +65,8 @@ impl Hosts {
             (Some(Role::Nodes), Some(_)) => Key::Node(address.to_bare()),
             (Some(Role::Rooms | Role::Nodes), None) => Key::Service(address.to_bare()),
             (None, _) if self.components.contains_key(domain) => Key::Domain(address.to_bare().to_domain()),
-            // Requests to an upload service are answered by the account that sends them.
-            (None, None) if self.has_uploads(domain) => return Responsible::Server,
+            // Requests to an upload service or a proxy are answered by the account that sends them.
+            (None, None) if self.has_uploads(domain) || self.is_proxy(domain) => return Responsible::Server,
             (None, _) if self.federation.is_some() && !self.has_uploads(domain) => {
                 Key::Domain(address.to_bare().to_domain())
             }

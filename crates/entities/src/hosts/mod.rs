@@ -12,6 +12,7 @@ pub use component::{Access, Component, Delegation, Delegations, Rights, Watched}
 
 pub(crate) use known_hashes::Interests;
 
+use crate::protocol::push::PushApp;
 use crate::pubsub::node::People;
 use crate::scripts::Script;
 use crate::webhooks::Webhook;
@@ -23,6 +24,9 @@ use stentor_engine::{FormatLevel, Planted};
 use stentor_upload::SlotKey;
 use stentor_xml::Element;
 use stentor_xmpp::BareJid;
+
+/// The beginning of a proxy's domain, before that of its host.
+const PROXY: &str = "proxy.";
 
 /// The limits of one account.
 #[derive(Clone, Debug)]
@@ -149,6 +153,10 @@ pub struct Hosts {
     pub calls: CallServers,
     /// The receivers of events.
     pub webhooks: Arc<[Webhook]>,
+    /// The apps that this server sends push notifications to.
+    pub push_apps: Arc<[PushApp]>,
+    /// True if each host has a proxy for file transfers (XEP-0065).
+    pub has_proxy: bool,
     /// The scripts of the operator, in the order in which they run.
     pub scripts: Arc<[Arc<Script>]>,
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
@@ -186,6 +194,8 @@ impl Hosts {
             delegations: Delegations::default(),
             calls: CallServers::default(),
             webhooks: Arc::default(),
+            push_apps: Arc::default(),
+            has_proxy: false,
             scripts: Arc::default(),
             is_clustered: false,
             level: FormatLevel::NEWEST,
@@ -260,7 +270,16 @@ impl Hosts {
         let uploads = self.web.as_ref().and_then(|_| self.domains.uploads_of(host));
         let uploads = uploads.map(|domain| (domain, "HTTP File Upload"));
         let components = self.components.of_host(host).map(|domain| (domain.to_owned(), domain));
-        rooms.into_iter().chain(nodes).chain(uploads).chain(components)
+        let proxy = Some(format!("{PROXY}{host}"))
+            .filter(|it| self.is_proxy(it))
+            .map(|it| (it, "File Transfer Proxy"));
+        rooms.into_iter().chain(nodes).chain(uploads).chain(proxy).chain(components)
+    }
+
+    /// True if a proxy for file transfers has this domain. A host or a component of that name comes first.
+    pub(crate) fn is_proxy(&self, domain: &str) -> bool {
+        let is_of_host = || domain.strip_prefix(PROXY).is_some_and(|host| self.get(host).is_some());
+        self.has_proxy && is_of_host() && !self.serves(domain) && !self.components.contains_key(domain)
     }
 
     /// The settings of the host with this domain, if it is served here.

@@ -16,6 +16,7 @@ pub(crate) mod scripts;
 pub(crate) mod subscriptions;
 pub(crate) mod trace;
 pub(crate) mod webhooks;
+pub(crate) mod xep_0065_proxy;
 pub(crate) mod xep_0452_mentions;
 pub(crate) mod xep_0486_avatar;
 
@@ -39,6 +40,7 @@ macro_rules! each_of_account {
             subscriptions::OfAccount,
             trace::Watches,
             webhooks::OfAccount,
+            xep_0065_proxy::Proxy,
         )
     };
 }

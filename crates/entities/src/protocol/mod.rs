@@ -14,10 +14,12 @@ pub(crate) mod groups;
 pub mod invitations;
 pub mod nodes;
 pub mod operators;
+pub mod push;
 pub mod remote;
 pub mod rooms;
 pub mod scripts;
 pub mod stay;
+#[expect(unreachable_pub, reason = "the macro for elements makes them public")]
 pub(crate) mod subscriptions;
 
 pub(crate) use element::json;

@@ -93,6 +93,8 @@ pub(crate) enum Asked {
     Server,
     /// The upload service of a host.
     Uploads,
+    /// Its proxy for file transfers.
+    Proxy,
     /// The account, if an operator asks, or a session on behalf of its client.
     Operator,
 }
@@ -102,6 +104,7 @@ impl Asked {
     pub(crate) fn by_own(request: &Stanza, hosts: &Hosts) -> Self {
         match request.to().filter(|to| to.local().is_none()) {
             Some(to) if hosts.has_uploads(to.domain()) => Self::Uploads,
+            Some(to) if hosts.is_proxy(to.domain()) => Self::Proxy,
             Some(_) => Self::Server,
             None => Self::OwnAccount,
         }

@@ -45,6 +45,8 @@ pub(crate) struct Scene {
     peer: Option<(Key, PeerLink, u64)>,
     /// The reports of users to the operator.
     pub(crate) reports: Vec<AbuseReport>,
+    /// The requests that entities have passed to the server.
+    pub(crate) calls: Vec<Stanza>,
     /// The records that loaded entities have read from the store.
     pub(crate) records_read: usize,
     /// The limits that entities have reported to the operator.
@@ -101,6 +103,7 @@ impl Scene {
             orders: Vec::new(),
             peer: None,
             reports: Vec::new(),
+            calls: Vec::new(),
             records_read: 0,
             limits_reached: Vec::new(),
             unreadable: Vec::new(),
@@ -409,7 +412,7 @@ impl Scene {
                 self.records_read += rows.iter().map(count).sum::<usize>();
                 self.events.push_back((key.clone(), Event::Rows(token, rows)));
             }
-            Sent::Call(request) => panic!("no account here has a role: {request:?}"),
+            Sent::Call(request) => self.calls.push(request),
             Sent::Derive(token, _) => {
                 self.events.push_back((key.clone(), Event::Derived(token, Ok("{\"new\":1}".into()))));
             }

@@ -58,6 +58,9 @@ pub(crate) enum ServeError {
     /// A webhook cannot be used. The text names it.
     #[error("{0}")]
     Webhook(String),
+    /// The key of an app cannot be used. The text names it.
+    #[error("{0}")]
+    PushApp(String),
     /// The stored certificates cannot be read, or their secret is missing.
     #[error("certificates: {0}")]
     Keystore(String),
@@ -119,6 +122,7 @@ impl ServeError {
             | Self::Differs(..)
             | Self::Domains(_)
             | Self::Webhook(_)
+            | Self::PushApp(_)
             | Self::Keystore(_)
             | Self::Provider(_)
             | Self::Level(_)

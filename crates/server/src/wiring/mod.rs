@@ -39,7 +39,9 @@ pub(crate) use error::ServeError;
 pub(crate) use federation::{federation_settings, peer_tls, start_federation};
 pub(crate) use http::{Http, Running};
 pub(crate) use keys::{load_certificates, read_keystore};
-pub(crate) use ports::{Bound, bind_component_ports, bind_http, bind_peer_ports, bind_ports};
+pub(crate) use ports::{
+    Bound, PROXY_SETTING, accept_transfers, bind_component_ports, bind_http, bind_peer_ports, bind_ports,
+};
 pub(crate) use postgres::database;
 pub(crate) use scripts::warn_of_level;
 pub(crate) use secret::{replace_secret, secret_in};

@@ -2,11 +2,14 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::sync::Arc;
 
 use rustix::io::Errno;
 use stentor_config::{Config, FederationConfig, PublicPort};
 use stentor_http::limits::BACKLOG;
+use stentor_jobs::bytestreams::Proxy;
 use stentor_net::{Port, Security};
+use tokio::task::JoinHandle;
 
 use super::error::ServeError;
 
@@ -82,13 +85,23 @@ pub(crate) fn bind_component_ports(config: &Config) -> Result<Vec<Bound>, ServeE
     clear.chain(tls).map(bind).collect()
 }
 
-/// Binds a port for HTTP on each of its addresses. Connections wait until the server runs.
+/// Binds a port for HTTP, or for the proxy, on each of its addresses. Connections wait until the server runs.
 pub(crate) fn bind_http(
     setting: &'static str,
     addresses: &[SocketAddr],
 ) -> Result<Vec<TcpListener>, ServeError> {
     let failed = |address, source| ServeError::Listen { setting, address, source };
     addresses.iter().map(|&it| stentor_net::listen(it, BACKLOG).map_err(|error| failed(it, error))).collect()
+}
+
+/// The setting with the addresses of the proxy for file transfers.
+pub(crate) const PROXY_SETTING: &str = "bytestreams.listen";
+
+/// Lets that proxy accept connections.
+pub(crate) fn accept_transfers(ports: Vec<TcpListener>, proxy: &Arc<Proxy>) -> Vec<JoinHandle<()>> {
+    log_listening(PROXY_SETTING, &ports);
+    let listeners = ports.into_iter().flat_map(tokio::net::TcpListener::from_std);
+    listeners.map(|listener| tokio::spawn(Arc::clone(proxy).accept(listener))).collect()
 }
 
 /// Logs the addresses of such a port.

@@ -13,6 +13,7 @@ use stentor_config::{
     CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, Mechanism, ProviderKind, Registration,
     TlsVersion, UploadConfig, in_order,
 };
+use stentor_entities::protocol::push::PushApp;
 use stentor_entities::{
     Archive, CallServer, CallServers, Host, Hosts, NodeLimits, Profile, UploadLimits, UserLimits, Web,
 };
@@ -74,6 +75,14 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
         .collect();
     let scripts = config.scripts.iter().map(|it| it.compile().map_err(|why| unusable(&it.file, why)));
     hosts.scripts = scripts.collect::<Result<_, _>>()?;
+    let app = |it: &stentor_config::PushAppConfig| PushApp {
+        name: it.name.clone(),
+        service: it.calls.service.name(),
+        has_content: it.content,
+        domains: it.domains.clone(),
+    };
+    hosts.push_apps = config.push_apps.iter().map(app).collect();
+    hosts.has_proxy = !config.bytestreams.listen.is_empty();
     hosts.calls = call_servers(config)?;
     Ok(hosts)
 }

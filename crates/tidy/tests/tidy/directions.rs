@@ -23,18 +23,22 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     ("files", &[]),
     ("outbound", &["files"]),
     ("logins", &["engine", "files", "outbound", "xmpp"]),
+    ("push", &["entities", "files", "outbound"]),
     ("store", &["engine", "files", "outbound", "xmpp"]),
     ("mongodb", &["engine", "store"]),
     ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
-    ("net", &["auth", "engine", "runtime", "stream", "xml", "xmpp"]),
+    ("net", &["auth", "engine", "outbound", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
     ("http", &["files", "outbound", "transfer", "upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
-    ("config", &["cluster", "entities", "files", "http", "logins", "net", "scripting", "store", "xmpp"]),
+    (
+        "config",
+        &["cluster", "entities", "files", "http", "logins", "net", "push", "scripting", "store", "xmpp"],
+    ),
     (
         "jobs",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "logins", "outbound", "runtime",
+            "auth", "config", "engine", "entities", "files", "http", "logins", "outbound", "push", "runtime",
             "store", "transfer", "xml", "xmpp",
         ],
     ),
@@ -149,6 +153,7 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
             "mongodb",
             "net",
             "outbound",
+            "push",
             "runtime",
             "server",
             "store",

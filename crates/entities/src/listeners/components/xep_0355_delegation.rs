@@ -71,7 +71,9 @@ impl Listener for Delegations {
     }
 
     fn answer(account: &mut Delegating<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
-        if account.hosts().delegations.is_empty() || matches!(asked, Asked::Uploads | Asked::Operator) {
+        if account.hosts().delegations.is_empty()
+            || matches!(asked, Asked::Uploads | Asked::Proxy | Asked::Operator)
+        {
             return None;
         }
         match account.delegated(asked, request) {

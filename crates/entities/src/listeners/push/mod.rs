@@ -1,16 +1,22 @@
 //! Push notifications: the clients that can be woken, and when they are.
 
+mod devices;
+mod direct;
 mod publish;
 mod reminders;
 mod schedule;
 mod xep_0357_push;
 mod xep_0492_muted;
 
+use crate::protocol::push::{AboutDevice, Notified};
+use crate::protocol::{Internal, Payload};
 use crate::transfer::Taken;
 use crate::user::{Account, Answer, Asked, Fact, Feature, Listener, Recover, Reply, Request, Wakeable};
+use crate::user::{Gate, Step, add_stanza_id, with};
+use std::collections::BTreeMap;
 use stentor_engine::Record;
 use stentor_transfer::Piece;
-use stentor_xmpp::ns;
+use stentor_xmpp::{Jid, Stanza, ns};
 use xep_0357_push::{PUSHES, Registration};
 
 /// Timers from here on repeat a notification. Smaller ones are the numbers of clients that have to acknowledge.
@@ -22,6 +28,10 @@ pub(crate) struct Push {
     clients: Vec<Registration>,
     /// The number of the last timer for a notification.
     timers: u32,
+    /// The devices of which the host was told.
+    claims: devices::Claims,
+    /// At that host: the devices whose mail waits.
+    lookups: BTreeMap<String, devices::Lookup>,
 }
 
 /// An account with these clients.
@@ -37,12 +47,26 @@ impl Listener for Push {
         match fact {
             Fact::ClientsRemoved(is_meant) => account.stop_pushes(is_meant),
             _ if account.clients.is_empty() => {}
-            Fact::Stored(_, entry) => account.wake_for(entry.at, &entry.stanza),
+            Fact::Stored(id, entry) => {
+                let mut message = entry.stanza.clone();
+                add_stanza_id(&mut message, account.jid(), &account.ids().text(id));
+                account.wake_for(entry.at, &message);
+            }
+            Fact::Unread { ticket, count } => {
+                ticket.parse().into_iter().for_each(|it| account.call_with(it, count))
+            }
+            Fact::Leaving { .. } => {
+                account.clients.clear();
+                account.claim_devices();
+            }
             Fact::Passed(stanza) => account.wake_for(at, stanza),
             Fact::ClientAwake(name) => account.note_awake(name),
             Fact::ClientExpiring(name) => account.remind(at, name),
             Fact::ClientEnded(name) => account.forget_reminder(name),
-            Fact::Answered(None, answer) => account.push_answered(at, answer),
+            Fact::Answered(None, answer) => match Notified::within(answer) {
+                Some(notified) => account.app_answered(at, notified),
+                None => account.push_answered(at, answer),
+            },
             Fact::EventEnds { is_gathering: false } => account.watch_pushes(at),
             _ => {}
         }
@@ -52,8 +76,22 @@ impl Listener for Push {
         match (asked, request.payload.namespace()) {
             (Asked::OwnAccount, ns::PUSH) => Some(xep_0357_push::answer(account, request)),
             (Asked::Operator, ns::PUSH) => Some(Ok(Reply::With(account.report(account.clients())))),
+            (Asked::Operator, Notified::NAMESPACE) => Some(with(&account.all_registered())),
             _ => None,
         }
+    }
+
+    #[inline]
+    fn judge(account: &mut Waking<'_>, gate: Gate, stanza: &Stanza) -> Step {
+        let child = (gate == Gate::First).then(|| stanza.child_in(Notified::NAMESPACE)).flatten();
+        let about = child.and_then(|(_, child)| AboutDevice::decode(Some(&stanza.element(child))));
+        about
+            .zip(stanza.from())
+            .map_or(Step::Continue, |(about, from)| account.take_mail(about, from.to_bare()))
+    }
+
+    fn waits_for(&self, sender: &Jid) -> bool {
+        self.lookups.values().any(|it| it.holds_up(sender))
     }
 
     fn go_on(account: &mut Waking<'_>, timer: u64) {

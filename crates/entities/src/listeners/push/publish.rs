@@ -27,7 +27,7 @@ const OFF_FOR: u64 = 24 * 3_600_000;
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Owed {
     /// `None` if there is nothing to show, and the client only has to connect.
-    reason: Option<Notable>,
+    pub reason: Option<Notable>,
     /// How often it was published.
     tries: u8,
     /// The number of the timer for the next try. `None` after the user was loaded.
@@ -42,7 +42,7 @@ impl Owed {
     }
 
     /// Milliseconds between an error and the next try.
-    fn pause(self) -> u64 {
+    pub(super) fn pause(self) -> u64 {
         AGAIN_AFTER << self.tries.clamp(1, TRIES_MAX).saturating_sub(1)
     }
 }
@@ -62,7 +62,9 @@ impl Waking<'_> {
         publication.set_from(Some(self.jid().to_jid()));
         self.push_later(number, 2 * owed.pause());
         self.record_pushes();
-        if let Some(to) = publication.to().filter(|to| self.hosts().entity_of(to).is_some()) {
+        if self.app_of(number).is_some() {
+            self.call_app(at, number);
+        } else if let Some(to) = publication.to().filter(|to| self.hosts().entity_of(to).is_some()) {
             self.send_copy(&publication, to.clone());
         } else if let Some(answer) = publication.error_reply(Condition::RemoteServerNotFound.into()) {
             self.push_answered(at, &answer);
@@ -91,6 +93,7 @@ impl Waking<'_> {
             return self.record_pushes();
         }
         if owed.tries >= TRIES_MAX {
+            client.waiting.clear();
             let service = &client.service;
             out.limit_reached(format!(
                 "The push service {service} has not accepted a notification in {TRIES_MAX} tries."
@@ -148,7 +151,7 @@ impl Registration {
         !self.is_off || self.answer.as_ref().is_none_or(|(answered, _)| answered.abs_diff(at) >= OFF_FOR)
     }
 
-    fn accepted(&mut self, at: u64) {
+    pub(super) fn accepted(&mut self, at: u64) {
         self.answer = Some((at, None));
         (self.owed, self.refusals, self.refused_since, self.is_off) = (None, 0, None, false);
     }

@@ -8,10 +8,12 @@ use super::Waking;
 use super::publish::Owed;
 use super::xep_0357_push::Registration;
 use super::xep_0492_muted::is_muted;
+use crate::protocol::push::PushApp;
 use crate::pubsub::model::item;
 use crate::stanza::notable::{Notable, notable};
 use crate::state::Out;
 use crate::user::Resource;
+use std::sync::Arc;
 use stentor_engine::Rows;
 use stentor_xmpp::{Counter, Jid, Kind, MessageType, Stanza, ns};
 
@@ -30,7 +32,7 @@ pub(super) struct Awaited {
     /// The counts of the stream that acknowledge the first and the last of them.
     first: Counter,
     last: Counter,
-    /// One message of each chat.
+    /// One message of each chat. For an app that may show it, this is the last.
     stanzas: Vec<Stanza>,
 }
 
@@ -40,9 +42,11 @@ impl Registration {
         self.woken.is_some_and(|woken| at < woken.saturating_add(WOKEN_FOR))
     }
 
-    /// True if a message of this kind has to wake the client.
-    fn is_to_be_woken(&self, notable: Notable, at: u64) -> bool {
-        notable == Notable::Call || (self.is_usable(at) && !self.is_woken(at))
+    /// True if a message of this kind has to wake the client. An app that shows their content gets each.
+    fn is_to_be_woken(&self, notable: Notable, at: u64, app: Option<&PushApp>) -> bool {
+        notable == Notable::Call
+            || app.is_some_and(|app| app.has_content)
+            || (self.is_usable(at) && !self.is_woken(at))
     }
 }
 
@@ -73,11 +77,11 @@ impl Waking<'_> {
             Kind::Presence => false,
         };
         let named = stanza.to().and_then(Jid::resource).filter(|_| is_for_one);
-        let mut sleeping = Vec::new();
+        let (mut sleeping, hosts, own) = (Vec::new(), Arc::clone(self.hosts()), self.jid().clone());
         let (push, resources, out) = self.split();
         for client in &mut push.clients {
             let is_meant = named.is_none_or(|name| name == &*client.resource);
-            if !is_meant || !client.is_to_be_woken(notable, at) {
+            if !is_meant || !client.is_to_be_woken(notable, at, client.app(&hosts, &own)) {
                 continue;
             }
             let resource = resources.iter().find(|resource| resource.name() == &*client.resource);
@@ -142,13 +146,19 @@ impl Waking<'_> {
 
     /// Wakes these clients for these stanzas.
     fn wake(&mut self, at: u64, clients: &[u8], stanzas: &[Stanza]) {
-        let reasons: Vec<Notable> = stanzas.iter().filter_map(|stanza| notable(self.jid(), stanza)).collect();
-        let reason = reasons.iter().find(|reason| **reason == Notable::Call).or(reasons.first());
-        let Some(reason) = reason.copied() else { return };
-        for number in clients {
-            // The client may have been woken while the store was asked.
-            if self.client(*number).is_some_and(|client| client.is_to_be_woken(reason, at)) {
-                self.publish_push(at, *number, Owed::new(Some(reason)));
+        let mut reasons: Vec<_> =
+            stanzas.iter().filter_map(|it| Some((notable(self.jid(), it)?, it))).collect();
+        reasons.sort_by_key(|(reason, _)| *reason != Notable::Call);
+        for number in clients.iter().copied() {
+            let app = self.app_of(number).cloned();
+            let each = if app.as_ref().is_some_and(|app| app.has_content) { reasons.len() } else { 1 };
+            for (reason, stanza) in reasons.iter().copied().take(each) {
+                // The client may have been woken while the store was asked.
+                match self.client(number).is_some_and(|it| it.is_to_be_woken(reason, at, app.as_ref())) {
+                    true if app.is_some() => self.notify_app(at, number, reason, stanza),
+                    true => self.publish_push(at, number, Owed::new(Some(reason))),
+                    false => {}
+                }
             }
         }
     }
@@ -163,6 +173,7 @@ impl Waking<'_> {
             is_changed |= client.woken.take().is_some();
             is_changed |= client.owed.take().is_some();
             client.reminded = None;
+            client.waiting.clear();
         }
         if is_changed {
             self.record_pushes();
@@ -179,6 +190,7 @@ impl Registration {
         });
         awaited.last = count;
         let chat = stanza.from().map(Jid::bare);
+        awaited.stanzas.retain(|other| other.from().map(Jid::bare) != chat || self.device.is_none());
         let is_known = awaited.stanzas.iter().any(|other| other.from().map(Jid::bare) == chat);
         if !is_known && awaited.stanzas.len() < AWAITED_MAX {
             awaited.stanzas.push(stanza.clone());

@@ -1,13 +1,16 @@
 //! XEP-0357 Push Notifications, version 0.4.1: a client names a service that can wake it. The server publishes there
 //! when something arrives that a person wants to see. The account stores one registration for each client.
 //! [`super::schedule`] decides when to wake a client, and [`crate::stanza::notable`] for which stanzas. [`super::publish`]
-//! speaks with the service.
+//! speaks with the service, and [`super::direct`] stands in for it with the apps of the settings.
 //!
 //! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
 
+use super::devices::Claims;
+use super::direct::{Waiting, device_in};
 use super::publish::Owed;
 use super::schedule::Awaited;
 use super::{Push, Waking};
+use crate::protocol::push::Device;
 use crate::pubsub::model::item::text_of;
 use crate::stored;
 use crate::transfer::{Taken, invalid_address};
@@ -71,6 +74,18 @@ pub(super) struct Registration {
     /// Messages that the client was sent and has not acknowledged.
     #[serde(skip)]
     pub awaited: Option<Awaited>,
+    /// The device that the options name.
+    #[serde(skip)]
+    pub device: Option<Device>,
+    /// For an app of the settings: the notifications that its service has not accepted, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<Waiting>,
+    /// The id of the last such message.
+    #[serde(skip)]
+    pub last_id: Option<String>,
+    /// No further call is made before this time.
+    #[serde(skip)]
+    pub busy_until: u64,
 }
 
 impl Registration {
@@ -81,7 +96,8 @@ impl Registration {
         resource: Box<str>,
         options: Option<Box<str>>,
     ) -> Self {
-        Self { service, node, resource, options, since: now.unix, ..Self::default() }
+        let device = options.as_deref().and_then(device_in);
+        Self { service, node, resource, options, device, since: now.unix, ..Self::default() }
     }
 }
 
@@ -101,6 +117,8 @@ pub(crate) fn exported(record: &Record) -> Vec<Piece> {
 struct Stored {
     v: u8,
     clients: Vec<Registration>,
+    #[serde(default, skip_serializing_if = "Claims::is_empty")]
+    claims: Claims,
 }
 
 /// Handles `<enable/>` and `<disable/>`.
@@ -127,8 +145,9 @@ pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer 
                 return Err(Condition::NotAcceptable.into());
             }
             let (service, node) = (service.as_str().into(), node.into());
-            let displaced =
-                account.register(Registration::new(request.now, service, node, resource, options));
+            let new = Registration::new(request.now, service, node, resource, options);
+            new.check_app(account.hosts(), account.jid())?;
+            let displaced = account.register(new);
             if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
                 let text = format!(
                     "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
@@ -152,16 +171,21 @@ pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer 
 impl Push {
     /// Restores the registrations from their record.
     pub(super) fn recover(value: &[u8]) -> Self {
-        let stored = stored::read::<Stored>(value);
-        Self { clients: stored.map(|stored| stored.clients).unwrap_or_default(), ..Self::default() }
+        let Some(Stored { mut clients, claims, .. }) = stored::read(value) else { return Self::default() };
+        clients.iter_mut().for_each(|it| it.device = it.options.as_deref().and_then(device_in));
+        Self { clients, claims, ..Self::default() }
     }
 
     /// 5: the last request for a node counts. A client has one registration with a service, even if the node changes.
     /// Returns the registration that had to make room.
     fn register(&mut self, new: Registration) -> Option<Registration> {
-        self.clients.retain(|old| {
-            old.service != new.service || (old.node != new.node && old.resource != new.resource)
-        });
+        // All devices of an app may name one node.
+        let is_same = |old: &Registration| match old.device.as_ref().zip(new.device.as_ref()) {
+            Some((old, new)) => old.id() == new.id(),
+            None => old.node == new.node,
+        };
+        self.clients
+            .retain(|old| old.service != new.service || (!is_same(old) && old.resource != new.resource));
         let displaced = (self.clients.len() >= CLIENTS_MAX)
             .then(|| self.clients.remove(self.clients.iter().position(|client| client.is_off).unwrap_or(0)));
         let is_free = |number: &u8| self.clients.iter().all(|client| client.number != *number);
@@ -238,10 +262,13 @@ impl Waking<'_> {
 
     /// Stores all registrations.
     pub(super) fn record_pushes(&mut self) {
+        if !self.claims.is_empty() || !self.hosts().push_apps.is_empty() {
+            self.claim_devices();
+        }
         if self.clients.is_empty() {
             return self.out.delete(STATE, PUSHES);
         }
-        let stored = Stored { v: 1, clients: self.clients.clone() };
+        let stored = Stored { v: 1, clients: self.clients.clone(), claims: self.claims.clone() };
         self.out.put(STATE, PUSHES, stored::write(&stored));
     }
 }

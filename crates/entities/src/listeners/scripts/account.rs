@@ -126,7 +126,7 @@ impl Listener for OfAccount {
         let is_meant = match asked {
             Asked::Operator => namespace == Claims::NAMESPACE,
             Asked::OwnAccount | Asked::Server => request.origin.client().is_some() && is_declared(),
-            Asked::Account | Asked::Uploads => false,
+            Asked::Account | Asked::Uploads | Asked::Proxy => false,
         };
         is_meant.then(|| account.decide_request(request.stanza))
     }

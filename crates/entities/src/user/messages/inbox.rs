@@ -258,18 +258,16 @@ impl User {
     /// Handles a stanza that must not be lost. It is decided once, and each repeat gets the same answer.
     pub(crate) fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
         let Forward { name, previous, stanza } = forward;
-        if self.account.is_none() {
-            // The answer for an account that does not exist is always the same, so it need not be remembered.
-            let outcome = self.received(now, stanza, true, effects);
-            return self.mail.confirm(name, outcome, effects);
-        }
-        match self.mail.known(&name, previous) {
+        // The answer for an account that does not exist is always the same, so it need not be remembered.
+        let exists = self.account.is_some();
+        match exists.then(|| self.mail.known(&name, previous)).flatten() {
             Some(outcome) => self.mail.confirm(name, outcome, effects),
             None => match self.received(now, stanza, true, effects) {
                 Outcome::Waiting => {
                     self.parked.wrap_last(|stanza| Event::Forward(Forward { name, previous, stanza }))
                 }
-                outcome => self.mail.decided(name, previous, outcome, effects),
+                outcome if exists => self.mail.decided(name, previous, outcome, effects),
+                outcome => self.mail.confirm(name, outcome, effects),
             },
         }
     }

@@ -5,5 +5,6 @@ mod conversations;
 mod delegation;
 mod groups;
 pub(crate) mod push;
+mod push_apps;
 mod reports;
 mod sleeping;

@@ -20,6 +20,7 @@ mod remote_rooms;
 mod settings;
 mod stays;
 mod strangers;
+mod subscribers;
 mod voice;
 mod whispers;
 

@@ -109,6 +109,7 @@ fn announced_features_work() {
             "http://jabber.org/protocol/commands" => {
                 format!("<query xmlns='{disco}#items' node='{feature}'/>")
             }
+            "urn:xmpp:mucsub:0" => format!("<subscriptions xmlns='{feature}'/>"),
             "jabber:iq:register" => format!("<query xmlns='{feature}'/>"),
             _ if feature.starts_with(disco) => format!("<query xmlns='{feature}'/>"),
             // Other tests cover these: those of occupants, messages, retraction, search, hats and registration.

@@ -1,0 +1,54 @@
+//! `[bytestreams]`: the proxy for file transfers between clients (XEP-0065).
+
+use std::net::SocketAddr;
+
+use super::rule::{Integer, ListenAddress, Optional, OtherHost, Several, host_and_port};
+use super::setting::{At, Component, Setting, restart};
+
+/// The proxy. It is off if there is no address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BytestreamsConfig {
+    /// The addresses to listen on.
+    pub listen: Vec<SocketAddr>,
+    /// The host, and perhaps the port, at which clients reach this server. `None`: the account's domain.
+    pub public_address: Option<String>,
+    /// The speed of one transfer.
+    pub bytes_per_second_max: u64,
+    /// The transfers of one account at a time.
+    pub transfers_per_account_max: u64,
+}
+
+impl Default for BytestreamsConfig {
+    fn default() -> Self {
+        Self {
+            listen: Vec::new(),
+            public_address: None,
+            bytes_per_second_max: 10 << 20,
+            transfers_per_account_max: 8,
+        }
+    }
+}
+
+const LISTEN: Several<ListenAddress> = Several { item: ListenAddress, min: 0, max: 16 };
+const SPEED: Integer = Integer { min: 1 << 10, max: 1 << 34, unit: "bytes" };
+const TRANSFERS: Integer = Integer { min: 1, max: 1_000, unit: "transfers" };
+
+impl Component for BytestreamsConfig {
+    const SETTINGS: &'static [Setting<Self>] = &[
+        restart("listen", &At(|it: &mut Self| &mut it.listen, LISTEN)),
+        restart("public_address", &At(|it: &mut Self| &mut it.public_address, Optional(OtherHost))),
+        restart("bytes_per_second_max", &At(|it: &mut Self| &mut it.bytes_per_second_max, SPEED)),
+        restart(
+            "transfers_per_account_max",
+            &At(|it: &mut Self| &mut it.transfers_per_account_max, TRANSFERS),
+        ),
+    ];
+}
+
+impl BytestreamsConfig {
+    /// The host and the port that `public_address` names. An IPv6 address has no brackets.
+    pub fn public(&self) -> (Option<&str>, Option<u16>) {
+        let (host, port) = self.public_address.as_deref().and_then(host_and_port).unzip();
+        (host.map(|host| host.trim_matches(['[', ']'])), port.flatten().map(Into::into))
+    }
+}

@@ -1,0 +1,197 @@
+//! Notifications to the apps of the settings, which this server sends itself. An app registers as for any service
+//! (XEP-0357), but names its own host. Keys and calls are outside the entity. One call for a client is under way at a time.
+
+use super::Waking;
+use super::publish::Owed;
+use super::xep_0357_push::Registration;
+use crate::Hosts;
+use crate::protocol::Internal;
+use crate::protocol::push::{
+    AllRegistered, Device, Notification, Notified, Notify, PushApp, Registered, Verdict,
+};
+use crate::stanza::notable::{Notable, readable_text};
+use crate::stanza::xep_0004_forms::Submitted;
+use crate::user::Fact;
+use serde::{Deserialize, Serialize};
+use stentor_engine::FormatLevel;
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, Condition, MessageType, Stanza, StanzaError, ns};
+
+/// Notifications that wait for one client. Then the oldest is dropped: the later ones count its message.
+const WAITING_MAX: usize = 10;
+/// Milliseconds after which a call without an answer does not hold up the next.
+const CALL_TIME: u64 = 30_000;
+/// Bytes of a text that are passed on. No service takes more.
+const TEXT_BYTES_MAX: usize = 4_096;
+/// Bytes of the URL of Web Push.
+const URL_BYTES_MAX: usize = 1_000;
+
+/// A notification that waits.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Waiting {
+    reason: Notable,
+    id: Option<String>,
+    sender: Option<String>,
+    /// It is not stored, since the message may be retracted or may be kept nowhere.
+    #[serde(skip)]
+    text: Option<String>,
+}
+
+/// The device in the options of a registration, if they name one.
+pub(super) fn device_in(options: &str) -> Option<Device> {
+    let form = Submitted::read(Element::parse(options, "").ok()?.root())?;
+    let fields = form.fields().filter_map(|(name, values)| Some((name.to_owned(), values.first()?.clone())));
+    Some(Device(fields.collect())).filter(|device| device.id().is_some())
+}
+
+impl Registration {
+    /// The device, if the registration is with the account's own host. Apps of MongooseIM name `pubsub.` and the host.
+    fn own_device(&self, hosts: &Hosts, account: &BareJid) -> Option<&Device> {
+        let is_own = || self.service.strip_prefix("pubsub.").unwrap_or(&self.service) == account.domain();
+        self.device.as_ref().filter(|_| hosts.level >= FormatLevel::V3 && is_own())
+    }
+
+    /// The app of the settings that the registration is for.
+    pub(super) fn app<'a>(&self, hosts: &'a Hosts, account: &BareJid) -> Option<&'a PushApp> {
+        let device = self.own_device(hosts, account)?;
+        let is_allowed =
+            |app: &&PushApp| app.domains.is_empty() || app.domains.iter().any(|it| it == account.domain());
+        let is_meant = |app: &&PushApp| match device.get("app") {
+            Some(name) => app.name == name,
+            None => device.get("service") == Some(app.service),
+        };
+        hosts.push_apps.iter().filter(is_allowed).find(is_meant)
+    }
+
+    /// Checks a new registration, if it is meant for an app of the settings.
+    pub(super) fn check_app(&self, hosts: &Hosts, account: &BareJid) -> Result<(), StanzaError> {
+        let Some(device) = self.own_device(hosts, account) else { return Ok(()) };
+        let is_url = |url: &str| {
+            url.len() <= URL_BYTES_MAX && (url.starts_with("https://") || url.starts_with("http://"))
+        };
+        let is_whole =
+            device.id().is_some_and(is_url) && device.get("p256dh").and(device.get("auth")).is_some();
+        let (condition, text) = match self.app(hosts, account) {
+            None if device.get("app").is_some() => (Condition::ItemNotFound, "The server has no such app."),
+            Some(app) if app.service == "webpush" && !is_whole => (
+                Condition::BadRequest,
+                "Web Push needs endpoint, a URL of at most 1000 bytes, and p256dh and auth.",
+            ),
+            _ => return Ok(()),
+        };
+        Err(StanzaError::new(condition).with_text(text))
+    }
+
+    fn registered(&self, app: &PushApp) -> Registered {
+        let device = self.device.clone().unwrap_or_default();
+        Registered { resource: self.resource.to_string(), app: app.name.clone(), since: self.since, device }
+    }
+}
+
+/// The id that the account's archive, or the room's, has given a message.
+fn archive_id(own: &BareJid, message: &Stanza) -> Option<String> {
+    let is_of_room = message.message_type() == MessageType::Groupchat;
+    let archive = message.from().filter(|_| is_of_room).map_or(own.as_str(), |room| room.bare());
+    let ids = message.children().filter(|child| child.is("stanza-id", ns::STANZA_IDS));
+    let id = ids.map(|child| message.element(child)).find(|id| id.attribute("by") == Some(archive))?;
+    Some(id.attribute("id")?.chars().take(64).collect())
+}
+
+impl Waking<'_> {
+    pub(super) fn app_of(&self, number: u8) -> Option<&PushApp> {
+        self.clients.iter().find(|it| it.number == number)?.app(self.hosts(), self.jid())
+    }
+
+    pub(super) fn all_registered(&self) -> AllRegistered {
+        AllRegistered(
+            self.clients
+                .iter()
+                .filter_map(|it| Some(it.registered(it.app(self.hosts(), self.jid())?)))
+                .collect(),
+        )
+    }
+
+    /// Adds the notification for a stanza, and sends it unless a call is under way.
+    pub(super) fn notify_app(&mut self, at: u64, number: u8, reason: Notable, stanza: &Stanza) {
+        let (id, has_content) =
+            (archive_id(self.jid(), stanza), self.app_of(number).is_some_and(|it| it.has_content));
+        let is_of_room =
+            stanza.message_type() == MessageType::Groupchat || stanza.has_child("x", ns::MUC_USER);
+        let sender =
+            stanza.from().filter(|_| has_content).map(|it| if is_of_room { it.as_str() } else { it.bare() });
+        let mut text = readable_text(stanza).filter(|_| has_content);
+        text.iter_mut().for_each(|text| text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX)));
+        let Some(client) = self.client(number) else { return };
+        // A subscriber who is in the room hears of a message twice.
+        if id.is_some() && std::mem::replace(&mut client.last_id, id.clone()) == id {
+            return;
+        }
+        if client.waiting.len() >= WAITING_MAX {
+            client.waiting.remove(0);
+        }
+        client.waiting.push(Waiting { reason, id, sender: sender.map(str::to_owned), text });
+        match client.owed.is_some() && at < client.busy_until {
+            true => self.record_pushes(),
+            false => self.publish_push(at, number, Owed::new(Some(reason))),
+        }
+    }
+
+    /// Begins the call for the first notification that waits.
+    pub(super) fn call_app(&mut self, at: u64, number: u8) {
+        self.client(number).into_iter().for_each(|client| client.busy_until = at + CALL_TIME);
+        match self.app_of(number).is_some_and(|app| app.has_content) {
+            true => self.tell(Fact::UnreadWanted(&number.to_string())),
+            false => self.call_with(number, None),
+        }
+    }
+
+    /// Makes that call, with the number of unread messages.
+    pub(super) fn call_with(&mut self, number: u8, message_count: Option<u64>) {
+        let client = self.clients.iter().find(|it| it.number == number && it.owed.is_some());
+        let Some((client, app)) = client.zip(self.app_of(number)) else { return };
+        let first = client.waiting.first().cloned();
+        let kind = match first.as_ref().map(|it| it.reason) {
+            Some(Notable::Call) if client.owed.is_some_and(|owed| owed.reason == Some(Notable::Call)) => {
+                "call"
+            }
+            Some(Notable::Call | Notable::Message) => "message",
+            Some(Notable::Contact) => "contact",
+            None => "connect",
+        };
+        let (id, last_message_sender, last_message_body) =
+            first.map_or((None, None, None), |it| (it.id, it.sender, it.text));
+        let (kind, account) = (kind.to_owned(), self.jid().to_string());
+        let notification =
+            Notification { kind, account, id, last_message_sender, last_message_body, message_count };
+        let call = Notify { to: client.registered(app), notification }.to_iq().with_from(self.jid());
+        self.out.call(call);
+    }
+
+    /// Handles a service's answer. It does not count for a registration that is newer than the call.
+    pub(super) fn app_answered(&mut self, at: u64, Notified { request, verdict, answer }: Notified) {
+        let is_called =
+            |it: &Registration| it.since == request.to.since && *it.resource == *request.to.resource;
+        let Some(client) = self.clients.iter_mut().find(|it| is_called(it)) else { return };
+        let (number, owed) = (client.number, client.owed);
+        client.busy_until = 0;
+        match verdict {
+            Verdict::Gone => self.clients.retain(|it| it.number != number),
+            Verdict::Accepted => {
+                client.accepted(at);
+                if client.waiting.first().is_some_and(|first| first.id == request.notification.id) {
+                    client.waiting.remove(0);
+                }
+                if let Some(next) = client.waiting.first().map(|it| it.reason) {
+                    return self.publish_push(at, number, Owed::new(Some(next)));
+                }
+            }
+            Verdict::Later(_) | Verdict::Misconfigured => {
+                let asked = if let Verdict::Later(pause) = verdict { pause } else { 0 };
+                (client.answer, client.woken, client.busy_until) =
+                    (Some((at, Some(answer.into()))), None, at + asked);
+                owed.into_iter().for_each(|owed| self.push_later(number, owed.pause().max(asked)));
+            }
+        }
+        self.record_pushes();
+    }
+}

@@ -1,0 +1,384 @@
+//! MucSub: people get a room's messages without being in it.
+
+use super::{A, B, C, R, administers, configures, join, said, says};
+use crate::Scene;
+use crate::scene::{key, webhook};
+use stentor_engine::{Command, FormatLevel};
+use stentor_entities::webhooks::Kind;
+
+const NS: &str = "urn:xmpp:mucsub:0";
+const BOB: &str = "bob@b.example";
+const LAPTOP: &str = "bob@b.example/laptop";
+const SUBSCRIBES_MEMBERS: &str = "subscribemembers";
+
+fn request(attributes: &str, nodes: &[&str]) -> String {
+    let events: String =
+        nodes.iter().map(|it| format!("<event node='urn:xmpp:mucsub:nodes:{it}'/>")).collect();
+    format!("<iq type='set' id='q' to='{R}'><subscribe xmlns='{NS}' {attributes}>{events}</subscribe></iq>")
+}
+
+/// Alice is in her room, and Bob subscribes to its messages.
+fn subscribed(mut scene: Scene, config: &[(&str, &str)]) -> Scene {
+    scene.come_online(&[A, B, C]);
+    scene.sends(A, &join("ann"));
+    configures(&mut scene, A, config);
+    scene.sends(B, &request("nick='bob'", &["messages"]));
+    scene.clear();
+    scene
+}
+
+fn scene() -> Scene {
+    subscribed(Scene::archiving(), &[])
+}
+
+fn speaks(scene: &mut Scene, texts: &[&str]) {
+    texts.iter().for_each(|text| scene.sends(A, &says(text)));
+}
+
+fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
+    text.split_once(start).and_then(|(_, rest)| rest.split_once(end)).map_or("", |(inner, _)| inner)
+}
+
+/// The texts that a client got. Those that were wrapped are in brackets.
+fn texts(scene: &mut Scene, client: &str) -> String {
+    let text = |it: &String| match between(it, "<body>", "</body>") {
+        "" => None,
+        body if it.contains("<event") => Some(format!("[{body}]")),
+        body => Some(body.to_owned()),
+    };
+    scene.take(client).iter().filter_map(text).collect::<Vec<_>>().join(" ")
+}
+
+/// The client logs in with stream management.
+fn logs_in(scene: &mut Scene, client: &str) {
+    scene.connects(client);
+    scene.enables(client, true);
+    scene.sends(client, "<presence/>");
+}
+
+/// The last text and the unread count of each of Bob's chats.
+fn chats(scene: &mut Scene) -> Vec<String> {
+    scene.clear();
+    scene.sends(B, "<iq type='get' id='q'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
+    let chat = |it: String| {
+        format!(
+            "{} {} {}",
+            between(&it, " jid='", "'"),
+            between(&it, "<body>", "<"),
+            between(&it, " unread='", "'")
+        )
+    };
+    scene.take(B).into_iter().filter(|it| it.contains("<entry")).map(chat).collect()
+}
+
+#[test]
+fn subscriber_gets_and_sends_wrapped_messages() {
+    let mut scene = scene();
+    scene.sends(C, &request("nick='carol'", &["messages", "system", "subject"]));
+    let events =
+        "<event node='urn:xmpp:mucsub:nodes:messages'/><event node='urn:xmpp:mucsub:nodes:subject'/>";
+    scene.gets(C, &[&format!("<iq to='{C}' from='{R}' type='result' id='q'><subscribe xmlns='{NS}' nick='carol'>{events}</subscribe></iq>")]);
+    scene.sends(B, &says("hi"));
+    scene.gets(A, &[&said(A, "bob", "hi")]);
+    scene.gets(
+        B,
+        &[&format!(
+            "<message to='{BOB}' from='{R}' id='…'><event xmlns='http://jabber.org/protocol/pubsub#event'>\
+             <items node='urn:xmpp:mucsub:nodes:messages'><item id='…'>\
+             <message xmlns='jabber:client' to='{BOB}' from='{R}/bob' type='groupchat' id='hi'><body>hi</body>\
+             <occupant-id …/><stanza-id xmlns='urn:xmpp:sid:0' by='{R}' id='…'/></message></item></items></event></message>"
+        )],
+    );
+    scene.clear();
+    scene.sends(A, &format!("<message to='{R}' type='groupchat'><subject>spells</subject></message>"));
+    scene.gets(C, &["…<items node='urn:xmpp:mucsub:nodes:subject'>…<subject>spells</subject>…"]);
+    scene.sends(A, &format!("<message to='{R}/bob' type='chat' id='p'><body>psst</body></message>"));
+    scene.gets(B, &[&format!("<message to='{BOB}' from='{R}/ann' type='chat' id='p'><body>psst</body>…")]);
+}
+
+#[test]
+fn subscription_is_decided_like_an_entry() {
+    let check = |config: &[(&str, &str)], attributes: &str, expected: &str| {
+        let mut scene = subscribed(Scene::archiving(), config);
+        scene.sends(C, &request(attributes, &["messages"]));
+        scene.gets(C, &[&format!("<iq to='{C}' from='{R}' …{expected} …")]);
+    };
+    check(&[], "", "<bad-request");
+    check(&[], "nick='ann'", "<conflict");
+    check(&[], "nick='Bob'", "<conflict");
+    check(&[], "nick='x' jid='bob@b.example'", "<forbidden");
+    check(&[("membersonly", "1")], "nick='x'", "<registration-required");
+    check(&[("roomsecret", "toad")], "nick='x'", "<not-authorized");
+    check(&[("roomsecret", "toad")], "nick='x' password='toad'", "type='result'");
+
+    let mut scene = scene();
+    scene.sends(C, &join("bob"));
+    scene.gets(C, &["…<conflict …"]);
+    scene.sends(A, &request("nick='far' jid='far@far.example'", &["messages"]));
+    scene.gets(A, &["…<not-allowed …Only accounts of this server…"]);
+    scene.hosts_mut().level = FormatLevel::V2;
+    scene.reconfigures();
+    scene.sends(C, &request("nick='x'", &["messages"]));
+    scene.gets(C, &["…<not-allowed …upgrade…"]);
+}
+
+#[test]
+fn first_subscriber_creates_the_room_and_lists_it() {
+    let mut scene = Scene::online(&[A, B, C]);
+    scene.sends(A, &request("nick='ann'", &["messages"]));
+    scene.sends(A, &request("nick='bob' jid='bob@b.example'", &["messages"]));
+    scene.clear();
+    let list = |to: &str| format!("<iq type='get' id='q' to='{to}'><subscriptions xmlns='{NS}'/></iq>");
+    for (client, to, expected) in [
+        (
+            A,
+            R,
+            "<subscription jid='alice@a.example' nick='ann'>…<subscription jid='bob@b.example' nick='bob'>",
+        ),
+        (B, R, "<subscription nick='ann'>…<subscription nick='bob'>"),
+        (C, R, "<forbidden "),
+        (
+            B,
+            "rooms.a.example",
+            "<subscription jid='coven@rooms.a.example' nick='bob'><event node='urn:xmpp:mucsub:nodes:messages'/>",
+        ),
+        (C, "rooms.a.example", "<subscriptions xmlns='urn:xmpp:mucsub:0'/>"),
+    ] {
+        scene.sends(client, &list(to));
+        scene.gets(client, &[&format!("…{expected}…")]);
+    }
+}
+
+#[test]
+fn absent_subscriber_reads_on_without_a_copy() {
+    let mut scene = scene();
+    scene.closes(B);
+    scene.passes(30);
+    let rows = scene.rows(BOB);
+    let all: Vec<_> = (0..250).map(|it| it.to_string()).collect();
+    speaks(&mut scene, &all.iter().map(String::as_str).collect::<Vec<_>>());
+    scene.passes(30);
+    assert_eq!(
+        (scene.rows(BOB), scene.timers_of(&scene.key_of(R))),
+        (rows, 1),
+        "only the room's expiry is timed"
+    );
+    scene.restarts();
+    scene.connects(B);
+    scene.sends(B, "<presence/>");
+    scene.flushes(B, 250);
+    let got = texts(&mut scene, B);
+    assert_eq!(got, all.iter().map(|it| format!("[{it}]")).collect::<Vec<_>>().join(" "));
+}
+
+#[test]
+fn position_moves_only_by_acknowledgement() {
+    let mut scene = scene();
+    scene.closes(B);
+    logs_in(&mut scene, B);
+    let before = scene.take(B).len() as u32;
+    speaks(&mut scene, &["1", "2", "3"]);
+    scene.acks(B, before + 1);
+    scene.passes(10);
+    scene.restarts();
+    logs_in(&mut scene, LAPTOP);
+    assert_eq!(texts(&mut scene, LAPTOP), "[2] [3]");
+}
+
+#[test]
+fn takeover_and_resumption_repeat_nothing() {
+    let mut scene = scene();
+    scene.closes(B);
+    logs_in(&mut scene, B);
+    let before = scene.take(B).len() as u32;
+    speaks(&mut scene, &["1", "2"]);
+    scene.acks(B, before + 1);
+    scene.reloads(BOB);
+    speaks(&mut scene, &["3"]);
+    assert_eq!(texts(&mut scene, B), "[1] [2] [3]");
+    scene.drops(B);
+    speaks(&mut scene, &["4"]);
+    scene.resumes(B, before + 3);
+    assert_eq!(texts(&mut scene, B), "[4]");
+}
+
+#[test]
+fn lost_notice_is_repeated_after_a_crash() {
+    let mut scene = scene();
+    scene.sends(A, &request("nick='ann'", &["messages"]));
+    scene.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
+    scene.cut_off = Some((key(BOB), Vec::new()));
+    speaks(&mut scene, &["1"]);
+    scene.cut_off = None;
+    scene.room_dies(R);
+    scene.wakes_room(R);
+    scene.passes(1);
+    assert_eq!(texts(&mut scene, B), "[1]");
+    scene.passes(30);
+    assert_eq!(texts(&mut scene, B), "");
+}
+
+#[test]
+fn client_that_enters_changes_at_one_position() {
+    let mut scene = scene();
+    scene.closes(B);
+    speaks(&mut scene, &["1"]);
+    scene.connects(B);
+    scene.sends(B, &join("bob").replace("muc'/>", "muc'><history maxstanzas='0'/></x>"));
+    logs_in(&mut scene, LAPTOP);
+    scene.take(LAPTOP);
+    speaks(&mut scene, &["2"]);
+    scene.sends(B, "<presence/>");
+    scene.sends(B, &format!("<presence to='{R}/bob' type='unavailable'/>"));
+    speaks(&mut scene, &["3"]);
+    assert_eq!([texts(&mut scene, B), texts(&mut scene, LAPTOP)], ["2 [3]", "[2] [3]"]);
+
+    scene.closes(B);
+    scene.closes(LAPTOP);
+    speaks(&mut scene, &["4"]);
+    scene.connects(B);
+    scene.sends(B, &join("bob").replace("muc'/>", "muc'><history maxstanzas='0'/></x>"));
+    speaks(&mut scene, &["5"]);
+    assert_eq!(texts(&mut scene, B), "[4] 5");
+    scene.closes(B);
+    logs_in(&mut scene, B);
+    assert_eq!(texts(&mut scene, B), "");
+}
+
+#[test]
+fn each_end_fixes_the_last_message() {
+    let check = |config: &[(&str, &str)], end: fn(&mut Scene), expected: &str| {
+        let mut scene = subscribed(Scene::archiving(), config);
+        scene.sends(B, "<presence type='unavailable'/>");
+        speaks(&mut scene, &["before"]);
+        end(&mut scene);
+        speaks(&mut scene, &["after"]);
+        scene.passes(30);
+        scene.sends(B, "<presence/>");
+        assert_eq!(texts(&mut scene, B), expected);
+        scene.sends(B, &says("mine"));
+        scene.gets(B, &["…type='error'…"]);
+        scene.passes(30);
+        assert!(
+            !scene.memory.rows().any(|it| format!("{it:?}").contains("subscription ")),
+            "a record is left"
+        );
+    };
+    check(
+        &[],
+        |it| administers(it, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>"),
+        "[before]",
+    );
+    check(&[], |it| administers(it, A, "set", "<item affiliation='outcast' jid='b.example'/>"), "[before]");
+    check(&[], |it| configures(it, A, &[("membersonly", "1")]), "[before]");
+    check(
+        &[],
+        |it| it.sends(B, &format!("<iq type='set' id='u' to='{R}'><unsubscribe xmlns='{NS}'/></iq>")),
+        "[before]",
+    );
+    let destroy = |it: &mut Scene| {
+        let query = "<query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query>";
+        it.sends(A, &format!("<iq type='set' id='d' to='{R}'>{query}</iq>"));
+    };
+    check(&[], destroy, "");
+}
+
+#[test]
+fn next_holder_of_a_name_inherits_no_subscription() {
+    let mut scene = scene();
+    scene.commands(key(BOB), Command::RemoveAccount);
+    scene.come_online(&[B]);
+    speaks(&mut scene, &["1"]);
+    scene.sends(C, &join("bob"));
+    assert_eq!([texts(&mut scene, B), texts(&mut scene, C)], ["", "1"]);
+}
+
+#[test]
+fn reader_hears_of_messages_that_left_the_log() {
+    let mut scene = subscribed(Scene::archiving_for(1), &[]);
+    scene.closes(B);
+    speaks(&mut scene, &["old"]);
+    scene.passes(3 * 86_400);
+    scene.expires();
+    speaks(&mut scene, &["new"]);
+    logs_in(&mut scene, B);
+    assert_eq!(
+        texts(&mut scene, B),
+        format!("[new] Messages of {R} have left its history before you got them.")
+    );
+}
+
+#[test]
+fn room_subscribes_its_members() {
+    let mut scene = super::room(&[], &[]);
+    administers(&mut scene, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
+    configures(&mut scene, A, &[(SUBSCRIBES_MEMBERS, "1")]);
+    speaks(&mut scene, &["1"]);
+    administers(&mut scene, A, "set", "<item affiliation='member' jid='carol@a.example'/>");
+    administers(&mut scene, A, "set", "<item affiliation='none' jid='bob@b.example'/>");
+    speaks(&mut scene, &["2"]);
+    assert_eq!([A, B, C].map(|client| texts(&mut scene, client)), ["1 2", "[1]", "[2]"]);
+}
+
+#[test]
+fn unstored_events_reach_only_connected_clients() {
+    let mut scene = scene();
+    scene
+        .sends(B, &request("nick='bob'", &["messages", "presence", "subscribers", "config", "affiliations"]));
+    let typing = format!(
+        "<message to='{R}' type='groupchat'><composing xmlns='http://jabber.org/protocol/chatstates'/></message>"
+    );
+    let happens = |scene: &mut Scene| {
+        scene.clear();
+        scene.sends(A, &typing);
+        scene.sends(A, &format!("<presence to='{R}/ann'><show>away</show></presence>"));
+        scene.sends(C, &request("nick='carol'", &[]));
+        configures(scene, A, &[("whois", "anyone")]);
+        administers(scene, A, "set", "<item affiliation='member' jid='carol@a.example'/>");
+    };
+    happens(&mut scene);
+    scene.gets(
+        B,
+        &[
+            "…nodes:messages'><item><message …<composing …",
+            "…nodes:presence'><item><presence …/ann'><show>away</show>…",
+            "…nodes:subscribers'><item><subscribe xmlns='urn:xmpp:mucsub:0' nick='carol'/>…",
+            "…nodes:config'>…<status code='104'/>…",
+            "…nodes:affiliations'>…affiliation='member' jid='carol@a.example'…",
+        ],
+    );
+    scene.closes(B);
+    happens(&mut scene);
+    logs_in(&mut scene, B);
+    assert!(!scene.take(B).concat().contains("mucsub"));
+}
+
+#[test]
+fn list_of_chats_counts_in_the_room() {
+    let mut scene = scene();
+    speaks(&mut scene, &["1", "2"]);
+    assert_eq!(chats(&mut scene), [format!("{R} 2 2")]);
+    scene.passes(1);
+    scene.sends(C, "<message to='bob@b.example' type='chat' id='c'><body>c</body></message>");
+    scene.passes(1);
+    speaks(&mut scene, &["3", "4"]);
+    let id = between(&scene.take(B).into_iter().find(|it| it.contains(">3<")).unwrap(), "<item id='", "'")
+        .to_owned();
+    assert_eq!(chats(&mut scene), [format!("{R} 4 4"), "carol@a.example c 1".to_owned()]);
+    scene.sends(B, &format!("<message to='{R}' type='groupchat' id='d'><displayed xmlns='urn:xmpp:chat-markers:0' id='{id}'/></message>"));
+    assert_eq!(chats(&mut scene)[0], format!("{R} 4 1"));
+    scene.sends(B, &says("mine"));
+    assert_eq!(chats(&mut scene)[0], format!("{R} mine 0"));
+    administers(&mut scene, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
+    assert_eq!(chats(&mut scene), ["carol@a.example c 1"]);
+}
+
+#[test]
+fn webhook_names_absent_subscribers() {
+    let mut scene = scene();
+    scene.has_webhooks(&[webhook("all", &[Kind::RoomMessageOffline])]);
+    speaks(&mut scene, &["1"]);
+    scene.sends(B, &says("own"));
+    let absent: Vec<_> = scene.receives("all").iter().map(|it| it["data"]["absent"].to_string()).collect();
+    assert_eq!(absent, [r#"["bob@b.example"]"#]);
+}

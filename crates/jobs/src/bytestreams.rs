@@ -1,0 +1,220 @@
+//! The proxy for file transfers: XEP-0065, version 1.8.2, on SOCKS5 (RFC 1928). Two connections that name the same hash wait
+//! until a client of this server activates them. The proxy itself connects to nobody.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use sha1::{Digest, Sha1};
+use stentor_config::BytestreamsConfig;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{Condition, IqType, Jid, Stanza, StanzaError, ns};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+/// Connections that are not activated: in all, and from one address.
+const WAITING_MAX: usize = 1_000;
+const WAITING_PER_ADDRESS_MAX: usize = 32;
+/// Transfers of all accounts.
+const TRANSFERS_MAX: usize = 1_000;
+/// The time from a connection to its activation.
+const WAITING_TIME: Duration = Duration::from_secs(60);
+/// A transfer ends after this time without a byte.
+const IDLE_TIME: Duration = Duration::from_secs(300);
+const CHUNK_BYTES: usize = 32 * 1024;
+
+/// The hash of a transfer, in hexadecimal.
+type Name = [u8; 40];
+/// Asks a waiting connection for its socket.
+type Waiting = oneshot::Sender<oneshot::Sender<TcpStream>>;
+
+/// The proxy of this member.
+pub struct Proxy {
+    settings: BytestreamsConfig,
+    port: u16,
+    waiting: Mutex<HashMap<Name, Vec<Waiting>>>,
+    addresses: Places,
+    accounts: Places,
+}
+
+/// Counts what each holder has.
+#[derive(Clone, Default)]
+struct Places(Arc<Mutex<Vec<String>>>);
+
+struct Place(Places, String);
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Places {
+    fn take(&self, holder: String, most: usize, most_of_all: usize) -> Option<Place> {
+        let mut all = locked(&self.0);
+        (all.len() < most_of_all && all.iter().filter(|it| **it == holder).count() < most).then(|| {
+            all.push(holder.clone());
+            Place(self.clone(), holder)
+        })
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut all = locked(&self.0.0);
+        all.iter().position(|it| *it == self.1).map(|at| all.swap_remove(at));
+    }
+}
+
+impl Proxy {
+    /// A proxy whose first listener has this port.
+    pub fn new(settings: &BytestreamsConfig, port: u16) -> Arc<Self> {
+        let (addresses, accounts) = Default::default();
+        Arc::new(Self { settings: settings.clone(), port, waiting: Mutex::default(), addresses, accounts })
+    }
+
+    /// Accepts connections, until it is dropped.
+    pub async fn accept(self: Arc<Self>, listener: TcpListener) {
+        loop {
+            let Ok((socket, peer)) = listener.accept().await else {
+                // The process may be out of descriptors.
+                sleep(Duration::from_millis(100)).await;
+                continue;
+            };
+            let network = match peer.ip().to_canonical() {
+                IpAddr::V4(address) => address.to_string(),
+                IpAddr::V6(address) => (address.to_bits() >> 64).to_string(),
+            };
+            if let Some(place) = self.addresses.take(network, WAITING_PER_ADDRESS_MAX, WAITING_MAX) {
+                tokio::spawn(Arc::clone(&self).wait(socket, place));
+            }
+        }
+    }
+
+    /// Keeps a connection until it is activated, or its time is over.
+    async fn wait(self: Arc<Self>, mut socket: TcpStream, _: Place) {
+        let end = Instant::now() + WAITING_TIME;
+        let Ok(Ok(name)) = timeout(WAITING_TIME, read_request(&mut socket)).await else { return };
+        let (waiting, asked) = oneshot::channel();
+        let is_party = {
+            let mut all = locked(&self.waiting);
+            let pair = all.entry(name).or_default();
+            (pair.len() < 2).then(|| pair.push(waiting)).is_some()
+        };
+        // 6.3.2: the answer repeats the address. A third connection is refused.
+        let answer = [&[5, if is_party { 0 } else { 2 }, 0, 3, 40][..], &name, &[0, 0]].concat();
+        if socket.write_all(&answer).await.is_ok() && is_party {
+            tokio::select! {
+                Ok(taker) = asked => drop(taker.send(socket)),
+                () = sleep_until(end) => {}
+            }
+        } else {
+            drop(asked);
+        }
+        let mut all = locked(&self.waiting);
+        all.get_mut(&name).into_iter().for_each(|pair| pair.retain(|it| !it.is_closed()));
+        if all.get(&name).is_some_and(Vec::is_empty) {
+            all.remove(&name);
+        }
+    }
+
+    /// The answer to a client's request: for the address (4), or for the activation (6.3.5).
+    pub async fn answer(&self, request: &Stanza) -> Option<Stanza> {
+        let (query, from, proxy) = (request.payload()?, request.from()?, request.to()?);
+        if request.iq_type() == IqType::Get {
+            let (host, port) = self.settings.public();
+            let query = ElementBuilder::new("query", ns::BYTESTREAMS).open("streamhost", ns::BYTESTREAMS);
+            let query = query.attr("jid", proxy.as_str()).attr("host", host.unwrap_or(from.domain()));
+            return Some(request.result_reply(Some(
+                &query.attr("port", port.unwrap_or(self.port).to_string()).close().build(),
+            )));
+        }
+        self.activate(from, &query)
+            .await
+            .map_or_else(|error| request.error_reply(error), |()| Some(request.result_reply(None)))
+    }
+
+    async fn activate(&self, from: &Jid, query: &Element) -> Result<(), StanzaError> {
+        let target =
+            query.child("activate", ns::BYTESTREAMS).and_then(|it| Jid::parse(it.text().trim()).ok());
+        let (id, target) = query.attribute("sid").zip(target).ok_or(Condition::BadRequest)?;
+        let hash = data_encoding::HEXLOWER.encode(&Sha1::digest(format!("{id}{from}{target}")));
+        let name = Name::try_from(hash.as_bytes()).map_err(|_| Condition::InternalServerError)?;
+        let most = self.settings.transfers_per_account_max as usize;
+        let place = self.accounts.take(from.bare().to_owned(), most, TRANSFERS_MAX).ok_or_else(|| {
+            let text = format!(
+                "The limit of transfers at a time is {most} for an account, and {TRANSFERS_MAX} in all."
+            );
+            StanzaError::new(Condition::ResourceConstraint).with_text(text)
+        })?;
+        let pair = {
+            let mut all = locked(&self.waiting);
+            match all.get(&name).map_or(0, Vec::len) {
+                0 => return Err(Condition::ItemNotFound.into()),
+                1 => return Err(Condition::NotAllowed.into()),
+                _ => all.remove(&name).unwrap_or_default(),
+            }
+        };
+        let mut sockets = Vec::new();
+        for waiting in pair {
+            let (taker, socket) = oneshot::channel();
+            waiting.send(taker).ok();
+            sockets.extend(socket.await);
+        }
+        let sockets = <[TcpStream; 2]>::try_from(sockets).map_err(|_| Condition::NotAllowed)?;
+        tokio::spawn(relay(sockets, self.settings.bytes_per_second_max, place));
+        Ok(())
+    }
+}
+
+/// Reads the greeting and the request of SOCKS5, and returns the name that it asks for.
+async fn read_request(socket: &mut TcpStream) -> io::Result<Name> {
+    let expect =
+        |is_met: bool| if is_met { Ok(()) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) };
+    expect(socket.read_u8().await? == 5)?;
+    let mut methods = vec![0; socket.read_u8().await?.into()];
+    socket.read_exact(&mut methods).await?;
+    // Only the method without a login is offered.
+    socket.write_all(&[5, if methods.contains(&0) { 0 } else { 0xff }]).await?;
+    expect(methods.contains(&0))?;
+    let (mut head, mut name) = ([0; 5], [0; 40]);
+    socket.read_exact(&mut head).await?;
+    expect(head == [5, 1, 0, 3, 40])?;
+    socket.read_exact(&mut name).await?;
+    socket.read_u16().await?;
+    name.make_ascii_lowercase();
+    Ok(name)
+}
+
+/// Copies both ways, until both sides have ended or are silent.
+async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: Place) {
+    let ((from_one, to_one), (from_other, to_other)) = (one.split(), other.split());
+    // The time at which the last bytes were paid for.
+    let paid = Mutex::new(Instant::now());
+    let copy = async |mut from: tokio::net::tcp::ReadHalf<'_>, mut to: tokio::net::tcp::WriteHalf<'_>| {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        while let count @ 1.. = from.read(&mut chunk).await? {
+            to.write_all(chunk.get(..count).unwrap_or_default()).await?;
+            let until = {
+                let mut paid = locked(&paid);
+                // A timer is a little late, and that must not count.
+                let earliest = Instant::now().checked_sub(Duration::from_millis(100)).unwrap_or(*paid);
+                *paid = earliest.max(*paid) + Duration::from_secs_f64(count as f64 / bytes_per_second as f64);
+                *paid
+            };
+            sleep_until(until).await;
+        }
+        to.shutdown().await
+    };
+    let silence = async {
+        while let Some(end) = { Some(*locked(&paid) + IDLE_TIME).filter(|end| *end > Instant::now()) } {
+            sleep_until(end).await;
+        }
+    };
+    tokio::select! {
+        _ = async { tokio::try_join!(copy(from_one, to_other), copy(from_other, to_one)) } => {}
+        () = silence => {}
+    }
+}

@@ -1,0 +1,97 @@
+//! Apple Push Notification service, by HTTP/2 and a signed token.
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+use stentor_entities::protocol::push::{Device, Notification, Registered};
+use stentor_outbound::HttpClient;
+use tokio::sync::Mutex;
+
+use crate::Outcome;
+use crate::app::{now, post};
+use crate::content::{alert, data, fitted, is_set, is_urgent, time_to_live};
+use crate::jwt::Signer;
+
+const URL: &str = "https://api.push.apple.com";
+/// For the builds of developers, which register with the `mode` `dev`.
+const SANDBOX: &str = "https://api.sandbox.push.apple.com";
+/// Seconds for which a token is used. Apple demands 20 to 60 minutes.
+const TOKEN_LASTS: u64 = 40 * 60;
+
+pub(crate) struct Apns {
+    url: Option<String>,
+    key: Signer,
+    key_id: String,
+    team_id: String,
+    topic: String,
+    /// The value of the header `authorization`, and when it was signed.
+    bearer: Mutex<(u64, String)>,
+}
+
+impl Apns {
+    pub(crate) fn new(
+        pem: &[u8],
+        (key_id, team_id): (String, String),
+        topic: String,
+        url: Option<&str>,
+    ) -> Result<Self, String> {
+        let (url, key) = (url.map(str::to_owned), Signer::es256(pem)?);
+        Ok(Self { url, key, key_id, team_id, topic, bearer: Mutex::default() })
+    }
+
+    async fn bearer(&self) -> Result<String, Outcome> {
+        let (mut bearer, now) = (self.bearer.lock().await, now());
+        if now.abs_diff(bearer.0) >= TOKEN_LASTS {
+            let token = self.key.sign(Some(&self.key_id), &json!({ "iss": self.team_id, "iat": now }))?;
+            *bearer = (now, format!("bearer {token}"));
+        }
+        Ok(bearer.1.clone())
+    }
+
+    pub(crate) async fn send(
+        &self,
+        client: &HttpClient,
+        to: &Registered,
+        notification: &Notification,
+    ) -> Result<Outcome, Outcome> {
+        let device = &to.device;
+        let origin =
+            self.url.as_deref().unwrap_or(if device.get("mode") == Some("dev") { SANDBOX } else { URL });
+        let url = format!(
+            "{origin}/3/device/{}",
+            utf8_percent_encode(device.id().unwrap_or_default(), NON_ALPHANUMERIC)
+        );
+        let (is_shown, bearer) = (alert(device, notification).is_some(), self.bearer().await?);
+        let expiration = (now() + time_to_live(device, notification)).to_string();
+        let mut headers = vec![
+            ("authorization", &*bearer),
+            ("apns-topic", &self.topic),
+            ("apns-push-type", if is_shown { "alert" } else { "background" }),
+            ("apns-priority", if is_shown && is_urgent(device, notification) { "10" } else { "5" }),
+            ("apns-expiration", &expiration),
+        ];
+        // A repeat replaces the first notification. Other servers' rooms may have any ids.
+        let id = notification.id.as_deref().filter(|id| id.bytes().all(|byte| byte.is_ascii_graphic()));
+        headers.extend(id.map(|id| ("apns-collapse-id", id)));
+        let (answer, json) =
+            post(client, &url, &headers, fitted(notification, |it| payload(device, it))).await?;
+        let reason = json.get("reason").and_then(Value::as_str);
+        // A device that has registered again since that time exists.
+        let is_renewed = json.get("timestamp").and_then(Value::as_u64).is_some_and(|ended| ended < to.since);
+        let is_gone = answer.status() == 410 && matches!(reason, Some("Unregistered" | "ExpiredToken"));
+        Ok(Outcome::of(&answer, reason).gone_if(is_gone && !is_renewed))
+    }
+}
+
+/// iOS seldom starts an app for a notification that shows nothing. So one without a text has a general one, which the app
+/// may replace.
+fn payload(device: &Device, notification: &Notification) -> Value {
+    let aps = alert(device, notification).map_or(json!({ "content-available": 1 }), |text| {
+        let is_mutable = notification.last_message_body.is_none() || is_set(device, "mutable_content");
+        json!({
+            "alert": { "title": notification.last_message_sender, "body": text },
+            "badge": notification.message_count, "sound": device.get("sound").unwrap_or("default"),
+            "category": device.get("click_action"), "mutable-content": is_mutable.then_some(1),
+        })
+    });
+    data(notification).into_iter().chain([("aps".to_owned(), aps)]).collect()
+}

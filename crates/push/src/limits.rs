@@ -1,0 +1,20 @@
+//! The limits of calls to push services.
+
+use std::time::Duration;
+
+/// Bytes of a key's file.
+pub(crate) const KEY_BYTES_MAX: u64 = 64 * 1024;
+/// The time for one call.
+pub(crate) const CALL_TIME: Duration = Duration::from_secs(10);
+/// Bytes of an answer.
+pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024;
+/// Characters of an answer that an operator sees.
+pub(crate) const SHOWN_MAX: usize = 200;
+/// Calls for one app that are under way. Further ones wait as long as a call may take.
+pub(crate) const CALLS_MAX: usize = 256;
+/// The longest pause that a service can ask for.
+pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// Bytes of a notification. All three services take 4,096, of which the encryption of Web Push needs 103.
+pub(crate) const PAYLOAD_BYTES_MAX: usize = 3_993;
+/// Seconds for which a service keeps a notification for a device that is away.
+pub(crate) const TIME_TO_LIVE: u64 = 24 * 3_600;
