@@ -2,7 +2,7 @@
 //!
 //! Accounts, devices, rooms, nodes, streams, stays and messages are named by their index.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Milliseconds since the start of the run.
@@ -62,6 +62,8 @@ pub(crate) struct Device {
 pub(crate) struct Room {
     pub(crate) jid: String,
     pub(crate) site: Site,
+    /// The accounts that subscribe to it. Nobody enters such a room.
+    pub(crate) subscribers: Vec<usize>,
 }
 
 /// A PubSub node of the cluster, whose notifications wait for their subscribers.
@@ -102,6 +104,10 @@ impl Cast {
 
     pub(crate) fn room_jid(&self, room: usize) -> &str {
         self.rooms.get(room).map_or("", |room| &room.jid)
+    }
+
+    pub(crate) fn room_subscribers(&self, room: usize) -> &[usize] {
+        self.rooms.get(room).map_or(&[], |room| &room.subscribers)
     }
 
     pub(crate) fn nickname(&self, device: usize) -> &str {
@@ -297,6 +303,8 @@ pub(crate) struct History {
     pub(crate) has_script: bool,
     pub(crate) waits: Vec<Wait>,
     pub(crate) sleeps: Vec<Sleep>,
+    /// For each account that has read its list of chats in the end: the unread count of each address.
+    pub(crate) unread: BTreeMap<usize, BTreeMap<String, u64>>,
     /// Devices that were not served when all was healed, and what they waited for.
     pub(crate) unserved: Vec<(usize, String)>,
     pub(crate) resumptions: u64,

@@ -135,6 +135,7 @@ impl Run<'_> {
             has_component: kinds.contains(&Kind::Component),
             webhook: receiver.map(|receiver| (receiver.address, receiver.secret())),
             has_script: receiver.is_some() && kinds.contains(&Kind::Scripts),
+            has_push_app: receiver.is_some() && kinds.contains(&Kind::Push),
             has_standby: self.schedule.find(faults::Kind::needs_standby).is_some(),
             shifts_clocks: self.schedule.find(faults::Kind::needs_faketime).is_some(),
             cuts_power: self.schedule.find(|kind| kind == faults::Kind::PowerCut).is_some(),
@@ -153,7 +154,17 @@ impl Run<'_> {
             tag: format!("chaos{:06x}", random::fresh()? >> 40),
             seed: self.seed,
             accounts: self.accounts,
-            kinds: self.options.traffic(),
+            push_service: receiver
+                .as_ref()
+                .map(|it| it.address)
+                .filter(|_| self.options.traffic().contains(&Kind::Push)),
+            // The format level before an upgrade has no subscribers.
+            kinds: self
+                .options
+                .traffic()
+                .into_iter()
+                .filter(|it| *it != Kind::Subscribers || self.upgrade.is_none())
+                .collect(),
             interval: ((1000.0 * f64::from(self.options.clients) / self.options.rate()) as Millis)
                 .clamp(1, 1 << 32),
         };

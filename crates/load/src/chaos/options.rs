@@ -264,9 +264,10 @@ impl Options {
     /// The user's own cluster, if the options name one.
     pub(super) fn own_cluster(&self) -> Result<Option<Servers>, String> {
         let (own, kinds) = (&self.own, self.traffic());
-        if self.traffic.contains(&traffic::Kind::Scripts) && !self.traffic.contains(&traffic::Kind::Webhooks)
-        {
-            return Err("the traffic scripts needs the traffic webhooks".to_owned());
+        let needs_receiver =
+            self.traffic.iter().find(|it| matches!(it, traffic::Kind::Scripts | traffic::Kind::Push));
+        if let Some(kind) = needs_receiver.filter(|_| !self.traffic.contains(&traffic::Kind::Webhooks)) {
+            return Err(format!("the traffic {} needs the traffic webhooks", name(kind)));
         }
         if own.domain.is_some() && self.traffic.contains(&traffic::Kind::Webhooks) {
             return Err("the traffic webhooks needs a cluster that this tool starts".to_owned());

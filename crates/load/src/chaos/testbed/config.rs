@@ -3,6 +3,11 @@
 use std::io;
 use std::net::SocketAddr;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
+
 use super::database::{HOSTS_MAX, PASSWORD_FILE};
 use super::sockets::Ports;
 
@@ -138,4 +143,22 @@ pub(super) fn script(receiver: SocketAddr) -> String {
     format!(
         "[[script]]\nname = \"chaos\"\nfile = \"chaos.luau\"\nservices = {{ chaos = \"http://{receiver}/\" }}\n\n"
     )
+}
+
+/// The cluster's app for push notifications. Each of them counts the unread messages.
+pub(super) const PUSH_APP: &str = r#"[[push_app]]
+name = "chaos"
+service = "webpush"
+key_file = "push.key"
+contact = "mailto:admin@chaos.test"
+content = true
+private_addresses = true
+
+"#;
+
+/// A new key for that app, in PEM.
+pub(super) fn push_key() -> Result<String, String> {
+    let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &SystemRandom::new());
+    let key = STANDARD.encode(key.map_err(|_| "cannot make a key for push")?);
+    Ok(format!("-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n"))
 }

@@ -56,6 +56,8 @@ pub(crate) struct Design {
     pub(crate) webhook: Option<(SocketAddr, String)>,
     /// True if a script asks that receiver too.
     pub(crate) has_script: bool,
+    /// True if the cluster sends push notifications there.
+    pub(crate) has_push_app: bool,
     pub(crate) has_standby: bool,
     pub(crate) shifts_clocks: bool,
     pub(crate) cuts_power: bool,
@@ -299,6 +301,10 @@ async fn configure(
         if design.has_script {
             write(&folder.join("chaos.luau"), super::verdict::SCRIPT)?;
             webhook += &config::script(*receiver);
+        }
+        if design.has_push_app {
+            write(&folder.join("push.key"), &config::push_key()?)?;
+            webhook += config::PUSH_APP;
         }
     }
 

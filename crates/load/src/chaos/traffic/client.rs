@@ -174,6 +174,9 @@ impl Client {
             ("message", Some(result)) => {
                 self.readers.iter_mut().for_each(|reader| reader.take_result(traffic, result))
             }
+            ("message", None) if element::descendant(text, "entry").is_some() => {
+                inbox::record_unread(traffic, self.role.account, text);
+            }
             ("message", None) => {
                 let stay_in = |room| self.seats.iter().find(|seat| seat.room == room).and_then(Seat::stay);
                 inbox::record(traffic, self.stream, text, stay_in);
@@ -186,6 +189,7 @@ impl Client {
                 match (self.requests.take_answer(text), history.streams.get_mut(self.stream)) {
                     (Some(Purpose::Carbons), Some(stream)) => stream.ready = Some(now),
                     (Some(Purpose::Publication(message)), _) => history.acknowledge(message, now),
+                    (Some(Purpose::Unread), _) => _ = history.unread.entry(self.role.account).or_default(),
                     (Some(Purpose::Items(node, read)), _) => {
                         drop(history);
                         inbox::record_items(traffic, node, read, text);
@@ -197,9 +201,16 @@ impl Client {
         }
     }
 
-    fn has_push(&self) -> bool {
-        let is_of_cluster = self.traffic.cast.account_site(self.role.account) == Site::Cluster;
-        self.role.is_phone && is_of_cluster && self.traffic.plan.servers.component.is_some()
+    /// The request that enables or disables push, if the client has push.
+    fn push(&self, verb: &str) -> Option<stanzas::Query> {
+        let (plan, Role { account, device, is_phone, .. }) = (&self.traffic.plan, &self.role);
+        let has_push = *is_phone && self.traffic.cast.account_site(*account) == Site::Cluster;
+        let direct = plan.push_service.filter(|_| account % 2 == 0);
+        let direct =
+            direct.map(|service| stanzas::web_push(verb, &plan.servers.cluster.domain, service, *device));
+        let by_component =
+            || plan.servers.component.as_ref().map(|it| stanzas::push(verb, &it.domain, *device));
+        direct.or_else(by_component).filter(|_| has_push)
     }
 
     /// Begins the phase of the run, if it is new.
@@ -208,19 +219,27 @@ impl Client {
         if self.phase.replace(phase) == Some(phase) {
             return None;
         }
-        let push_service = traffic.plan.servers.component.as_ref().filter(|_| self.has_push());
-        let push = |verb| push_service.map(|service| stanzas::push(verb, &service.domain, role.device));
+        let (enable_push, disable_push) = (self.push("enable"), self.push("disable"));
+        // The laptop subscribes for the account. The room's owner does so first.
+        let follow = role
+            .follows
+            .filter(|room| !role.is_phone && role.owned_rooms.contains(room) == (phase == Phase::Create));
+        let follow = follow.map(|room| {
+            stanzas::follow_room(traffic.cast.room_jid(room), traffic.cast.nickname(role.device))
+        });
         match phase {
             Phase::Create => {
                 let owned = self.seats.iter_mut().filter(|seat| role.owned_rooms.contains(&seat.room));
                 owned.for_each(|seat| seat.enter_at(Some(now)));
                 let node = role.publishes.map(|node| stanzas::create_node(traffic, node));
                 node.into_iter()
-                    .chain(push("enable"))
+                    .chain(enable_push)
+                    .chain(follow)
                     .for_each(|query| self.requests.add(Purpose::Setup, query));
             }
             Phase::Join => {
                 self.seats.iter_mut().for_each(|seat| seat.enter_at(Some(now)));
+                follow.into_iter().for_each(|query| self.requests.add(Purpose::Setup, query));
                 if let Some((node, subscriber)) = role.subscribes {
                     let query = stanzas::subscribe(traffic, node, traffic.cast.recipient_jid(subscriber));
                     self.requests.add(Purpose::Setup, query);
@@ -230,6 +249,9 @@ impl Client {
             Phase::Drain => {}
             Phase::Read => {
                 self.readers.iter_mut().for_each(|reader| reader.begin(now));
+                if role.follows.is_some() && !role.is_phone {
+                    self.requests.add(Purpose::Unread, stanzas::unread_counts());
+                }
                 if let Some(node) = role.publishes {
                     self.requests.add(Purpose::Items(node, now), stanzas::items(traffic, node));
                 }
@@ -248,7 +270,7 @@ impl Client {
                 let node = role.publishes.map(|node| stanzas::delete_node(traffic, node));
                 rooms
                     .chain(node)
-                    .chain(push("disable"))
+                    .chain(disable_push)
                     .for_each(|query| self.requests.add(Purpose::Cleanup, query));
                 self.seats.clear();
             }
@@ -287,6 +309,9 @@ impl Client {
         let seat = self.seats.get(self.random.below(self.seats.len())).filter(|seat| seat.stay().is_some());
         let (kind, to) = match (self.random.below(100), self.role.publishes) {
             (0..70, Some(node)) if !self.requests.is_publishing() => (Kind::Nodes, Address::Node(node)),
+            (35..45, _) if self.role.follows.is_some() => {
+                (Kind::Subscribers, Address::Room(self.role.follows?))
+            }
             (0..45, _) => (Kind::Rooms, Address::Room(seat?.room)),
             (45..53, _) => {
                 let room = seat?.room;
@@ -413,7 +438,7 @@ impl Client {
 
     async fn stay_away(&mut self, absence: Absence) {
         let Some(status) = self.traffic.statuses.get(self.role.device) else { return };
-        let awaits_push = absence == Absence::Sleep && self.has_push();
+        let awaits_push = absence == Absence::Sleep && self.push("enable").is_some();
         let time = match absence {
             Absence::Lost => return,
             Absence::Crash | Absence::Logout if self.random.below(2) == 0 => 0,

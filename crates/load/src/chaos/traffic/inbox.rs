@@ -32,7 +32,7 @@ pub(super) fn record(traffic: &Traffic, stream: usize, text: &str, stay_in: impl
         order: 0,
         stream,
         stay,
-        is_carbon: copied.is_some(),
+        is_carbon: copied.is_some() && !matches!(to, Address::Room(_)),
         count: element::attribute_of(stanza, "counted", "n").and_then(|count| count.parse().ok()),
         is_delayed: element::descendant(text, "delay").is_some(),
         archive_id: archive_id(stanza, archive).map(str::to_owned),
@@ -61,6 +61,13 @@ pub(super) fn record_page(traffic: &Traffic, stream: usize, result: &str) {
     } else {
         message.pages.push((traffic.now(), stream));
     }
+}
+
+/// Records an entry of the account's list of chats.
+pub(super) fn record_unread(traffic: &Traffic, account: usize, message: &str) {
+    let [jid, unread] = ["jid", "unread"].map(|name| element::attribute_of(message, "entry", name));
+    let entry = jid.map(str::to_owned).zip(unread.and_then(|count| count.parse().ok()));
+    traffic.history.borrow_mut().unread.entry(account).or_default().extend(entry);
 }
 
 /// Records the items in the answer of a node.

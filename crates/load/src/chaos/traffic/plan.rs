@@ -26,6 +26,8 @@ pub(crate) enum Kind {
     Private,
     /// People leave rooms and enter again, also at once
     Reentry,
+    /// People subscribe to a room without entering it, and read their unread counts in the end
+    Subscribers,
     /// Publications, with durable subscriptions of accounts and of single devices
     Nodes,
     /// Phones sleep until a push wakes them, and resume their streams
@@ -40,6 +42,8 @@ pub(crate) enum Kind {
     Federation,
     /// A webhook gets the events of all messages and publications
     Webhooks,
+    /// The cluster wakes half of the phones itself, by Web Push to the webhook's receiver
+    Push,
     /// A script refuses, changes and counts messages, and asks the webhook's receiver about some
     Scripts,
 }
@@ -84,6 +88,8 @@ pub(crate) struct Plan {
     pub(crate) seed: u64,
     pub(crate) accounts: usize,
     pub(crate) kinds: Vec<Kind>,
+    /// The address of the push service, if the cluster has an app for it.
+    pub(crate) push_service: Option<SocketAddr>,
     /// The mean time between two messages of one client.
     pub(crate) interval: Millis,
 }
@@ -104,6 +110,8 @@ pub(super) struct Role {
     transport: Transport,
     pub(super) rooms: Vec<usize>,
     pub(super) owned_rooms: Vec<usize>,
+    /// The room to which its account subscribes.
+    pub(super) follows: Option<usize>,
     pub(super) publishes: Option<usize>,
     pub(super) subscribes: Option<(usize, Recipient)>,
 }
@@ -149,7 +157,7 @@ impl Plan {
                     2 if has_web => Transport::Bosh,
                     _ => Transport::Tcp,
                 };
-                let (rooms, owned_rooms, publishes, subscribes) = Default::default();
+                let (rooms, owned_rooms, follows, publishes, subscribes) = Default::default();
                 let role = Role {
                     device: roles.len(),
                     account,
@@ -157,6 +165,7 @@ impl Plan {
                     transport,
                     rooms,
                     owned_rooms,
+                    follows,
                     publishes,
                     subscribes,
                 };
@@ -174,6 +183,9 @@ impl Plan {
                     Site::OtherServer,
                     group.iter_mut().filter(|role| role.account % 2 == 1),
                 );
+            }
+            if self.has(Kind::Subscribers) {
+                self.add_subscribed_room(&mut cast, group);
             }
             if self.has(Kind::Nodes) {
                 self.add_node(&mut cast, group);
@@ -196,7 +208,23 @@ impl Plan {
         owner.owned_rooms.push(room);
         occupants.into_iter().for_each(|role| role.rooms.push(room));
         let jid = format!("{}-{room}@{}", self.tag, self.servers.at(site).rooms_domain);
-        cast.rooms.push(Room { jid, site });
+        cast.rooms.push(Room { jid, site, subscribers: Vec::new() });
+    }
+
+    /// Adds a room to which the group's accounts at the cluster subscribe. The first laptop creates it.
+    fn add_subscribed_room(&self, cast: &mut Cast, group: &mut [Role]) {
+        let (room, mut subscribers) = (cast.rooms.len(), Vec::new());
+        for role in group.iter_mut().filter(|role| cast.account_site(role.account) == Site::Cluster) {
+            role.follows = Some(room);
+            role.owned_rooms.extend(subscribers.is_empty().then_some(room));
+            subscribers.extend((!role.is_phone).then_some(role.account));
+        }
+        let jid = format!("{}-{room}@{}", self.tag, self.servers.cluster.rooms_domain);
+        cast.rooms.extend((!subscribers.is_empty()).then_some(Room {
+            jid,
+            site: Site::Cluster,
+            subscribers,
+        }));
     }
 
     /// Adds a node. The first laptop publishes. Each phone subscribes, for itself or for its account.

@@ -1,4 +1,5 @@
 //! The receiver of the cluster's webhook. It checks each signature, and refuses some requests, as a backend does.
+//! It is also the service for Web Push.
 
 use std::cell::Cell;
 use std::io;
@@ -33,6 +34,8 @@ pub(crate) struct Receiver {
 
 #[derive(Default)]
 struct Request {
+    /// The phone to wake, if this is a notification.
+    device: Option<usize>,
     id: String,
     timestamp: String,
     signatures: String,
@@ -71,6 +74,12 @@ impl Receiver {
         let mut socket = BufReader::new(socket);
         loop {
             let request = Request::read(&mut socket).await?;
+            if let Some(phone) = request.device.and_then(|device| traffic.statuses.get(device)) {
+                phone.has_push.set(true);
+                traffic.history.borrow_mut().pushes += 1;
+                socket.write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n").await.ok()?;
+                continue;
+            }
             let turn = self.requests.replace(self.requests.get() + 1) % REFUSED_ONE_IN;
             if turn == 0 {
                 socket.write_all(b"HTTP/1.1 503 Not Now\r\nContent-Length: 0\r\n\r\n").await.ok()?;
@@ -123,6 +132,8 @@ impl Request {
             if line.is_empty() {
                 break;
             }
+            let path = line.strip_prefix("POST /push/").and_then(|rest| rest.split_once(' '));
+            request.device = request.device.or(path.and_then(|(device, _)| device.parse().ok()));
             let (name, value) = line.split_once(':').unwrap_or_default();
             let value = value.trim().to_owned();
             match &*name.to_ascii_lowercase() {

@@ -22,6 +22,8 @@ pub(super) enum Purpose {
     Publication(usize),
     /// Reads the items of this node, which began at that time.
     Items(usize, Millis),
+    /// Reads the unread counts.
+    Unread,
 }
 
 struct Request {

@@ -1,5 +1,7 @@
 //! The stanzas that clients send, and the label by which a message is recognised.
 
+use std::net::SocketAddr;
+
 use super::Traffic;
 use crate::chaos::history::{Address, ITEMS_READ};
 use crate::element::escape;
@@ -63,6 +65,35 @@ pub(super) fn enable_carbons() -> Query {
 /// Enables or disables push (XEP-0357). The node at the push service is the number of the device.
 pub(super) fn push(verb: &str, service: &str, device: usize) -> Query {
     Query::set(None, format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='{device}'/>", escape(service)))
+}
+
+/// The same with the cluster's app for Web Push. The URL ends with the number of the device. Nobody decrypts the
+/// notifications, so the key is the base point of its curve.
+pub(super) fn web_push(verb: &str, domain: &str, service: SocketAddr, device: usize) -> Query {
+    const KEY: &str =
+        "BGsX0fLhLEJH-Lzm5WOkQPJ3A32BLeszoPShOUXYmMKWT-NC4v4af5uO5-tKfA-eFivOM1drMV7Oy7ZAaDe_UfU";
+    let url = format!("http://{service}/push/{device}");
+    let fields = [("app", "chaos"), ("endpoint", &url), ("p256dh", KEY), ("auth", "AAAAAAAAAAAAAAAAAAAAAA")];
+    let fields =
+        fields.map(|(name, value)| format!("<field var='{name}'><value>{value}</value></field>")).concat();
+    let form = format!("<x xmlns='jabber:x:data' type='submit'>{fields}</x>");
+    Query::set(
+        None,
+        format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='app'>{form}</{verb}>", escape(domain)),
+    )
+}
+
+/// Subscribes to a room's messages (MucSub). That creates a room which does not exist.
+pub(super) fn follow_room(room: &str, nickname: &str) -> Query {
+    let event = "<event node='urn:xmpp:mucsub:nodes:messages'/>";
+    let payload =
+        format!("<subscribe xmlns='urn:xmpp:mucsub:0' nick='{}'>{event}</subscribe>", escape(nickname));
+    Query::set(Some(room.to_owned()), payload)
+}
+
+/// Asks for the unread counts of all chats (XEP-0430).
+pub(super) fn unread_counts() -> Query {
+    Query { kind: "get", to: None, payload: "<inbox xmlns='urn:xmpp:inbox:1' messages='false'/>".to_owned() }
 }
 
 /// Accepts the default settings of a new room, which opens it.

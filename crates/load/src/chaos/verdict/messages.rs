@@ -222,7 +222,10 @@ fn is_for(history: &History, message: &Message, device: usize) -> bool {
     match message.to {
         Address::Chat(to) => is_party(to.account),
         Address::Occupant { device, .. } => is_party(cast.account_of(device)),
-        Address::Room(room) => history.stays.iter().any(|stay| stay.device == device && stay.room == room),
+        Address::Room(room) => {
+            cast.room_subscribers(room).contains(&cast.account_of(device))
+                || history.stays.iter().any(|stay| stay.device == device && stay.room == room)
+        }
         Address::Node(node) => {
             cast.subscribers(node).iter().any(|subscriber| cast.is_meant(device, *subscriber))
         }

@@ -9,6 +9,7 @@ mod pushes;
 mod recovery;
 mod rooms;
 mod scripts;
+mod subscribers;
 #[cfg(test)]
 mod tests;
 
@@ -38,13 +39,14 @@ pub(crate) enum Check {
     ThrownOut,
     Events,
     Pushes,
+    Unread,
     Scripts,
     Recovery,
     Evidence,
 }
 
 impl Check {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Lost,
         Self::Doubled,
         Self::OutOfOrder,
@@ -56,6 +58,7 @@ impl Check {
         Self::ThrownOut,
         Self::Events,
         Self::Pushes,
+        Self::Unread,
         Self::Scripts,
         Self::Recovery,
         Self::Evidence,
@@ -75,6 +78,7 @@ impl Check {
             Self::ThrownOut => ("thrown out", "stays in rooms"),
             Self::Events => ("wrong events", "checks of the webhook's events"),
             Self::Pushes => ("not woken", "sleeps of phones"),
+            Self::Unread => ("wrong unread count", "chats in lists"),
             Self::Scripts => ("script disobeyed", "checks of the script's work"),
             Self::Recovery => ("not served again", "clients and recoveries"),
             Self::Evidence => ("too little traffic", "minimums"),
@@ -144,6 +148,9 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
     rooms::check_order(history, &mut findings);
     rooms::check_occupants(history, &mut findings);
     rooms::check_removals(history, &mut findings);
+    subscribers::check_due(history, &mut findings);
+    subscribers::check_order(history, &mut findings);
+    subscribers::check_unread(history, &mut findings);
     archives::check(history, &mut findings);
     events::check_due(history, &mut findings);
     events::check_arrivals(history, &mut findings);
@@ -171,6 +178,7 @@ pub(crate) fn missing_deliveries(history: &History) -> usize {
     let mut findings = Findings::default();
     messages::check_due(history, &mut findings);
     rooms::check_due(history, &mut findings);
+    subscribers::check_due(history, &mut findings);
     events::check_due(history, &mut findings);
     findings.violations.len()
 }
@@ -258,6 +266,7 @@ fn kind(history: &History, message: &Message) -> &'static str {
             (_, Site::Cluster) => "chats from the other server",
             _ => "chats at the other server",
         },
+        Address::Room(room) if !cast.room_subscribers(room).is_empty() => "rooms with subscribers",
         Address::Room(room) if cast.room_site(room) == Site::Cluster => "rooms of the cluster",
         Address::Room(_) => "rooms of the other server",
         Address::Occupant { .. } => "private messages in rooms",

@@ -1,4 +1,4 @@
-//! The rule for push: a chat wakes a sleeping phone.
+//! The rule for push: a chat, or a message of a subscribed room, wakes a sleeping phone.
 
 use super::{Check, Findings};
 use crate::chaos::history::{Address, History, Millis};
@@ -13,7 +13,13 @@ pub(super) fn check(history: &History, findings: &mut Findings) {
         let first = history.messages.partition_point(|message| message.sent <= sleep.from);
         let later = history.messages.iter().enumerate().skip(first);
         let missed = later.take_while(|(_, message)| message.sent < sleep.until).find(|(_, message)| {
-            matches!(message.to, Address::Chat(to) if to.account == account)
+            let is_for_account = match message.to {
+                Address::Chat(to) => to.account == account,
+                Address::Room(room) => history.cast.room_subscribers(room).contains(&account),
+                Address::Occupant { .. } | Address::Node(_) => false,
+            };
+            is_for_account
+                && history.account_of(message.stream) != account
                 && message.errors.is_empty()
                 && message.acknowledged.is_some_and(|at| at + WOKEN_WITHIN <= sleep.until)
         });

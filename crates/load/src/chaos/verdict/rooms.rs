@@ -69,7 +69,7 @@ pub(super) fn check_order(history: &History, findings: &mut Findings) {
 }
 
 /// The messages of the room's archive, with their numbers. Those that it has twice have no single place.
-fn in_order(history: &History, room: usize) -> Vec<(usize, &Message)> {
+pub(super) fn in_order(history: &History, room: usize) -> Vec<(usize, &Message)> {
     let archives = history.archives.iter().filter(|archive| archive.owner == Owner::Room(room));
     let numbers: Vec<usize> =
         archives.flat_map(|archive| &archive.entries).map(|(number, _)| *number).collect();

@@ -33,7 +33,7 @@ fn cast() -> Cast {
         }
         cast.accounts.push(Account { jid: name.to_owned(), site });
     }
-    cast.rooms.push(Room { jid: "room".to_owned(), site: Site::Cluster });
+    cast.rooms.push(Room { jid: "room".to_owned(), site: Site::Cluster, subscribers: Vec::new() });
     let subscribers = vec![Recipient { account: BOB, device: Some(BOB_PHONE) }];
     cast.nodes.push(Node { name: "node".to_owned(), subscribers });
     cast
@@ -330,6 +330,32 @@ fn chat_wakes_a_sleeping_phone() {
     let (woken, short, later) =
         (Sleep { is_woken: true, ..sleep }, Sleep { until: 9_000, ..sleep }, Sleep { from: 10, ..sleep });
     check(&[], |history| history.sleeps = vec![woken, short, later, Sleep { device: ANN_PHONE, ..sleep }]);
+}
+
+#[test]
+fn subscriber_gets_each_message_in_order() {
+    let check = |expected: &[Check], plant: fn(&mut History)| {
+        check(expected, |history| {
+            (history.cast.rooms[0].subscribers, history.stays, history.views) =
+                (vec![ANN, BOB], vec![], vec![]);
+            history.messages.iter_mut().flat_map(|it| &mut it.arrivals).for_each(|it| it.stay = None);
+            let counts =
+                |room| [("ann".to_owned(), 3), ("eve".to_owned(), 3), ("room".to_owned(), room)].into();
+            history.unread.insert(BOB, counts(3));
+            plant(history);
+        });
+    };
+    check(&[], |_| {});
+    check(&[Check::Lost], |history| miss(history, SAID + 2, BOB_LAPTOP));
+    check(&[Check::Lost], |history| {
+        [SAID, SAID + 2].into_iter().for_each(|it| arrive(history, it, BOB_PHONE))
+    });
+    check(&[Check::OutOfOrder], |history| delay(history, SAID, BOB_LAPTOP));
+    check(&[Check::Doubled], |history| arrive(history, SAID + 2, BOB_LAPTOP));
+    check(&[Check::Unread], |history| {
+        history.unread.entry(BOB).or_default().retain(|chat, _| chat != "room")
+    });
+    check(&[Check::Unread], |history| history.unread.entry(ANN).or_default().extend([("bob".to_owned(), 1)]));
 }
 
 #[test]
