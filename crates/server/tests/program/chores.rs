@@ -15,7 +15,7 @@ fn told(server: &Server, command: &str) -> Value {
 
 /// Checks the exit code of a command, and that its text has this part.
 #[track_caller]
-fn prints(server: &Server, command: &str, code: i32, expected: &str) -> String {
+pub(crate) fn prints(server: &Server, command: &str, code: i32, expected: &str) -> String {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(

@@ -185,9 +185,10 @@ fn each_live_setting_has_a_test() {
     let rows = TABLES.iter().copied().flatten().map(|(setting, ..)| *setting);
     let mut tested: Vec<_> = rows.chain(ELSEWHERE.iter().map(|(setting, _)| *setting)).collect();
     let settings = Config::settings().into_iter().filter(|setting| setting.reload == Reload::Live);
-    // A reload replaces a provider, a script and a list as a whole. The folders providers and scripts change them.
-    let is_whole =
-        |name: &str| ["host.login.", "script.", "block_list."].iter().any(|it| name.starts_with(it));
+    // A reload replaces a provider, a script, a list and an app as a whole. Their own tests change them.
+    let is_whole = |name: &str| {
+        ["host.login.", "script.", "block_list.", "push_app."].iter().any(|it| name.starts_with(it))
+    };
     let names = settings.map(|setting| setting.name);
     let mut live: Vec<_> = names.filter(|name| !is_whole(name)).collect();
     tested.sort_unstable();

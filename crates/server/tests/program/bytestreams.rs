@@ -1,0 +1,84 @@
+//! The proxy for files, with raw sockets. `scripts/test.d/bytestreams` has real clients and a cluster.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
+
+use sha1::{Digest, Sha1};
+
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::{Client, DEADLINE, ask, attribute};
+
+const PROXY: &str = "proxy.example.org";
+const NS: &str = "http://jabber.org/protocol/bytestreams";
+const SENDER: &str = "juliet@example.org/a";
+const TARGET: &str = "romeo@example.net/b";
+
+/// Connects for the transfer `id`. Returns the socket, if the proxy has accepted it.
+fn connect(port: u16, id: &str) -> Option<TcpStream> {
+    let mut socket = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    let hash = Sha1::digest(format!("{id}{SENDER}{TARGET}"));
+    let name = hash.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+    socket.write_all(&[&[5, 1, 0, 5, 1, 0, 3, 40], name.as_bytes(), &[0, 0]].concat()).unwrap();
+    let mut answers = [0; 2 + 47];
+    socket.read_exact(&mut answers).unwrap();
+    (answers[3] == 0).then_some(socket)
+}
+
+fn activate(client: &mut Client, id: &str) -> String {
+    ask(
+        client,
+        PROXY,
+        "set",
+        &format!("<query xmlns='{NS}' sid='{id}'><activate>{TARGET}</activate></query>"),
+    )
+}
+
+fn online(server: &Server, full: &str) -> Client {
+    server.account(full.split('/').next().unwrap());
+    Client::online(server, address("bytestreams"), full)
+}
+
+#[test]
+fn only_the_requester_joins_two_connections_within_its_limit() {
+    let server = Server::start(&[
+        ("STENTOR__BYTESTREAMS__LISTEN", "['127.0.0.1:0']"),
+        ("STENTOR__BYTESTREAMS__TRANSFERS_PER_ACCOUNT_MAX", "1"),
+    ]);
+    let mut juliet = online(&server, SENDER);
+    assert!(
+        ask(&mut juliet, "example.org", "get", "<query xmlns='http://jabber.org/protocol/disco#items'/>")
+            .contains(PROXY)
+    );
+    let host = ask(&mut juliet, PROXY, "get", &format!("<query xmlns='{NS}'/>"));
+    let port = attribute(host.split("</query>").next().unwrap(), "port").unwrap().parse().unwrap();
+
+    assert!(activate(&mut juliet, "1").contains("item-not-found"));
+    let mut target = connect(port, "1").unwrap();
+    assert!(activate(&mut juliet, "1").contains("not-allowed"));
+    let mut sender = connect(port, "1").unwrap();
+    assert!(connect(port, "1").is_none());
+    assert!(activate(&mut online(&server, "nurse@example.org/a"), "1").contains("item-not-found"));
+    assert!(activate(&mut juliet, "1").contains("type='result'"));
+
+    let second = [connect(port, "2"), connect(port, "2")];
+    assert!(activate(&mut juliet, "2").contains("resource-constraint"));
+    sender.write_all(b"a file").unwrap();
+    sender.shutdown(Shutdown::Write).unwrap();
+    let mut file = String::new();
+    target.read_to_string(&mut file).unwrap();
+    assert_eq!(file, "a file");
+    drop(target);
+    let juliet = std::cell::RefCell::new(juliet);
+    wait_for("the free place", || activate(&mut juliet.borrow_mut(), "2").contains("type='result'"));
+    drop(second);
+}
+
+#[test]
+fn no_proxy_unless_the_settings_name_it() {
+    let server = Server::start(&[]);
+    let mut juliet = online(&server, SENDER);
+    let items =
+        ask(&mut juliet, "example.org", "get", "<query xmlns='http://jabber.org/protocol/disco#items'/>");
+    assert!(items.contains("rooms.example.org") && !items.contains(PROXY), "{items}");
+}

@@ -1,0 +1,149 @@
+//! The program calls a mock of FCM on loopback. `scripts/test.d/push` has the counterparts of the other services.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::chores::prints;
+use stentor_testkit::checked::{Server, address, wait_for};
+use stentor_testkit::client::{Client, ask};
+use stentor_testkit::debian::debian_package;
+use stentor_testkit::mock_service::MockService;
+
+const JULIET: &str = "juliet@example.org";
+const PUSH_TEST: &str = "push test juliet@example.org";
+
+fn key(algorithm: &str) -> String {
+    debian_package("openssl", "openssl").unwrap();
+    let key = Command::new("openssl").args(["genpkey", "-algorithm"]).args(algorithm.split(' ')).output();
+    String::from_utf8(key.unwrap().stdout).unwrap()
+}
+
+/// Replaces the settings of the one app, and reloads.
+fn configure(server: &Server, settings: &str, code: i32, expected: &str) {
+    let file = server.folder().join("stentor.toml");
+    let text = fs::read_to_string(&file).unwrap();
+    let rest = text.split("[[push_app]]").next().unwrap();
+    fs::write(file, format!("{rest}\n[[push_app]]\nname = 'app'\nkey_file = 'key'\n{settings}\n")).unwrap();
+    prints(server, "reload", code, expected);
+}
+
+/// Juliet's phone registers, and goes offline.
+fn registers(server: &Server, fields: &[(&str, &str)]) {
+    server.account(JULIET);
+    let mut phone = Client::online(server, address("push"), &format!("{JULIET}/phone"));
+    let field = |(name, value): &(&str, &str)| format!("<field var='{name}'><value>{value}</value></field>");
+    let form = fields.iter().map(field).collect::<Vec<_>>().concat();
+    let enable = format!(
+        "<enable xmlns='urn:xmpp:push:0' jid='pubsub.example.org' node='n'><x xmlns='jabber:x:data' type='submit'>{form}</x></enable>"
+    );
+    assert!(ask(&mut phone, "", "set", &enable).contains("type='result'"));
+    phone.send("</stream:stream>");
+    phone.rest();
+}
+
+fn with_fcm() -> (Server, MockService) {
+    let (server, google) = (Server::start(&[]), MockService::start());
+    let account = json!({ "project_id": "p", "client_email": "a@b.example", "token_uri": google.url, "private_key": key("RSA") });
+    fs::write(server.folder().join("key"), account.to_string()).unwrap();
+    let url = google.url.strip_suffix("/auth").unwrap();
+    configure(&server, &format!("service = 'fcm'\ncontent = true\nurl = '{url}'"), 0, "");
+    registers(&server, &[("service", "fcm"), ("device_id", "token")]);
+    server.account("romeo@example.org");
+    (server, google)
+}
+
+/// Accepts the login, and gives each notification this answer.
+fn answers(google: &MockService, status: u16, code: &str) {
+    let error = json!({ "error": { "details": [{ "errorCode": code }] } }).to_string();
+    google.answers(move |request| match request.starts_with("POST /auth ") {
+        true => Some((200, json!({ "access_token": "bearer-1", "expires_in": 3600 }).to_string())),
+        false => Some((status, error.clone())),
+    });
+}
+
+fn notifications(google: &MockService) -> Vec<Value> {
+    let all = google.requests().into_iter().filter(|it| it.starts_with("POST /v1/projects/p/messages:send "));
+    all.inspect(|request| assert!(request.contains("authorization: Bearer bearer-1"), "{request}"))
+        .map(|request| {
+            serde_json::from_str::<Value>(request.split_once("\n\n").unwrap().1).unwrap()["message"].take()
+        })
+        .collect()
+}
+
+fn romeo_writes(server: &Server, text: &str) {
+    let mut romeo = Client::online(server, address("push"), "romeo@example.org/a");
+    romeo.send(&format!("<message to='{JULIET}' type='chat' id='m'><body>{text}</body></message>"));
+    romeo.settle();
+}
+
+#[test]
+fn message_is_shown_and_fits() {
+    let (server, google) = with_fcm();
+    answers(&google, 200, "");
+    romeo_writes(&server, &"\"ü".repeat(3_000));
+    wait_for("the notification", || !notifications(&google).is_empty());
+    let message = notifications(&google).remove(0);
+    assert_eq!(message["token"], "token");
+    assert_eq!(message["data"]["last-message-sender"], "romeo@example.org");
+    assert_eq!(message["data"]["message-count"], "1");
+    assert!(message["data"]["last-message-body"].as_str().unwrap().starts_with("\"ü\"ü"));
+    assert!(message.to_string().len() <= 4_096);
+}
+
+#[test]
+fn notification_is_repeated_after_a_kill() {
+    let (server, google) = with_fcm();
+    answers(&google, 503, "UNAVAILABLE");
+    romeo_writes(&server, "Hello");
+    wait_for("the first call", || !notifications(&google).is_empty());
+    let says = |command: &[&str]| String::from_utf8(server.command(command).stdout).unwrap();
+    wait_for("the answer in the trace", || {
+        says(&["trace", JULIET, "romeo@example.org"]).contains("UNAVAILABLE")
+    });
+    assert!(says(&["push", "list"]).contains("UNAVAILABLE"));
+
+    answers(&google, 200, "");
+    let before = notifications(&google).len();
+    let _server = server.kill_and_restart();
+    wait_for("the repeat", || notifications(&google).len() > before);
+    assert_eq!(notifications(&google).pop().unwrap()["data"]["last-message-sender"], "romeo@example.org");
+}
+
+#[test]
+fn only_an_unregistered_device_is_forgotten() {
+    let (server, google) = with_fcm();
+    for (status, code) in [(403, "SENDER_ID_MISMATCH"), (404, "NOT_FOUND"), (400, "INVALID_ARGUMENT")] {
+        answers(&google, status, code);
+        prints(&server, PUSH_TEST, 1, code);
+    }
+    configure(&server, "service = 'apns'", 1, "key");
+    answers(&google, 200, "");
+    prints(&server, PUSH_TEST, 0, "accepted");
+
+    answers(&google, 404, "UNREGISTERED");
+    romeo_writes(&server, "Hello");
+    let is_forgotten =
+        || String::from_utf8_lossy(&server.command(&["push", "test", JULIET]).stderr).contains("no client");
+    wait_for("the end of the registration", is_forgotten);
+}
+
+#[test]
+fn web_push_calls_no_private_address_unless_allowed() {
+    let (server, service) = (Server::start(&[]), MockService::start());
+    service.always(201, "");
+    fs::write(server.folder().join("key"), key("EC -pkeyopt ec_paramgen_curve:P-256")).unwrap();
+    let settings = "service = 'webpush'\ncontact = 'mailto:admin@example.org'";
+    configure(&server, settings, 0, "");
+    // Any point of the curve will do as the browser's key.
+    let listed = server.told(&["push", "list"]);
+    let point = listed["entries"][0]["public_key"].as_str().unwrap();
+    let url = service.url.replace("http://127.0.0.1", "https://localhost");
+    registers(
+        &server,
+        &[("app", "app"), ("endpoint", &url), ("p256dh", point), ("auth", "AAAAAAAAAAAAAAAAAAAAAA")],
+    );
+    prints(&server, PUSH_TEST, 1, "a public address");
+    assert_eq!(service.requests(), [""; 0]);
+}
