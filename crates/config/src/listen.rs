@@ -109,7 +109,7 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
         return;
     }
     let Some(last) = root.node(&["listen", "c2s_tls"]) else { return };
-    if config.listen.c2s.is_empty() && config.listen.c2s_tls.is_empty() {
+    if config.listen.c2s.is_empty() && config.listen.c2s_tls.is_empty() && config.web.listen.is_empty() {
         reader.mistakes.push(Mistake {
             severity: Severity::Warning,
             place: last.place.clone(),
