@@ -50,6 +50,13 @@ fn stanza_of(event: &Event) -> Option<&Stanza> {
     }
 }
 
+/// True if another server's stream has put one stanza right behind the other. Then it cannot be decided before that one,
+/// whoever has sent it. If it were declined, the whole stream would pause until its repeat.
+fn is_next_in_stream(later: &Event, earlier: &Event) -> bool {
+    matches!((later, earlier), (Event::Command(_, Command::Deliver(later)), Event::Command(_, Command::Deliver(earlier)))
+        if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
+}
+
 impl Line {
     fn takes(&self, event: &Event) -> bool {
         use FromSession::{Detached, EnableManagement, Inbound, Passed, Request};
@@ -62,6 +69,7 @@ impl Line {
             (Some(_), _) => false,
             (None, _) => {
                 stanza_of(event).and_then(Stanza::from).is_some_and(|it| it.bare() == self.from.bare())
+                    || self.events.iter().any(|earlier| is_next_in_stream(event, earlier))
             }
         }
     }
@@ -153,5 +161,23 @@ impl Verdict {
             Self::Wait => parked.begin(stanza),
         }
         Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_engine::{Ask, Delivery};
+
+    #[test]
+    fn next_stanza_of_a_stream_waits_in_the_line() {
+        let delivery = |sender: &str, stream, number, previous| {
+            let stanza = Stanza::parse(&format!("<message from='{sender}@far.example'/>")).unwrap();
+            Event::Command(Ask(0), Command::Deliver(Delivery { stream, number, previous, stanza }))
+        };
+        let (from, events) = (Jid::parse("a@far.example").unwrap(), [delivery("a", 1, 5, None)].into());
+        let line = Line { from, client: None, events, bytes: 0 };
+        assert!(line.takes(&delivery("b", 1, 9, Some(5))));
+        assert!(!line.takes(&delivery("b", 2, 9, Some(5))) && !line.takes(&delivery("b", 1, 9, None)));
     }
 }
