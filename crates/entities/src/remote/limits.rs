@@ -2,7 +2,7 @@
 //! milliseconds.
 
 /// Stanzas that wait for one pair of domains. When there is no room, a message stays with its sender, who offers it
-/// again. Other stanzas are refused.
+/// again. As many other stanzas may wait, and further ones are refused.
 pub(super) const WAITING_MAX: usize = 1_000;
 /// The size in bytes of the stanzas in [`WAITING_MAX`].
 pub(super) const WAITING_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -252,6 +252,14 @@ impl Link {
         self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX
     }
 
+    /// True if there is no room for a stanza that its sender does not keep. Kept messages do not count: after an outage
+    /// they fill the queue, and would make rooms remove their occupants.
+    pub(super) fn is_full_of_relayed(&self) -> bool {
+        let relayed =
+            || self.waiting.iter().filter(|item| item.name.is_none()).map(|item| item.stanza.size());
+        self.is_full() && (relayed().count() >= WAITING_MAX || relayed().sum::<usize>() >= WAITING_BYTES_MAX)
+    }
+
     pub(super) fn is_half_full(&self) -> bool {
         self.waiting.len() >= WAITING_MAX / 2 || self.bytes >= WAITING_BYTES_MAX / 2
     }

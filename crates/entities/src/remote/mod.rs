@@ -39,6 +39,7 @@ mod xep_0288_offers;
 pub use arrival::Arrival;
 pub use incoming::{Dispatch, Incoming};
 
+use crate::protocol::stay::{Advance, Receipt};
 use crate::protocol::{Internal, remote::Arrived};
 use crate::{Hosts, Watched};
 use drain::Drain;
@@ -80,6 +81,8 @@ pub struct RemoteDomain {
     /// Set while stanzas of the previous entity may arrive.
     newer: Option<Newer>,
     drain: Drain,
+    /// True once it has dropped what waited, because it moves or the process stops.
+    is_retired: bool,
     /// Further connections of the component, while it is not known whether the earlier ones still work.
     rivals: Rivals,
     /// When the next timer runs out, on the monotonic clock.
@@ -104,6 +107,7 @@ impl Entity for RemoteDomain {
             rounds: Rounds::default(),
             newer: None,
             drain: Drain::default(),
+            is_retired: false,
             rivals: Rivals::default(),
             looks: None,
         };
@@ -120,6 +124,10 @@ impl Entity for RemoteDomain {
         let is_time = matches!(event, Event::Timer(_));
         self.newer.take_if(|newer| newer.is_over(now));
         match event {
+            // It would report the dropped stanzas as handled. Their senders ask the next entity.
+            Event::Forward(_) if self.is_retired => {}
+            Event::Relay(stanza)
+                if self.is_retired && (Advance::is_in(&stanza) || Receipt::of(&stanza).is_some()) => {}
             Event::Forward(forward) => self.forwarded(now, forward, effects),
             // A stanza from the domain itself answers one of our pings. All others arrive by the peer's own streams.
             Event::Relay(stanza)
@@ -189,6 +197,7 @@ impl Entity for RemoteDomain {
             return;
         }
         self.close_all(effects);
+        self.is_retired = true;
         let links = std::mem::take(&mut self.links);
         if why == Retirement::Move {
             let unrepeated = links.into_values().flat_map(Link::into_unrepeated).map(inherited::marked);
@@ -287,7 +296,7 @@ impl RemoteDomain {
                 (Outage::of(link, now, is_component).admit(link, item), why)
             }
             _ if has_contacts && link.is_told(&item.stanza) => return,
-            _ if link.is_full() => (Some(item).filter(|item| !item.is_passing()), outcome::full()),
+            _ if link.is_full_of_relayed() => (Some(item).filter(|item| !item.is_passing()), outcome::full()),
             _ => return link.push(item),
         };
         if let Some(item) = refused {

@@ -34,7 +34,7 @@ impl Outage {
 
     /// Keeps a new stanza, if there is room. Returns it if it has to be refused.
     pub(super) fn admit(self, link: &mut Link, item: Item) -> Option<Item> {
-        match link.is_full() {
+        match link.is_full_of_relayed() {
             false => self.keep(link, item),
             true if self == Self::Short && item.is_passing() => None,
             true => link.keep_presence(item),

@@ -163,6 +163,20 @@ fn waiting_senders_are_called_when_room_is_free() {
     assert_eq!((sent.len(), sent.last().map(String::as_str)), (1_001, Some("juliet@capulet.example 0: gap")));
 }
 
+/// A room removes an occupant whose subject is refused.
+#[test]
+fn kept_messages_leave_room_for_other_stanzas() {
+    let mut scene = Scene::new();
+    for id in 1..=1_000 {
+        scene.message(id, Some(id - 1).filter(|id| *id > 0));
+    }
+    let request = "<iq from='juliet@capulet.example/a' to='montague.example' type='get' id='1'><ping xmlns='urn:xmpp:ping'/></iq>";
+    for _ in 0..1_000 {
+        assert_eq!(scene.relay(request), [""; 0]);
+    }
+    assert_eq!(scene.relay(request).len(), 1);
+}
+
 #[test]
 fn missing_message_is_requested() {
     let mut scene = Scene::new();

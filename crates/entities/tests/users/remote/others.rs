@@ -184,6 +184,31 @@ fn planned_move_passes_presence_on() {
 }
 
 #[test]
+fn retired_domain_reports_no_dropped_stanza_as_handled() {
+    use stentor_engine::LogId;
+    use stentor_entities::protocol::{Internal, stay::Advance};
+    let step = |after, clients: &[&str]| {
+        let clients = clients.iter().map(|it| stentor_xmpp::FullJid::parse(it).unwrap()).collect();
+        let step = Advance {
+            founded: 1,
+            settled: LogId(0),
+            after: LogId(after),
+            id: LogId(1),
+            has_more: false,
+            clients,
+        };
+        let message = "<message from='room@capulet.example' to='montague.example' type='groupchat'/>";
+        Event::Relay(stentor_xmpp::Stanza::parse(message).unwrap().with(&step.to_element()))
+    };
+    let mut scene = Scene::new();
+    scene.message(1, None);
+    scene.handle(step(0, &["romeo@montague.example/x"]));
+    scene.retire();
+    assert_eq!(scene.message(1, None), [""; 0]);
+    assert_eq!(scene.handle(step(1, &[])), [""; 0]);
+}
+
+#[test]
 fn planned_move_waits_for_the_acknowledgement() {
     let sending = || {
         let mut scene = Scene::new();
