@@ -30,8 +30,6 @@ impl Planted {
     pub const KEEP_CONTACTS_OF_A_GROUP: Self = Self(1024);
     /// Events for webhooks do not wait for their format level.
     pub const IGNORE_THE_LEVEL: Self = Self(2048);
-    /// A room does not repeat a notice that the account of a subscriber has missed.
-    pub const TELL_SUBSCRIBERS_ONCE: Self = Self(4096);
 
     /// True if `bug` is on.
     pub fn is_on(self, bug: Self) -> bool {

@@ -15,6 +15,8 @@ pub(crate) enum Fact<'a> {
     Ended,
     /// The room is open with this configuration, or does not exist any more.
     Changed,
+    /// The occupants were told of new settings, with these status codes.
+    Configured(&'a [u16]),
     /// This client has entered, and has got the subject.
     Entered(&'a FullJid),
     /// The presence of these nicknames has changed in this event.

@@ -57,6 +57,7 @@ fn is_impl_of(line: &str, name: &str) -> bool {
 /// True if the line has a reference to the type.
 fn has_borrow_of(line: &str, name: &str) -> bool {
     around(line, name)
+        .filter(|(before, _)| !before.ends_with("Key::"))
         .filter_map(|(before, _)| without_path(before).rsplit_once('&'))
         .any(|(_, between)| between.split_whitespace().all(|word| word == "mut" || word.starts_with('\'')))
 }
@@ -85,7 +86,7 @@ fn lines_are_read() {
         ("fn f(user: &User) {", [false, true, true]),
         ("    user: &'a mut crate::User,", [false, true, true]),
         ("fn f(a: &A, user: User) {", [false, false, true]),
-        ("f(&jid, Key::User(jid), \"User Avatar\")", [false, false, false]),
+        ("f(&jid, &Key::User(jid), \"User Avatar\")", [false, false, false]),
     ] {
         assert_eq!([is_impl_of, has_borrow_of, has_type].map(|test| test(line, "User")), expected, "{line}");
     }

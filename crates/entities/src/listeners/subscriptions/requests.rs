@@ -77,7 +77,6 @@ impl Subscribed<'_> {
             self.publish_subscriber("subscribe", nick);
         }
         let result = ElementBuilder::new("subscribe", ns::MUCSUB).attr("nick", nick);
-        let result = payload.attribute("jid").iter().fold(result, |result, jid| result.attr("jid", jid));
         Ok(Answer::With(mucsub::with_events(result, nodes).build()))
     }
 

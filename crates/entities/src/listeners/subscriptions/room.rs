@@ -12,7 +12,7 @@ use crate::user::Recover;
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{FormatLevel, Key, LogId, Planted};
+use stentor_engine::{FormatLevel, Key, LogId};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Condition, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns};
 
@@ -65,7 +65,10 @@ impl Listener for OfRoom {
                     room.ask_after(0);
                 }
             }
-            Fact::Changed => room.follow_change(),
+            Fact::Changed => {
+                room.unsubscribe_shut_out();
+                room.follow_setting();
+            }
             Fact::Affiliated { person, before } => room.follow_affiliation(person, before),
             _ if room.all.all().is_empty() => {}
             Fact::Logged { by, said } => {
@@ -74,6 +77,10 @@ impl Listener for OfRoom {
                 room.ask_after(ASK_AFTER);
             }
             Fact::Passed(message) => room.publish(Node::of(message), || mucsub::payload(message), |_| true),
+            Fact::Configured(codes @ [_, ..]) => {
+                let x = with_codes(ElementBuilder::new("x", ns::MUC_USER), codes);
+                room.publish_notice(Node::Config, x, |_| true);
+            }
             Fact::Shown(nicks) => nicks.iter().for_each(|nick| room.publish_presence(nick)),
             _ => {}
         }
@@ -122,8 +129,7 @@ impl Listener for OfRoom {
 
 impl Subscribed<'_> {
     fn ask_after(&mut self, milliseconds: u64) {
-        let is_planted = self.hosts().planted.is_on(Planted::TELL_SUBSCRIBERS_ONCE);
-        if !is_planted && !std::mem::replace(&mut self.is_asking, true) {
+        if !std::mem::replace(&mut self.is_asking, true) {
             self.out.set_timer(milliseconds, 0);
         }
     }
@@ -168,7 +174,8 @@ impl Subscribed<'_> {
 
     /// Publishes a message of the room itself with this element.
     fn publish_notice(&mut self, node: Node, x: ElementBuilder, is_meant: impl Fn(&BareJid) -> bool) {
-        let message = Stanza::message(MessageType::Groupchat).with_from(self.jid()).with(&x.build());
+        let kind = if node == Node::Config { MessageType::Groupchat } else { MessageType::Normal };
+        let message = Stanza::message(kind).with_from(self.jid()).with(&x.build());
         self.publish(node, || mucsub::payload(&message), is_meant);
     }
 
@@ -231,13 +238,6 @@ impl Subscribed<'_> {
     fn unsubscribe_shut_out(&mut self) {
         let people: Vec<_> = self.all.all().keys().filter(|it| self.is_shut_out(it)).cloned().collect();
         self.unsubscribe(people);
-    }
-
-    fn follow_change(&mut self) {
-        self.unsubscribe_shut_out();
-        let changed = with_codes(ElementBuilder::new("x", ns::MUC_USER), &[104]);
-        self.publish_notice(Node::Config, changed, |_| true);
-        self.follow_setting();
     }
 
     /// Subscribes all members when the setting is turned on. Those who unsubscribe afterwards stay out.

@@ -138,7 +138,9 @@ impl Room {
             self.reveal_addresses(effects);
         }
         if matches!(self.stage, Stage::Open) {
-            self.tell_all(&self.config.codes_since(before), effects);
+            let codes = self.config.codes_since(before);
+            self.tell_all(&codes, effects);
+            self.tell(now, Fact::Configured(&codes), effects);
         }
     }
 

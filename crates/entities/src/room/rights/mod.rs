@@ -3,6 +3,7 @@
 mod access;
 mod administration;
 mod affiliations;
+mod belonging;
 mod privileges;
 mod registration;
 mod voice;

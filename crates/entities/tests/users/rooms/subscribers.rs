@@ -231,7 +231,7 @@ fn client_that_enters_changes_at_one_position() {
     scene.sends(B, "<presence/>");
     scene.sends(B, &format!("<presence to='{R}/bob' type='unavailable'/>"));
     speaks(&mut scene, &["3"]);
-    assert_eq!([texts(&mut scene, B), texts(&mut scene, LAPTOP)], ["2 [3]", "[2] [3]"]);
+    assert_eq!([texts(&mut scene, B), texts(&mut scene, LAPTOP)], ["[1] 2 [3]", "[2] [3]"]);
 
     scene.closes(B);
     scene.closes(LAPTOP);
@@ -343,7 +343,7 @@ fn unstored_events_reach_only_connected_clients() {
             "…nodes:messages'><item><message …<composing …",
             "…nodes:presence'><item><presence …/ann'><show>away</show>…",
             "…nodes:subscribers'><item><subscribe xmlns='urn:xmpp:mucsub:0' nick='carol'/>…",
-            "…nodes:config'>…<status code='104'/>…",
+            "…nodes:config'>…<status code='172'/>…",
             "…nodes:affiliations'>…affiliation='member' jid='carol@a.example'…",
         ],
     );
