@@ -212,6 +212,13 @@ await check("with the page closed, the service worker shows a chat's and the gro
   await devTools.send("ServiceWorker.enable");
   await until(() => registrationId);
   await devTools.send("ServiceWorker.stopAllWorkers");
+  /** @type {string[]} The tags of the notifications that Chromium has displayed. */
+  const displayed = [];
+  devTools.on("BackgroundService.backgroundServiceEventReceived", ({ backgroundServiceEvent: { eventName, instanceId } }) => {
+    if (eventName === "Notification displayed") displayed.push(instanceId);
+  });
+  await devTools.send("BackgroundService.startObserving", { service: "notifications" });
+  await devTools.send("BackgroundService.setRecording", { service: "notifications", shouldRecord: true });
 
   for (const [index, [chat, title, body, data]] of [
     ["carol", "alice", "Call me", "/#alice%40localhost"],
@@ -222,6 +229,8 @@ await check("with the page closed, the service worker shows a chat's and the gro
     const payload = await until(async () => (await subscription?.received())?.[index]);
     assert.equal(JSON.parse(payload)["message-count"], 3 + index);
     await devTools.send("ServiceWorker.deliverPushMessage", { origin: ORIGIN, registrationId, data: payload });
+    // Polling for the notification would race with its display.
+    await until(() => displayed.includes(JSON.parse(payload).id));
     const shown = await until(() => idle.evaluate(async (tag) => {
       const [it] = await (await navigator.serviceWorker.ready).getNotifications({ tag });
       return it && { title: it.title, body: it.body, data: it.data };

@@ -5,7 +5,6 @@ import { createHash, createHmac, randomUUID, timingSafeEqual } from "node:crypto
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
-import { setTimeout as pause } from "node:timers/promises";
 
 /** @typedef {import("node:http").IncomingMessage} Request */
 /** @typedef {[status: number, headers?: Record<string, string>, body?: string]} Answer */
@@ -50,10 +49,8 @@ async function call(operation, input = {}) {
 async function createTeam() {
   const members = USERS.map((name) => `${name}@${DOMAIN}`);
   for (const jid of members) await call("user.add", { jid });
+  await call("room.set-defaults", { settings: ["subscribemembers=1"] });
   await call("group.create", { group: `team@${DOMAIN}`, members, room: true });
-  // The room follows a moment after the group.
-  while ((await call("room.list", { prefix: "team" })).entries.length === 0) await pause(100);
-  await call("room.config", { room: `team@${ROOMS}`, settings: ["subscribemembers=1"] });
 }
 
 /**

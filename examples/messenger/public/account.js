@@ -71,7 +71,11 @@ export class Account {
       if (stanza.attrs.type === "error") onError(`A message to ${stanza.attrs.from} was refused.`);
       else onChange();
     });
-    this.#xmpp.on("disconnect", onOffline).on("error", onError);
+    this.#xmpp.on("disconnect", onOffline).on("error", (error) => {
+      onError(error);
+      // After a failed login, as when the backend is away, the library tries again only once the connection has ended.
+      if (this.#xmpp.status === "open") this.#xmpp.disconnect().catch(onError);
+    });
     this.#xmpp.start().catch(onError);
   }
 
