@@ -1,0 +1,28 @@
+"""The intended differences between the MucSub of ejabberd and that of Stentor.
+
+Each has its reason, and patterns for the text that only one server sends. A line is `CASE: CLIENT gets STANZA`.
+"""
+
+DIFFERENCES = {
+    "Every room allows subscriptions: a subscriber can read nothing that he could not read by entering.": {
+        "ejabberd": r"^not allowed: bob gets <iq .*<not-allowed .*",
+        "Stentor": r"^not allowed: bob gets <iq .*<subscribe .*",
+    },
+    "Only local accounts can subscribe: the account keeps the position in the room's log, and reads from there.": {
+        "ejabberd": r"^remote: remote gets <iq .*<subscribe .*",
+        "Stentor": r"^remote: remote gets <iq .*<not-allowed .*",
+    },
+    "A temporary room ends with its last occupant, even with subscribers: its log ends with it.": {
+        "ejabberd": r"^temporary: bob gets <iq from='SERVICE'.*<subscription jid='ROOM' .*",
+        "Stentor": r"^temporary: bob gets <iq from='SERVICE'.*<subscriptions [^>]*/></iq>",
+    },
+    "The other clients of somebody who has entered still get events: otherwise a phone would miss messages.": {
+        "Stentor": r"^enters: bob2 gets .*<event .*<body>inside</body>.*",
+    },
+    "Only messages and subjects wait for an absent subscriber: other events are not in the room's log.": {
+        "ejabberd": r"^offline: bob gets <message from='ROOM'[^>]*><delay/>.*nodes:config.*",
+    },
+    "A subscriber's own archive has no copies: a message is stored once, in the room's archive.": {
+        "ejabberd": r"^offline: bob gets <message from='BOB'.*<result .*|(?<=</event>)<stanza-id [^>]*>",
+    },
+}

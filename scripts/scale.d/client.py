@@ -1,0 +1,117 @@
+"""A blocking client for the servers of scripts/compare.d. It sends stanzas as they are written."""
+
+import base64
+import functools
+import hashlib
+import hmac
+import itertools
+import secrets
+import socket
+import ssl
+from collections.abc import Iterator
+from typing import Any, cast
+from xml.etree.ElementTree import Element, XMLPullParser, tostring
+
+from bench import Failed
+
+# isort: split
+from servers import PASSWORD, in_base64
+
+WAIT_SECONDS = 200
+BIND = "xmlns='urn:ietf:params:xml:ns:xmpp-bind'"
+SASL = "xmlns='urn:ietf:params:xml:ns:xmpp-sasl'"
+
+
+class Stream:
+    """An XML stream. `received` collects the stanzas that arrive while it waits for another one."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self.connection, self.ids = connection, itertools.count()
+        self.received: list[Element] = []
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+    def open(self, namespace: str, domain: str) -> Element:
+        """Returns the header of the server."""
+        self.parser: XMLPullParser[Element] = XMLPullParser(["start", "end"])
+        self.send(f"<stream:stream xmlns='{namespace}' xmlns:stream='http://etherx.jabber.org/streams' to='{domain}' "
+                  "version='1.0'>")
+        self.root = self.event()[1]
+        return self.root
+
+    def event(self) -> tuple[str, Element]:
+        while not (event := next(cast(Iterator[tuple[str, Element]], self.parser.read_events()), None)):
+            if not (data := self.connection.recv(1 << 16)):
+                raise Failed("the server has closed the connection")
+            self.parser.feed(data)
+            # Newer parsers otherwise hold a stanza back until more bytes come.
+            getattr(self.parser, "flush", lambda: None)()
+        return event
+
+    def send(self, text: str) -> None:
+        self.connection.sendall(text.encode())
+
+    def read(self) -> Element:
+        stanza = self.event()[1]
+        while self.event() != ("end", stanza):
+            pass
+        self.root.remove(stanza)
+        return stanza
+
+    def ask(self, attributes: str, payload: str) -> Element:
+        """The result or the error that answers a request."""
+        name = f"request-{next(self.ids)}"
+        self.send(f"<iq id='{name}' {attributes}>{payload}</iq>")
+        return self.read_until(name)
+
+    def read_until(self, name: str) -> Element:
+        """The stanza with this id."""
+        while (stanza := self.read()).get("id") != name:
+            self.received.append(stanza)
+        return stanza
+
+    def result(self, attributes: str, payload: str) -> Element:
+        if (answer := self.ask(attributes, payload)).get("type") != "result":
+            raise Failed(f"{payload} was refused: {tostring(answer, 'unicode')}")
+        return answer
+
+    def close(self) -> None:
+        """Waits until the server has closed its stream too."""
+        with self.connection:
+            self.send("</stream:stream>")
+            while self.connection.recv(1 << 16):
+                pass
+
+
+class Client(Stream):
+    """It logs in by SCRAM-SHA-256 (RFC 5802), and sends no presence."""
+
+    def __init__(self, server: Any, name: str, resource: str = "phone") -> None:
+        # The server runs on this machine, with a certificate that was just made.
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        plain = socket.create_connection(("127.0.0.1", server.tls_port), WAIT_SECONDS)
+        super().__init__(tls.wrap_socket(plain, server_hostname=server.domain))
+        self.open("jabber:client", server.domain)
+        self.read()
+        self.authenticate(name)
+        self.open("jabber:client", server.domain)
+        self.read()
+        self.result("type='set'", f"<bind {BIND}><resource>{resource}</resource></bind>")
+
+    def authenticate(self, name: str) -> None:
+        first = f"n={name},r={secrets.token_hex()}"
+        self.send(f"<auth {SASL} mechanism='SCRAM-SHA-256'>{in_base64(f'n,,{first}'.encode())}</auth>")
+        challenge = base64.b64decode(self.read().text or "").decode()
+        nonce, salt, iterations = (field[2:] for field in challenge.split(",")[:3])
+        key, final = client_key(salt, int(iterations)), f"c=biws,r={nonce}"
+        signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{final}".encode(), "sha256")
+        proof = in_base64(bytes(one ^ other for one, other in zip(key, signature, strict=True)))
+        self.send(f"<response {SASL}>{in_base64(f'{final},p={proof}'.encode())}</response>")
+        if not self.read().tag.endswith("success"):
+            raise Failed(f"{name} cannot log in")
+
+
+@functools.cache
+def client_key(salt: str, iterations: int) -> bytes:
+    salted = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), base64.b64decode(salt), iterations)
+    return hmac.digest(salted, b"Client Key", "sha256")
