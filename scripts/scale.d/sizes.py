@@ -6,7 +6,7 @@ from dataclasses import dataclass
 @dataclass(frozen=True)
 class Sizes:
     # The large store: accounts, those of them with contacts and an archive, rooms and as many nodes, and the messages
-    # of the account that is removed.
+    # of an account that is removed or searches.
     accounts: int
     active: int
     rooms: int
@@ -16,7 +16,8 @@ class Sizes:
     storm: int
     sessions: int
     members: int
-    # Messages a second beside a backup or a removal.
+    subscribers: int
+    # Messages a second beside a backup, a removal or searches.
     rate: int
     # The length of a usual measurement.
     seconds: float
@@ -29,9 +30,9 @@ class Sizes:
 
 FULL = Sizes(
     accounts=2_000_000, active=20_000, rooms=1_000_000, entries=1_000_000, logins=10_000, storm=500, sessions=60_000,
-    members=6, rate=400, seconds=10, rest_seconds=60, repeat=3, is_small=False,
+    members=6, subscribers=1_000, rate=400, seconds=10, rest_seconds=60, repeat=3, is_small=False,
 )
 SMALL = Sizes(
     accounts=4_000, active=220, rooms=2_000, entries=5_000, logins=100, storm=20, sessions=130,
-    members=3, rate=40, seconds=2, rest_seconds=1, repeat=1, is_small=True,
+    members=3, subscribers=20, rate=40, seconds=2, rest_seconds=1, repeat=1, is_small=True,
 )
