@@ -22,11 +22,12 @@ from servers import DOMAIN
 
 ROOM = f"hall@rooms.{DOMAIN}"
 TEXT = "The train is late again, so do not wait for me with dinner."
-# Stentor's accounts store where the room's log ends up to ten seconds after a message. That work counts too.
-AFTERMATH_SECONDS = 11
+# Stentor's accounts store where the room's log ends up to five seconds after a message. That work counts too.
+AFTERMATH_SECONDS = 6
 # The first accounts chat. The next one has the small archive, and those behind it search, as `large` does.
 CHATTING, SEARCHING = 100, 10
 FEW_ENTRIES = 1_000
+NO_STANDBY = {"wal_level": "minimal", "max_wal_senders": "0"}
 PAGE = 20
 PAGING = "xmlns='http://jabber.org/protocol/rsm'"
 
@@ -65,7 +66,7 @@ def subscribers(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Ite
     one = Deployment(bench, Database(bench, ending, {}), 0)
     one.seed("--accounts", sizes.subscribers + 1, "--active", 0, "--quiet")
     with upgraded(one, sizes) as server:
-        ours, our_single = costs_in_room(server, one.pids(), one.database.url, sizes)
+        ours, our_single = costs_in_room(server, one.pids(), one.database.url, sizes, AFTERMATH_SECONDS)
     ejabberd = bench.server(EjabberdSubscribed, sizes.subscribers + 1, ending)
     with ejabberd.running():
         theirs, their_single = costs_in_room(ejabberd, ejabberd.pids(), ejabberd.postgres.url, sizes)
@@ -78,7 +79,7 @@ def subscribers(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Ite
                  f"{theirs.stored:,.0f} against {ours.stored:,.0f}, without indexes", is_more_better=True)
 
 
-def costs_in_room(server: Any, pids: list[int], url: str, sizes: Sizes) -> tuple[Cost, Cost]:
+def costs_in_room(server: Any, pids: list[int], url: str, sizes: Sizes, aftermath: int = 0) -> tuple[Cost, Cost]:
     """The cost of a message in a conversation, and that of a single one."""
     owner = Client(server, "load0")
     to_room = f"type='set' to='{ROOM}'"
@@ -95,7 +96,7 @@ def costs_in_room(server: Any, pids: list[int], url: str, sizes: Sizes) -> tuple
             owner.send(f"<message to='{ROOM}' type='groupchat' id='said'><body>{TEXT}</body></message>")
             owner.read_until("said")
             time.sleep(max(0, began + number + 1 - time.monotonic()))
-        time.sleep(0 if sizes.is_small else AFTERMATH_SECONDS)
+        time.sleep(aftermath)
         usage.wait_until_quiet(pids, sizes.rest_seconds)
         return Cost((usage.cpu(pids) - cpu) * 1e3 / count, (row_bytes(url) - stored) / count)
 
@@ -116,33 +117,43 @@ def row_bytes(url: str) -> int:
 
 
 def archives(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
-    one = Deployment(bench, Database(bench, ending, LARGE), 0)
+    one = Deployment(bench, Database(bench, ending, LARGE | NO_STANDBY), 0)
     small, *copies = (f"load{CHATTING + number}" for number in range(SEARCHING))
     one.seed("--accounts", CHATTING + SEARCHING, "--active", 0, "--large", sizes.entries, "--quiet")
     say(f"an archive of {sizes.entries:,} messages is restored")
-    with one.database.filling(), ThreadPoolExecutor(2) as threads:
-        copy_archive(one.database, small, FEW_ENTRIES)
-        list(threads.map(lambda name: copy_archive(one.database, name, sizes.entries), copies))
+    copy_archive(one.database, {small: FEW_ENTRIES} | dict.fromkeys(["large", *copies], sizes.entries))
     say(f"it is copied to {len(copies)} accounts: {one.database.bytes() / 1e6:,.0f} MB")
     with upgraded(one, sizes) as server:
         yield chats(Client(server, "large"), Client(server, small), sizes)
         yield searches(one, [Client(server, name, "searching") for name in ("large", *copies)], sizes)
 
 
-def copy_archive(database: Database, name: str, count: int) -> None:
-    """Gives an account the newest messages of `large`. That is many times faster than a restore."""
-    source, target = f"'ularge@{DOMAIN}'", f"'u{name}@{DOMAIN}'"
-    database.sql(
-        "SET search_path = stentor",
-        f"""INSERT INTO log (owner, id, contact, value)
-            SELECT {target}, id, contact, convert_to(replace(convert_from(value, 'UTF8'), 'large@', '{name}@'), 'UTF8')
-            FROM log WHERE owner = {source} AND id >= (
-                SELECT id FROM log WHERE owner = {source} ORDER BY id DESC OFFSET {count - 1} LIMIT 1)""",
-        f"""INSERT INTO records (owner, collection, key, version, value)
-            SELECT {target}, collection, key, version, value FROM records
-            WHERE owner = {source} AND collection = 'log'""",
-        f"UPDATE owners SET tail = (SELECT tail FROM owners WHERE owner = {source}) WHERE owner = {target}",
-    )
+def copy_archive(database: Database, counts: dict[str, int]) -> None:
+    """Gives each account so many of the newest messages of `large`. That is many times faster than a restore."""
+    source = f"'ularge@{DOMAIN}'"
+    index = database.sql("SELECT indexdef FROM pg_indexes WHERE indexname = 'log_by_contact'")
+    statements = [
+        "SET search_path = stentor", "BEGIN",
+        """CREATE TEMPORARY TABLE large AS
+           SELECT id, contact, convert_from(value, 'UTF8') AS text, row_number() OVER (ORDER BY id DESC) AS age
+           FROM log ORDER BY id""",
+        # With NO_STANDBY, PostgreSQL logs nothing of a table that the same transaction has emptied.
+        "TRUNCATE log", "DROP INDEX log_by_contact", "ALTER TABLE log DROP CONSTRAINT log_pkey",
+    ]
+    for name, count in counts.items():
+        target = f"'u{name}@{DOMAIN}'"
+        statements += [
+            f"""INSERT INTO log (owner, id, contact, value)
+                SELECT {target}, id, contact, convert_to(replace(text, 'large@', '{name}@'), 'UTF8')
+                FROM large WHERE age <= {count}""",
+            f"""INSERT INTO records (owner, collection, key, version, value)
+                SELECT {target}, collection, key, version, value FROM records
+                WHERE owner = {source} AND collection = 'log' ON CONFLICT DO NOTHING""",
+        ]
+    targets = ", ".join(f"'u{name}@{DOMAIN}'" for name in counts)
+    with database.filling():
+        database.sql(*statements, "ALTER TABLE log ADD PRIMARY KEY (owner, id)", index,
+                     f"UPDATE owners SET tail = (SELECT max(id) FROM large) WHERE owner IN ({targets})", "COMMIT")
 
 
 def chats(large: Client, small: Client, sizes: Sizes) -> Figure:
@@ -184,6 +195,8 @@ def searches(one: Deployment, clients: list[Client], sizes: Sizes) -> Figure:
         return requests
 
     for client in clients:
+        # A seeded archive gets the key for its ids with the next message. Paging needs that key.
+        client.send(f"<message to='load{CHATTING}@{DOMAIN}' type='chat'><body>Hello</body></message>")
         search(client, "DINNER train")
         if len(client.received) != PAGE:
             raise Failed(f"a search finds {len(client.received)} messages")
