@@ -22,6 +22,12 @@ DIFFERENCES = {
     "Only messages and subjects wait for an absent subscriber: other events are not in the room's log.": {
         "ejabberd": r"^offline: bob gets <message from='ROOM'[^>]*><delay/>.*nodes:config.*",
     },
+    "An event that is not archived has no id: clients continue from an id, so it must be one of the archive.": {
+        "ejabberd": r"(?<=<item) id='1'(?!.*by='ROOM')",
+    },
+    "The stanza inside such an event has no `to`: the room builds one copy for all subscribers.": {
+        "ejabberd": r" to='(BOB|CAROL)'(?!.*(<event |by='ROOM'))(?=.*</event>)",
+    },
     "A subscriber's own archive has no copies: a message is stored once, in the room's archive.": {
         "ejabberd": r"^offline: bob gets <message from='BOB'.*<result .*|(?<=</event>)<stanza-id [^>]*>",
     },
