@@ -33,7 +33,8 @@ PAGING = "xmlns='http://jabber.org/protocol/rsm'"
 
 
 class EjabberdSubscribed(EjabberdArchived):  # type: ignore[misc]
-    """With its rooms and offline messages in PostgreSQL too."""
+    """With its rooms and offline messages in PostgreSQL too. It stores copies for each subscriber, as by default. The
+    options `user_mucsub_from_muc_archive` and `use_mam_for_storage` would avoid them."""
 
     modules = f"""{EjabberdArchived.modules}  mod_muc:
     host: rooms.{DOMAIN}
