@@ -19,3 +19,9 @@ fn scripts_of_a_single_server_keep_the_promise() {
 fn scripts_in_a_cluster_keep_the_promise() {
     check_scripts(3, many(2, 30));
 }
+
+/// A client asks to enter a room, and its next message waits for a script while its stream breaks.
+#[test]
+fn presence_before_a_waiting_message_is_not_repeated() {
+    passing(83, Options { members: 1, has_scripts: true, ..Options::default() });
+}
