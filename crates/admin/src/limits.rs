@@ -46,6 +46,12 @@ pub const GROUPS_OF_INVITATION_MAX: usize = 50;
 /// greater.
 pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;
 
+/// Bytes of an account's data that one answer has. The server holds it in memory about three times.
+pub const EXPORT_BYTES_MAX: usize = 64 << 20;
+
+/// Such answers that one member prepares at a time.
+pub const EXPORTS_AT_ONCE: usize = 2;
+
 /// The time limit for the next request, and for writing a reply.
 pub const CONTROL_IDLE: Duration = Duration::from_secs(30);
 

@@ -47,6 +47,7 @@ pub mod tokens;
 pub mod trace;
 pub mod transfer;
 pub mod upgrade;
+pub mod user_export;
 pub mod user_list;
 pub mod users;
 pub mod webhooks;
@@ -82,6 +83,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<users::Befriend>(),
     Entry::of::<user_list::List>(),
     Entry::of::<user_list::Show>(),
+    Entry::of::<user_export::Export>(),
     Entry::of::<memberships::Rooms>(),
     Entry::of::<memberships::Groups>(),
     Entry::of::<profiles::Show>(),

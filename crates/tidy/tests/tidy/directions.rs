@@ -41,8 +41,8 @@ const MAY_NEED: &[(&str, &[&str])] = &[
     (
         "admin",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "jobs", "logins", "net", "runtime",
-            "store", "transfer", "upload", "xml", "xmpp",
+            "auth", "config", "engine", "entities", "files", "http", "import", "jobs", "logins", "net",
+            "runtime", "store", "transfer", "upload", "xml", "xmpp",
         ],
     ),
     // It reaches the server only through operations.

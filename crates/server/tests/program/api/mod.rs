@@ -2,6 +2,7 @@
 
 mod accounts;
 mod chats;
+mod export;
 mod history;
 mod limits;
 mod nodes;

@@ -1,0 +1,30 @@
+//! One person's export.
+
+use serde_json::json;
+
+use super::{Api, JULIET, ROMEO};
+
+#[test]
+fn export_has_the_data_but_no_keys() {
+    let api = Api::start(&[]);
+    [JULIET, ROMEO].into_iter().for_each(|jid| api.server.account(jid));
+    api.call("user.befriend", json!({ "jid": JULIET, "contact": ROMEO }));
+    api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "<wherefore>" }));
+    api.call("user.disable", json!({ "jid": JULIET }));
+    let juliet = json!({ "jid": JULIET });
+    let xml = api.call("user.export", juliet.clone())["xml"].as_str().unwrap().to_owned();
+    for part in
+        ["xmlns='urn:xmpp:pie:0'", "<user name='juliet'>", "<item jid='romeo@example.org'", "&lt;wherefore"]
+    {
+        assert!(xml.contains(part), "{part}: {xml}");
+    }
+    assert!(!xml.contains("scram") && xml.ends_with("</server-data>\n"), "{xml}");
+    assert_eq!(api.call("audit", json!({}))["entries"][0]["operation"], "user.export");
+    assert_eq!(
+        api.call_by(&api.token("--role administer --domain example.net"), "user.export", &juliet).0,
+        403
+    );
+    api.call("user.remove", juliet.clone());
+    assert_eq!(api.call_by(&api.token, "user.export", &juliet).0, 404);
+    api.stop();
+}
