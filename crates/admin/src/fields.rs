@@ -21,6 +21,8 @@ pub struct Field {
     pub is_required: bool,
     /// The value that counts if it is left out.
     pub default: Option<String>,
+    /// True for a typed setting of a room. Its description is its label. A form must show its current value.
+    pub is_setting: bool,
 }
 
 /// The values of a field.
@@ -51,7 +53,8 @@ impl Entry {
         let mut fields: Vec<_> = properties.map(|(name, it)| field(name, it, is_required(name))).collect();
         let command = (self.arguments)(clap::Command::new(self.about.name));
         let place = |name: &str| command.get_arguments().position(|argument| argument.get_id() == name);
-        fields.sort_by_key(|field| place(&field.name).unwrap_or(usize::MAX));
+        let setting = |name: &str| schema.get("properties")?.get(name)?.get("x-setting")?.as_u64();
+        fields.sort_by_key(|field| (setting(&field.name), place(&field.name).unwrap_or(usize::MAX)));
         fields
     }
 
@@ -102,7 +105,8 @@ fn field(name: &str, schema: &Value, is_required: bool) -> Field {
     let default = schema.get("default").filter(|it| !it.is_null() && !it.is_array()).map(text);
     let items = schema.get("items");
     let kind = kind(items.unwrap_or(schema));
-    Field { name: name.to_owned(), description, kind, is_list: items.is_some(), is_required, default }
+    let (is_list, is_setting) = (items.is_some(), schema.get("x-setting").is_some());
+    Field { name: name.to_owned(), description, kind, is_list, is_required, default, is_setting }
 }
 
 fn kind(schema: &Value) -> FieldKind {

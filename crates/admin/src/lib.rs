@@ -36,6 +36,7 @@ mod target;
 mod tokens;
 pub mod upgrade;
 
+pub use api::next_of;
 pub use audit::{Deed, Outcome};
 pub use caller::{Caller, Identity, Role};
 pub use context::{Context, Phase, Process};

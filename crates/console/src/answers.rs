@@ -1,7 +1,7 @@
 //! Shows the answer of any operation, by its JSON and its schema.
 
 use serde_json::Value;
-use stentor_admin::{Entry, qr};
+use stentor_admin::{Entry, next_of, qr};
 
 use crate::view::{Cell, Facts, Notice, Page, Share, Table, Tone};
 use crate::words::{self, label};
@@ -26,13 +26,7 @@ pub(crate) fn at<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
 
 /// The value for `after` with which the operation goes on. `None` if it is complete.
 pub(crate) fn rest(entry: &Entry, output: &Value) -> Option<String> {
-    if at(output, &["has_more"]) == false || entry.fields().iter().all(|field| field.name != "after") {
-        return None;
-    }
-    let last = at(output, &["entries"]).as_array().and_then(|entries| entries.last());
-    let of_last = || ["id", "jid", "domain"].into_iter().find_map(|key| last?.get(key));
-    let after = output.get("next").or_else(|| of_last().filter(|_| at(output, &["has_more"]) == true));
-    after.filter(|after| !after.is_null()).map(plain)
+    next_of(output).filter(|_| entry.fields().iter().any(|field| field.name == "after")).map(plain)
 }
 
 /// A link or a token in the answer, with its key. It is shown only once.

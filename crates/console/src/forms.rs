@@ -97,6 +97,7 @@ impl Form {
     /// The form with these values.
     fn new(visit: &Visit, entry: &'static Entry, values: &Values) -> Self {
         let mut fields = entry.fields();
+        fields.retain(|field| !field.is_setting);
         for field in fields.iter_mut().filter(|field| is_new_password(entry, field)) {
             field.description += &format!(". At least {} characters", visit.password_length_min());
         }

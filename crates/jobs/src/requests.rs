@@ -57,7 +57,9 @@ impl Context {
             Some(Condition::Conflict) if is_account => ControlErrorKind::Conflict,
             _ => ControlErrorKind::Refused,
         };
-        let text = refusal.and_then(|refusal| refusal.text).filter(|_| is_account);
+        let text = refusal
+            .and_then(|refusal| refusal.text)
+            .filter(|_| is_account || condition == Some(Condition::NotAcceptable));
         let named = || format!("{address} refuses it: {}", condition.map_or("nothing", Condition::name));
         Err(ControlError::new(kind, text.unwrap_or_else(named)))
     }

@@ -17,7 +17,8 @@ pub(super) fn entries() -> impl Iterator<Item = &'static Entry> {
 }
 
 pub(super) fn form(entry: &Entry) -> Element {
-    let fields = entry.fields();
+    // A client would send each flag back, and so turn off what the person has not touched.
+    let fields: Vec<_> = entry.fields().into_iter().filter(|field| !field.is_setting).collect();
     let choices: Vec<Vec<&str>> = fields.iter().map(choices).collect();
     let shown = fields.iter().zip(&choices).map(|(field, options)| forms::Field {
         name: &field.name,

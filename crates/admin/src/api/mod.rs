@@ -2,6 +2,8 @@
 //!
 //! One handler serves all operations. It checks the token, the rate and the role before it reads the body.
 
+mod events;
+mod lists;
 mod openapi;
 
 use std::sync::LazyLock;
@@ -13,6 +15,8 @@ use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use serde_json::{Value, json};
 use tokio::time::timeout;
+
+pub use lists::next_of;
 
 use crate::limits::HTTP_BODY_TIME;
 use crate::listener::client_address;
@@ -95,14 +99,20 @@ async fn operation(request: HttpRequest, body: web::Payload, context: web::Data<
 
 async fn answer(request: &HttpRequest, body: web::Payload, context: &Context) -> Result<Value, Refusal> {
     let caller = authenticate(request, context).await?;
-    let entry = Entry::named(request.match_info().query("operation"))?;
+    let name = request.match_info().query("operation");
+    let paged = name.strip_suffix(lists::PAGE).and_then(|name| Entry::named(name).ok());
+    let paged = paged.filter(|entry| entry.answers_array());
+    let entry = paged.map_or_else(|| Entry::named(name), Ok)?;
     caller.expect_role(&entry.about)?;
     let caller = context.admit(caller)?;
     let input = input(request, body, entry, &caller).await?;
     let context = context.clone();
     // The operation goes on if the client leaves.
     let answer = tokio::spawn(async move { context.dispatch(&caller, entry.about.name, input).await });
-    Ok(answer.await.map_err(|_| ControlError::failed())??)
+    let answer = answer.await.map_err(|_| ControlError::failed())??;
+    let mut answer = if paged.is_some() { json!({ "entries": answer }) } else { answer };
+    lists::complete(&mut answer);
+    Ok(answer)
 }
 
 async fn authenticate(request: &HttpRequest, context: &Context) -> Result<Caller, Refusal> {

@@ -1,10 +1,9 @@
 //! The description of the API in OpenAPI 3.1, made from the table.
 
-use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::{IDEMPOTENCY_HEADER, takes_key};
+use super::{IDEMPOTENCY_HEADER, events, lists, takes_key};
 use crate::{Effect, Entry, OPERATIONS};
 
 /// The statuses of refusals, with their meanings.
@@ -28,9 +27,24 @@ pub(super) fn description() -> Value {
     let settings =
         SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
     let mut named = settings.for_serialize().into_generator();
-    let paths: Map<_, _> =
-        offered.map(|entry| (format!("/api/v1/{}", entry.about.name), path(entry, &mut named))).collect();
-    let mut schemas = named.take_definitions(true);
+    let outputs: Vec<_> = offered.map(|entry| (entry, (entry.named_output)(&mut named).to_value())).collect();
+    let (mut schemas, mut paths) = (named.take_definitions(true), Map::new());
+    for (entry, output) in outputs {
+        let name = entry.about.name;
+        if let Some(own) = name_in(&output).and_then(|name| schemas.get_mut(name)) {
+            lists::complete_schema(own);
+        }
+        paths.insert(format!("/api/v1/{name}"), path(entry, name, &output));
+        if let Some(page) = output.get("items").and_then(name_in).map(|item| format!("{item}Page")) {
+            let reference = json!({ "$ref": format!("#/components/schemas/{page}") });
+            let mut schema = json!({ "type": "object", "required": [], "properties": { "entries": output } });
+            lists::complete_schema(&mut schema);
+            schemas.insert(page, schema);
+            let name = format!("{name}{}", lists::PAGE);
+            paths.insert(format!("/api/v1/{name}"), path(entry, &name, &reference));
+        }
+    }
+    let webhooks = events::describe(&mut schemas);
     schemas.insert(
         "Error".to_owned(),
         json!({
@@ -54,6 +68,7 @@ pub(super) fn description() -> Value {
         },
         "security": [{ "token": [] }],
         "paths": paths,
+        "webhooks": webhooks,
         "components": {
             "securitySchemes": {
                 "token": { "type": "http", "scheme": "bearer", "description": "From `stentor token create`." },
@@ -95,13 +110,17 @@ fn response(text: &str, schema: &Value) -> Value {
     json!({ "description": text, "content": { "application/json": { "schema": schema } } })
 }
 
-fn path(entry: &Entry, named: &mut SchemaGenerator) -> Value {
+/// The name of the schema to which this one refers.
+fn name_in(schema: &Value) -> Option<&str> {
+    schema.get("$ref")?.as_str()?.rsplit('/').next()
+}
+
+fn path(entry: &Entry, name: &str, output: &Value) -> Value {
     let (about, input) = (&entry.about, entry.input_schema());
     let refusal =
         |status: &str| (status.to_owned(), json!({ "$ref": format!("#/components/responses/{status}") }));
     let mut responses: Map<_, _> = REFUSALS.iter().map(|(status, _)| refusal(status)).collect();
-    let output = (entry.named_output)(named).to_value();
-    responses.insert("200".to_owned(), response("Done. All changes are on disk.", &output));
+    responses.insert("200".to_owned(), response("Done. All changes are on disk.", output));
     let key = json!({
         "name": IDEMPOTENCY_HEADER,
         "in": "header",
@@ -118,7 +137,7 @@ fn path(entry: &Entry, named: &mut SchemaGenerator) -> Value {
     let help = input.get("description").and_then(Value::as_str).unwrap_or_default();
     json!({
         "post": {
-            "operationId": about.name,
+            "operationId": name,
             "tags": [about.name.split('.').next()],
             "summary": entry.summary(),
             "description": format!("{help}\n\nIt needs the role `{}`.", about.role),
@@ -167,12 +186,19 @@ mod tests {
                 entry.summary(),
                 entry.about.role
             );
-            for (index, field) in entry.fields().iter().enumerate() {
+            let (settings, fields): (Vec<_>, Vec<_>) =
+                entry.fields().into_iter().partition(|it| it.is_setting);
+            for (index, field) in fields.iter().enumerate() {
                 let (start, bold) =
                     (if index == 0 { "\n" } else { "" }, if field.is_required { "**" } else { "" });
                 let text = field.description.replace('[', "(").replace(']', ")");
                 page += &format!("{start}- {bold}`{}`{bold}: {text}\n", field.name);
             }
+            page.extend(
+                settings
+                    .first()
+                    .map(|_| "- each [setting of a room](room-settings.md), as a key with its type\n"),
+            );
         }
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md");
         if std::env::var_os("STENTOR_BLESS").is_some() {

@@ -3,11 +3,13 @@
 mod addresses;
 mod file;
 mod password;
+mod room_values;
 mod time;
 
 pub use addresses::{Account, Address, Domain, Group, Person, Room, Session};
 pub use file::TextFile;
 pub use password::Password;
+pub use room_values::RoomValues;
 pub use time::Time;
 
 /// Makes a type a string in JSON, by its `FromStr` and `Display`. The schema has this `format` and example.

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use stentor_entities::Rules;
 use stentor_entities::chores::room_defaults;
 
-use super::room_settings::Change;
+use super::room_settings::{Change, changes};
 use crate::cli::table;
-use crate::inputs::Domain;
+use crate::inputs::{Domain, RoomValues};
 use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
 
 /// Show the settings with which new rooms begin
@@ -29,6 +29,9 @@ pub struct RoomDefaults {
     pub host: String,
     /// All settings, by the names that `room config` takes.
     pub settings: BTreeMap<String, String>,
+    /// The same, with types.
+    #[serde(default)]
+    pub values: RoomValues<true>,
     /// The names of those that an operator has set.
     pub changed: Vec<String>,
 }
@@ -44,7 +47,7 @@ impl RoomDefaults {
         let changes =
             context.hosts().domains.rules(&host).map(|rules| rules.room_defaults.clone()).unwrap_or_default();
         let settings = room_defaults(&changes).map_err(ControlError::fault)?;
-        Ok(Self { host, settings, changed: changes.into_keys().collect() })
+        Ok(Self { host, values: RoomValues::of(&settings), settings, changed: changes.into_keys().collect() })
     }
 
     fn lines(&self) -> Vec<String> {
@@ -74,7 +77,7 @@ impl Operation for Show {
 
 /// Change the settings with which new rooms begin. Existing rooms stay as they are
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[schemars(extend("additionalProperties" = false))]
 pub struct Set {
     /// Settings as NAME=VALUE, such as membersonly=1. `stentor room defaults` shows the names
     #[arg(required_unless_present = "reset")]
@@ -87,6 +90,11 @@ pub struct Set {
     #[arg(long)]
     #[serde(default)]
     pub reset: bool,
+    /// The settings, with types.
+    #[arg(skip)]
+    #[serde(flatten)]
+    #[schemars(description = "")]
+    pub values: RoomValues<true>,
 }
 
 impl Operation for Set {
@@ -94,7 +102,10 @@ impl Operation for Set {
     type Output = RoomDefaults;
 
     fn target(&self) -> Target {
-        let names = self.settings.iter().map(|change| format!("{:.40}", change.name)).take(30);
+        let names = changes(&self.settings, &self.values)
+            .into_iter()
+            .map(|change| format!("{:.40}", change.name))
+            .take(30);
         let names: Vec<String> = self.reset.then(|| "reset".to_owned()).into_iter().chain(names).collect();
         Target::filtered(self.host.as_deref().map(String::as_str)).detail(names.join(", "))
     }
@@ -102,9 +113,10 @@ impl Operation for Set {
     async fn run(self, context: &Context, caller: &Caller) -> Answer<RoomDefaults> {
         let host = host(context, caller, self.host.as_ref())?;
         context.expect_open(&host)?;
+        let given = changes(&self.settings, &self.values);
         let change = |rules: &mut Rules| {
             let mut changes = if self.reset { BTreeMap::new() } else { rules.room_defaults.clone() };
-            changes.extend(self.settings.iter().map(|change| (change.name.clone(), change.value.clone())));
+            changes.extend(given.iter().map(|change| (change.name.clone(), change.value.clone())));
             // The values are stored as a room writes them.
             rules.room_defaults = room_defaults(&changes).map_err(ControlError::refused)?;
             rules.room_defaults.retain(|name, _| changes.contains_key(name));

@@ -9,7 +9,7 @@ use stentor_entities::xep_0004_forms::{self as forms, Field, Submitted};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, ns};
 
-use crate::inputs::text_input;
+use crate::inputs::{RoomValues, text_input};
 use crate::{Context, ControlError};
 
 /// The prefixes of settings in a room's form.
@@ -40,6 +40,16 @@ impl fmt::Display for Change {
 }
 
 text_input!(Change, "setting", "membersonly=1");
+
+/// The changes of an input, in both of its forms.
+pub(super) fn changes<const IS_DEFAULT: bool>(
+    texts: &[Change],
+    values: &RoomValues<IS_DEFAULT>,
+) -> Vec<Change> {
+    let typed = values.texts().map(|(name, value)| Change { name: name.to_owned(), value });
+    let is_not_named = |change: &Change| texts.iter().all(|other| other.name != change.name);
+    typed.filter(is_not_named).chain(texts.iter().cloned()).collect()
+}
 
 /// A field of a room's form.
 pub(super) struct Setting {
@@ -93,7 +103,7 @@ pub(super) async fn configuration(
             return Err(ControlError::refused(message));
         };
         let values = match setting.takes_several {
-            true => value.split(',').map(str::trim).collect(),
+            true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),
             false => vec![value.as_str()],
         };
         fields.push(Field { name: &setting.name, values, ..Field::default() });

@@ -10,10 +10,10 @@ use stentor_engine::Key;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
-use super::room_settings::{Change, configuration, settings};
+use super::room_settings::{Change, changes, configuration, settings};
 use super::{domains, server};
 use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Account, Domain, Person, Room};
+use crate::inputs::{Account, Domain, Person, Room, RoomValues};
 use crate::range::Range;
 use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target};
 
@@ -122,6 +122,9 @@ pub struct RoomDetails {
     pub jid: String,
     /// Its configuration, by the names that `room config` takes.
     pub settings: BTreeMap<String, String>,
+    /// The same, with types.
+    #[serde(default)]
+    pub values: RoomValues,
     /// Everybody with an affiliation.
     pub people: Vec<RoomMember>,
     /// The addresses of its occupants.
@@ -178,7 +181,14 @@ impl Operation for Show {
         }
         let settings =
             settings.into_iter().map(|(name, setting)| (name, setting.values.join(", "))).collect();
-        Ok(RoomDetails { jid: room.to_string(), settings, people, occupants, nicknames })
+        Ok(RoomDetails {
+            jid: room.to_string(),
+            values: RoomValues::of(&settings),
+            settings,
+            people,
+            occupants,
+            nicknames,
+        })
     }
 
     fn lines(&self, room: &RoomDetails) -> Vec<String> {
@@ -298,13 +308,19 @@ impl Operation for Affiliate {
 
 /// Change settings of a room. `stentor room show` lists their names
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[schemars(extend("additionalProperties" = false))]
 pub struct Config {
     /// The room's address
     pub room: Room,
     /// A setting, such as membersonly=1. Write commas between several values
     #[arg(value_name = "NAME=VALUE", required = true)]
+    #[serde(default)]
     pub settings: Vec<Change>,
+    /// The same, with types.
+    #[arg(skip)]
+    #[serde(flatten)]
+    #[schemars(description = "")]
+    pub values: RoomValues,
 }
 
 impl Operation for Config {
@@ -313,13 +329,14 @@ impl Operation for Config {
 
     /// A value may be the room's password, so the log has only the names.
     fn target(&self) -> Target {
-        let names: Vec<_> = self.settings.iter().map(|change| change.name.as_str()).collect();
+        let names: Vec<_> =
+            changes(&self.settings, &self.values).into_iter().map(|change| change.name).collect();
         Target::room(&self.room).detail(names.join(", "))
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer {
         expect_service(context, &self.room)?;
-        let form = configuration(context, &self.room, &self.settings).await?;
+        let form = configuration(context, &self.room, &changes(&self.settings, &self.values)).await?;
         change(context, self.room, form).await
     }
 

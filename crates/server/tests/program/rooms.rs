@@ -48,7 +48,7 @@ fn operator_creates_changes_and_destroys_a_room() {
         ["roomdesc=Mondays, Tuesdays", "roomsecret=one,two", "presencebroadcast=moderator, participant"];
     told(folder, &[&["config", ROOM], &texts[..]].concat());
     refused(folder, &["config", ROOM, "colour=red"], "a room has no setting colour");
-    refused(folder, &["config", ROOM, "membersonly=maybe"], "refuses it: not-acceptable");
+    refused(folder, &["config", ROOM, "membersonly=maybe"], "\"Only members may enter\" accepts 0 or 1");
     told(folder, &["affiliate", ROOM, "romeo@example.org", "member"]);
     refused(folder, &["affiliate", ROOM, "juliet@example.org", "none"], "refuses it: conflict");
 

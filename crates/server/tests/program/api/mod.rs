@@ -8,6 +8,7 @@ mod limits;
 mod nodes;
 mod rights;
 mod sending;
+mod shapes;
 mod tenants;
 
 use std::io::{BufRead, BufReader, Read, Write};

@@ -63,7 +63,8 @@ fn every_route_needs_a_right_token() {
     }
     let (status, description) = get("/api/v1/openapi.json");
     assert_eq!(status, 200);
-    let described: BTreeSet<_> = description["paths"].as_object().unwrap().keys().cloned().collect();
+    let described: BTreeSet<_> =
+        description["paths"].as_object().unwrap().keys().map(|it| it.replace(".page", "")).collect();
     let offered = OPERATIONS.iter().filter(|entry| !entry.about.is_local);
     assert_eq!(described, offered.map(|entry| format!("/api/v1/{}", entry.about.name)).collect());
     api.stop();

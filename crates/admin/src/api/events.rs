@@ -1,0 +1,101 @@
+//! The requests of webhooks, for the description of the API.
+
+use serde_json::{Map, Value, json};
+
+/// The name of each schema, the types of its events, and the fields of their data. A field with `?` can be null. One
+/// with `+` needs `text = true`.
+const EVENTS: &[(&str, &[&str], &str)] = &[
+    (
+        "Message",
+        &["message.offline", "message.received", "message.sent"],
+        "account from? to? message_id? archive_id? +body? +xml",
+    ),
+    ("RoomMessage", &["room.message"], "room from? author? message_id? archive_id? +body? +xml"),
+    (
+        "RoomMessageOffline",
+        &["room.message.offline"],
+        "room from? author? message_id? archive_id? absent +body? +xml",
+    ),
+    ("RoomCreated", &["room.created"], "room owner?"),
+    ("RoomDestroyed", &["room.destroyed"], "room"),
+    ("Item", &["item.published"], "service node item_id? publisher? +xml"),
+    ("Pep", &["pep.published"], "account node item_id +xml"),
+    ("Account", &["account.created", "account.disabled", "account.enabled", "account.removed"], "account"),
+    ("Report", &["report.created"], "account reported reason report_id +comment"),
+    ("Dropped", &["webhook.dropped"], "count"),
+    ("Test", &["webhook.test"], "webhook"),
+];
+
+fn reference(name: &str) -> Value {
+    json!({ "$ref": format!("#/components/schemas/{name}") })
+}
+
+fn data(fields: &str) -> Value {
+    let (mut properties, mut required) = (Map::new(), Vec::new());
+    for field in fields.split(' ') {
+        let name = field.trim_matches(['+', '?']);
+        let schema = match name {
+            "absent" => json!({ "type": "array", "items": { "type": "string" } }),
+            "count" => json!({ "type": "integer" }),
+            _ if field.ends_with('?') => json!({ "type": ["string", "null"] }),
+            _ => json!({ "type": "string" }),
+        };
+        properties.insert(name.to_owned(), schema);
+        if field.starts_with('+') {
+            properties.insert("is_text_too_long".to_owned(), json!({ "type": "boolean" }));
+        } else {
+            required.push(name);
+        }
+    }
+    json!({ "type": "object", "required": required, "properties": properties })
+}
+
+/// Adds the schemas of all events, and returns the part `webhooks` of the description.
+pub(super) fn describe(schemas: &mut Map<String, Value>) -> Value {
+    for (name, types, fields) in EVENTS {
+        let event = json!({
+            "type": "object",
+            "required": ["id", "type", "timestamp", "domain", "data"],
+            "properties": {
+                "id": { "type": "string", "description": "A repeat has the same id." },
+                "type": { "type": "string", "enum": types },
+                "timestamp": { "type": "string", "description": "When it happened (RFC 3339)." },
+                "domain": { "type": ["string", "null"], "description": "The host of its account, room or node." },
+                "data": reference(&format!("{name}EventData")),
+            },
+        });
+        schemas.extend([(format!("{name}Event"), event), (format!("{name}EventData"), data(fields))]);
+    }
+    let kinds: Vec<_> = EVENTS.iter().map(|(name, ..)| reference(&format!("{name}Event"))).collect();
+    let events = json!({ "type": "array", "items": { "oneOf": kinds } });
+    let request = json!({ "type": "object", "required": ["events"], "properties": { "events": events } });
+    schemas.insert("WebhookRequest".to_owned(), request);
+    let header =
+        |name| json!({ "name": name, "in": "header", "required": true, "schema": { "type": "string" } });
+    json!({
+        "events": {
+            "post": {
+                "summary": "Events for a receiver that a [[webhook]] of the settings names",
+                "description": "The request is signed as Standard Webhooks specifies.",
+                "security": [],
+                "parameters": (["webhook-id", "webhook-timestamp", "webhook-signature"].map(header)),
+                "requestBody": { "required": true, "content": { "application/json": { "schema": reference("WebhookRequest") } } },
+                "responses": { "2XX": { "description": "All events are handled. After any other answer, they come again." } },
+            },
+        },
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use stentor_entities::webhooks::Kind;
+
+    use super::*;
+
+    #[test]
+    fn each_kind_of_event_is_described() {
+        for (kind, _) in Kind::NAMED {
+            assert!(EVENTS.iter().any(|(_, types, _)| types.contains(kind)), "{kind}");
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! One shape for all lists: `entries`, `has_more` and `next`. An answer that is an object gets the keys that it lacks.
+//! One that is an array cannot, so its operation has a second route.
+
+use serde_json::{Map, Value, json};
+
+use crate::Entry;
+
+/// The end of that second route.
+pub(super) const PAGE: &str = ".page";
+/// The keys under which an answer has its list.
+const LISTS: [&str; 3] = ["entries", "webhooks", "scripts"];
+/// The keys by which an entry is `after` for the next page. The first that it has counts.
+const POSITIONS: [&str; 5] = ["id", "jid", "group", "domain", "name"];
+
+impl Entry {
+    /// True if its answer is a bare array.
+    pub(super) fn answers_array(&self) -> bool {
+        self.output_schema().get("items").is_some()
+    }
+}
+
+/// The value of `after` that continues a list. `None` if the list is complete, or the answer is none.
+pub fn next_of(answer: &Value) -> Option<&Value> {
+    let of_last = || {
+        answer.get("has_more").filter(|has_more| **has_more == true)?;
+        let last = answer.get("entries")?.as_array()?.last()?;
+        POSITIONS.into_iter().find_map(|key| last.get(key))
+    };
+    answer.get("next").or_else(of_last).filter(|next| !next.is_null())
+}
+
+/// Adds the missing keys to an answer, if it is a list.
+pub(super) fn complete(answer: &mut Value) {
+    let next = next_of(answer).cloned();
+    let Some((object, list)) = answer.as_object_mut().and_then(with_list) else { return };
+    object.entry("has_more").or_insert(next.is_some().into());
+    object.insert("next".to_owned(), next.into());
+    if let Some(list) = list {
+        object.insert("entries".to_owned(), list);
+    }
+}
+
+/// The same for the schema of an answer.
+pub(super) fn complete_schema(schema: &mut Value) {
+    let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
+    let Some((properties, list)) = properties.and_then(with_list) else { return };
+    properties.extend(list.map(|list| ("entries".to_owned(), list)));
+    let has_more = json!({ "type": "boolean", "description": "True if more entries may follow." });
+    properties.entry("has_more").or_insert(has_more);
+    let next = json!({ "type": ["string", "integer", "null"], "description": "`after` for the next page." });
+    properties.entry("next").or_insert(next);
+    if let Some(Value::Array(required)) = schema.get_mut("required") {
+        let missing = ["entries", "has_more", "next"].map(Value::from).into_iter();
+        required.extend(missing.filter(|key| !required.contains(key)).collect::<Vec<_>>());
+    }
+}
+
+/// The object if it has a list, and a copy of that list if its key is not `entries`.
+fn with_list(object: &mut Map<String, Value>) -> Option<(&mut Map<String, Value>, Option<Value>)> {
+    let key = LISTS.into_iter().find(|key| object.contains_key(*key))?;
+    let list = object.get(key).filter(|_| key != "entries").cloned();
+    Some((object, list))
+}
