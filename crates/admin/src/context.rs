@@ -31,6 +31,9 @@ pub trait Process: Send + Sync {
     /// The configuration in force.
     fn config(&self) -> Arc<Config>;
 
+    /// The names of the settings that the last reload has found changed, and that need a restart.
+    fn waiting(&self) -> Vec<String>;
+
     /// Reads the configuration again, and applies what can change at run time.
     fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>>;
 }

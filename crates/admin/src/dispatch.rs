@@ -94,6 +94,7 @@ impl Context {
             Err(ControlError::new(ControlErrorKind::TimedOut, message))
         });
         if let Some(audit) = audit {
+            self.monitor.forget();
             audit.end(answer.as_ref().map(|(_, created)| created.clone()).map_err(Clone::clone)).await;
         }
         answer.map(|(output, _)| output)

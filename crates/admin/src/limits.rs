@@ -128,6 +128,9 @@ pub const HISTORY_STEPS: usize = 150;
 /// Steps between two looks at certificates and disks.
 pub const CONCERN_STEPS: usize = 3;
 
+/// Domains or settings that one concern names.
+pub const CONCERN_NAMES_MAX: usize = 5;
+
 /// How long the overview waits for a member. It must stay live while one hangs.
 pub const REPORT_TIME: Duration = Duration::from_secs(1);
 

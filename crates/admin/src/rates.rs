@@ -30,10 +30,7 @@ struct Allowances<K> {
 
 impl<K: Hash + Eq + Clone> Allowances<K> {
     fn new(per_second: u64) -> Mutex<Self> {
-        Mutex::new(Self {
-            cost: Duration::from_nanos(1_000_000_000 / per_second.max(1)),
-            paid_at: HashMap::new(),
-        })
+        Mutex::new(Self { cost: cost(per_second), paid_at: HashMap::new() })
     }
 
     fn is_spent(&self, sender: &K, now: Instant) -> bool {
@@ -56,6 +53,10 @@ impl<K: Hash + Eq + Clone> Allowances<K> {
     }
 }
 
+fn cost(per_second: u64) -> Duration {
+    Duration::from_nanos(1_000_000_000 / per_second.max(1))
+}
+
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -68,6 +69,10 @@ impl Rates {
             tenants: Allowances::new(per_second),
             login_checks: Allowances::new(LOGIN_CHECKS_PER_SECOND_MAX),
         }
+    }
+
+    pub(crate) fn set(&self, per_second: u64) {
+        [&self.tokens, &self.tenants].into_iter().for_each(|it| lock(it).cost = cost(per_second));
     }
 
     /// Counts a request of a caller who is limited to this domain.

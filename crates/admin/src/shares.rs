@@ -28,6 +28,11 @@ impl Shares {
         let (calls, large_calls) = (Pool::new(RUNNING_MAX), Pool::new(LARGE_RUNNING_MAX));
         Self { rates: Rates::new(requests_per_second), calls, large_calls }
     }
+
+    /// Changes that rate.
+    pub fn set_rate(&self, requests_per_second: u64) {
+        self.rates.set(requests_per_second);
+    }
 }
 
 /// A number of places, and how many of them each holder has.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use stentor_net::Proxy;
 
 use super::rule::{Flag, Integer, ListenAddress, Optional, Several};
-use super::setting::{At, Component, Setting, restart};
+use super::setting::{At, Component, Setting, live, restart};
 use super::web::{PROXIES, PublicUrl};
 
 /// The port for administration. It is off if there is no address.
@@ -48,7 +48,7 @@ impl Component for AdminConfig {
         restart("console", &At(|config: &mut Self| &mut config.console, Flag)),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
         restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
-        restart(
+        live(
             "requests_per_second_max",
             &At(
                 |config: &mut Self| &mut config.requests_per_second_max,

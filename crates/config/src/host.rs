@@ -133,7 +133,7 @@ impl Component for HostConfig {
         // Messages that were not stored cannot be stored later.
         restart("keep", &At(|host: &mut Self| &mut host.keep, Flag)),
         restart("archive", &At(|host: &mut Self| &mut host.archive, Flag)),
-        restart(
+        live(
             "archive_days",
             &At(|host: &mut Self| &mut host.archive_days, Integer { min: 0, max: 36_500, unit: "days" }),
         ),

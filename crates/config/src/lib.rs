@@ -318,14 +318,16 @@ impl Config {
 
     /// Returns what a reload does with the differences between the configuration in force and a new one.
     pub fn diff(running: &Self, new: &Self) -> Diff {
-        let compare = |old: &Self| {
+        let compare = |old: &Self, new: &Self| {
             let mut diff = Diff::default();
             Section.compare("", Reload::Live, &mut old.clone(), &mut new.clone(), &mut diff);
             diff
         };
+        let reloaded = running.reloaded(new);
+        let left = compare(&reloaded, new);
         Diff {
-            applied: compare(running).applied,
-            needs_restart: compare(&running.reloaded(new)).needs_restart,
+            applied: compare(running, &reloaded).applied,
+            needs_restart: [left.needs_restart, left.applied].concat(),
         }
     }
 

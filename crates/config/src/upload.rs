@@ -1,7 +1,7 @@
 //! `[host.upload]`: the limits for uploads by a host's accounts (XEP-0363).
 
 use super::rule::Integer;
-use super::setting::{At, Component, Setting, restart};
+use super::setting::{At, Component, Setting, live};
 use super::{Config, HostConfig};
 
 /// The limits for uploads by a host's accounts.
@@ -26,9 +26,9 @@ const DAYS: Integer = Integer { min: 1, max: 36_500, unit: "days" };
 
 impl Component for UploadConfig {
     const SETTINGS: &'static [Setting<Self>] = &[
-        restart("file_bytes_max", &At(|config: &mut Self| &mut config.file_bytes_max, BYTES)),
-        restart("account_bytes_max", &At(|config: &mut Self| &mut config.account_bytes_max, BYTES)),
-        restart("keep_days", &At(|config: &mut Self| &mut config.keep_days, DAYS)),
+        live("file_bytes_max", &At(|config: &mut Self| &mut config.file_bytes_max, BYTES)),
+        live("account_bytes_max", &At(|config: &mut Self| &mut config.account_bytes_max, BYTES)),
+        live("keep_days", &At(|config: &mut Self| &mut config.keep_days, DAYS)),
     ];
 }
 

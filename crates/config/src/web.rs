@@ -7,7 +7,7 @@ use stentor_net::Proxy;
 
 use super::listen::any_address;
 use super::rule::{File, Integer, ListenAddress, Optional, Several};
-use super::setting::{At, Component, Reader, Rule, Setting, restart};
+use super::setting::{At, Component, Reader, Rule, Setting, live, restart};
 use super::tree::Node;
 
 /// The public port.
@@ -70,7 +70,7 @@ impl Component for WebConfig {
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
         restart("chat", &At(|config: &mut Self| &mut config.chat, File)),
         restart("uploads", &At(|config: &mut Self| &mut config.uploads, File)),
-        restart("uploads_bytes_max", &At(|config: &mut Self| &mut config.uploads_bytes_max, BYTES)),
+        live("uploads_bytes_max", &At(|config: &mut Self| &mut config.uploads_bytes_max, BYTES)),
         restart(
             "disk_reserve_bytes",
             &At(|config: &mut Self| &mut config.disk_reserve_bytes, Optional(BYTES)),

@@ -17,19 +17,19 @@ use crate::job::{Job, is_in_charge};
 use crate::limits::{EXPIRING_MAX, EXPIRING_PAUSE, RETENTION_PAUSE};
 use crate::{Answer, Context, ControlError};
 
-/// The job that searches whenever this member has gained slots, and then regularly.
-struct Retention<'a>(&'a Administration);
+/// The job that searches whenever this member has gained slots or reloaded its settings, and then regularly.
+struct Retention<'a>(&'a Context);
 
 impl Context {
     pub(crate) async fn expire_messages(&self) {
         let _ = timeout(RETENTION_PAUSE, self.administration.gained_slots()).await;
-        self.run("retention", None, Retention(&self.administration)).await;
+        self.run("retention", None, Retention(self)).await;
     }
 }
 
 impl Job for Retention<'_> {
     async fn round(&mut self) -> Answer<Duration> {
-        search(self.0).await.map(|()| RETENTION_PAUSE).map_err(ControlError::fault)
+        search(&self.0.administration).await.map(|()| RETENTION_PAUSE).map_err(ControlError::fault)
     }
 
     fn failed(&self, fault: &ControlError, _: bool) -> Duration {
@@ -38,7 +38,10 @@ impl Job for Retention<'_> {
     }
 
     async fn woken(&mut self) {
-        self.0.gained_slots().await;
+        tokio::select! {
+            () = self.0.administration.gained_slots() => {}
+            () = self.0.keeper.reloaded.notified() => {}
+        }
     }
 }
 

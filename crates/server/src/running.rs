@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use stentor_admin::operations::server::ReloadReport;
-use stentor_admin::{Answer, ControlError, Phase, Process};
+use stentor_admin::{Answer, ControlError, Phase, Process, Shares};
 use stentor_config::{Config, Diff, settings_digest};
 use stentor_entities::{Hosts, Rules};
 use stentor_jobs::certificates::Settings;
@@ -27,6 +27,8 @@ use crate::wiring;
 pub(crate) struct Server {
     source: ConfigSource,
     config: Mutex<Arc<Config>>,
+    /// The settings of the last reload that need a restart.
+    waiting: Mutex<Vec<String>>,
     logs: LogControl,
     connections: Connections,
     phase: watch::Sender<Phase>,
@@ -41,6 +43,8 @@ pub(crate) struct Connections {
     pub(crate) federation: Option<Arc<Federation>>,
     /// The domains, certificates, webhooks and providers.
     pub(crate) jobs: stentor_jobs::Context,
+    /// The rates of the API and the console.
+    pub(crate) shares: Arc<Shares>,
 }
 
 impl Server {
@@ -53,7 +57,7 @@ impl Server {
         phase: watch::Sender<Phase>,
     ) -> Self {
         let config = Mutex::new(Arc::new(config));
-        Self { source, config, logs, connections, phase, cluster }
+        Self { source, config, waiting: Mutex::default(), logs, connections, phase, cluster }
     }
 
     /// How long sessions may take to end.
@@ -119,7 +123,9 @@ impl Server {
         }
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
-        let Connections { services, federation, jobs } = &self.connections;
+        let Connections { services, federation, jobs, shares } = &self.connections;
+        shares.set_rate(next.admin.requests_per_second_max);
+        self.hosts().upload_space.set_limit(Some(next.web.uploads_bytes_max).filter(|bytes| *bytes > 0));
         jobs.webhooks.reconfigure(endpoints);
         jobs.providers.replace(provider_table);
         jobs.keystore.reconfigure(key_settings);
@@ -137,7 +143,9 @@ impl Server {
         *config = Arc::new(next);
         loaded.warnings.log();
         self.log_reload(&changes);
-        Ok((ReloadReport { changes, warnings: loaded.warnings.lines() }, hosts, derive))
+        let waiting = changes.needs_restart.iter().map(|change| change.setting.clone());
+        *self.waiting.lock().unwrap_or_else(PoisonError::into_inner) = waiting.collect();
+        Ok((ReloadReport { changes, warnings: loaded.warnings.lines(), concerns: Vec::new() }, hosts, derive))
     }
 
     /// Puts the settings for other servers in force, with the servers that operators have blocked.
@@ -199,6 +207,10 @@ impl Server {
 impl Process for Server {
     fn config(&self) -> Arc<Config> {
         Arc::clone(&self.config.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn waiting(&self) -> Vec<String> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>> {

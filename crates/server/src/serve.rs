@@ -120,9 +120,13 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let _challenges = wiring::answer_challenges(challenge_ports, &jobs.keystore)?;
     let uploads = files.clone().filter(|_| config.has_uploads());
     accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
-    let connections =
-        Connections { services: Arc::clone(&services), federation: federation.clone(), jobs: jobs.clone() };
     let shares = Arc::new(Shares::new(config.admin.requests_per_second_max));
+    let connections = Connections {
+        services: Arc::clone(&services),
+        federation: federation.clone(),
+        jobs: jobs.clone(),
+        shares: Arc::clone(&shares),
+    };
     let server = Arc::new(Server::new(config, source, logs, connections, cluster.clone(), sender.clone()));
     let context = Context {
         jobs,

@@ -8,7 +8,7 @@ use tokio::task::spawn_blocking;
 
 use super::sampler::{Counters, growth, percentile};
 use crate::Context;
-use crate::limits::{COMMIT_SECONDS_MAX, FREE_BYTES_ENOUGH, FREE_PERCENT_MIN};
+use crate::limits::{COMMIT_SECONDS_MAX, CONCERN_NAMES_MAX, FREE_BYTES_ENOUGH, FREE_PERCENT_MIN};
 use crate::operations::server::UploadStatus;
 
 /// Something that needs attention.
@@ -34,6 +34,18 @@ pub enum Subject {
     Database,
     /// The server has more work than it can do.
     Load,
+    /// A webhook whose receiver accepts no events.
+    Webhook,
+    /// The LDAP directory of a domain.
+    Directory,
+    /// A service that checks logins.
+    Provider,
+    /// A background job.
+    Job,
+    /// Reports of users that nobody has dismissed.
+    Report,
+    /// Changed settings that wait for a restart.
+    Settings,
     /// A subject of a later version.
     #[serde(other)]
     Other,
@@ -48,16 +60,19 @@ pub struct UnreachableServer {
     pub reason: String,
 }
 
-fn concern(subject: Subject, is_urgent: bool, text: impl Into<String>) -> Concern {
+pub(super) fn concern(subject: Subject, is_urgent: bool, text: impl Into<String>) -> Concern {
     Concern { subject, is_urgent, text: text.into() }
 }
 
-/// Looks at the process. `first` and `last` are its counters at both ends of the history.
-pub(super) async fn find(
-    context: &Context,
-    first: &Counters,
-    last: &Counters,
-) -> (Vec<Concern>, Vec<UnreachableServer>) {
+/// Some names, and the number of the others.
+pub(super) fn some_of(names: &[String]) -> String {
+    let more = names.len().saturating_sub(CONCERN_NAMES_MAX);
+    let named = names.get(..names.len() - more).unwrap_or_default().join(", ");
+    if more > 0 { format!("{named} and {more} more") } else { named }
+}
+
+/// Looks at the process as it is now.
+pub(super) async fn find(context: &Context) -> Vec<Concern> {
     let mut found = Vec::new();
     let files = context.services.certificates.given().into_iter();
     let files = files.filter(|(_, leaf)| stentor_config::is_expiring(leaf, SystemTime::now()));
@@ -86,9 +101,26 @@ pub(super) async fn find(
             "The member cannot renew its lease, so it sends nothing. Look at the database and the network.";
         found.push(concern(Subject::Database, true, text));
     }
-    found.extend(work(first, last));
+    for (owner, reason) in context.providers.failures() {
+        let text = format!("The login provider of {owner} does not answer: {reason}");
+        found.push(concern(Subject::Provider, true, text));
+    }
+    // A webhook has a job for each of its queues, and one concern for them all.
+    for job in context.statuses.all().into_iter().filter(|job| !job.name.starts_with("webhook ")) {
+        let text = job.error.map(|error| format!("The job \"{}\" has failed: {error}", job.name));
+        found.extend(text.map(|text| concern(Subject::Job, false, text)));
+    }
+    let waiting = context.process.waiting();
+    if !waiting.is_empty() {
+        let text = format!("Changed settings wait for a restart: {}.", some_of(&waiting));
+        found.push(concern(Subject::Settings, false, text));
+    }
+    found
+}
+
+pub(super) fn unreachable(context: &Context) -> Vec<UnreachableServer> {
     let unreachable = context.federation.iter().flat_map(|federation| federation.unreachable());
-    (found, unreachable.map(|(domain, reason)| UnreachableServer { domain, reason }).collect())
+    unreachable.map(|(domain, reason)| UnreachableServer { domain, reason }).collect()
 }
 
 fn certificate(domain: &str, seconds: i64) -> Concern {
@@ -109,7 +141,8 @@ fn space(name: &str, free: u64, size: u64) -> Option<Concern> {
         .then(|| concern(Subject::Disk, percent < 2, text))
 }
 
-fn work(first: &Counters, last: &Counters) -> Vec<Concern> {
+/// `first` and `last` are the counters at both ends of the history.
+pub(super) fn work(first: &Counters, last: &Counters) -> Vec<Concern> {
     let mut found = Vec::new();
     if last.failed_writes > first.failed_writes {
         let text = "The store has refused writes in the last minutes. The log has the reason.";

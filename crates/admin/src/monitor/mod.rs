@@ -5,6 +5,7 @@
 
 mod concerns;
 mod sampler;
+mod shared;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +20,8 @@ use tokio::sync::Notify;
 pub use concerns::{Concern, Subject, UnreachableServer};
 pub(crate) use sampler::{Sample, percentile, slots_by_name};
 
-use crate::limits::{HISTORY_STEP, HISTORY_STEPS};
+use crate::Context;
+use crate::limits::{CONCERN_STEPS, HISTORY_STEP, HISTORY_STEPS};
 use crate::operations::scripts::ScriptEntry;
 
 /// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
@@ -36,6 +38,10 @@ struct State {
     /// The slots of each member at each step, by this member's routing table.
     slots: VecDeque<BTreeMap<String, u64>>,
     concerns: Vec<Concern>,
+    /// Those of them that the counters show.
+    work: Vec<Concern>,
+    /// The result of the last [`Context::concerns`], with its time.
+    seen: Option<(Instant, Vec<Concern>)>,
     unreachable: Vec<UnreachableServer>,
     /// The samples that each other member has reported last. So the past of the charts stays when a member dies.
     others: BTreeMap<u64, (Instant, Vec<Sample>)>,
@@ -93,6 +99,11 @@ impl Monitor {
         }
     }
 
+    /// Makes the next overview look again.
+    pub(crate) fn forget(&self) {
+        self.state().seen = None;
+    }
+
     /// The slots of each member at each step, the oldest first.
     pub(crate) fn slots(&self) -> Vec<BTreeMap<String, u64>> {
         self.state().slots.iter().cloned().collect()
@@ -106,5 +117,25 @@ impl Monitor {
         others.extend(fresh.map(|(member, samples)| (member, (Instant::now(), samples))));
         others.retain(|_, (since, _)| steps(since) < HISTORY_STEPS);
         others.values().map(|(since, samples)| (steps(since), samples.clone())).collect()
+    }
+}
+
+impl Context {
+    /// What needs attention now, at this process and in the store.
+    pub(crate) async fn concerns(&self) -> Vec<Concern> {
+        let (own, shared) = tokio::join!(concerns::find(self), shared::find(self));
+        let mut state = self.monitor.state();
+        let all = [own, state.work.clone(), shared].concat();
+        state.seen = Some((Instant::now(), all.clone()));
+        all
+    }
+
+    /// The same, but it may be some seconds old. The console asks every second.
+    pub(crate) async fn recent_concerns(&self) -> Vec<Concern> {
+        let seen = self.monitor.state().seen.clone();
+        match seen.filter(|(at, _)| at.elapsed() < HISTORY_STEP * CONCERN_STEPS as u32) {
+            Some((_, concerns)) => concerns,
+            None => self.concerns().await,
+        }
     }
 }

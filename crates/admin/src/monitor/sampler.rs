@@ -70,9 +70,11 @@ impl Monitor {
             if step.is_multiple_of(CONCERN_STEPS)
                 && let Some((first, last)) = past.front().zip(past.back())
             {
-                let (found, unreachable) = concerns::find(&context, first, last).await;
+                let (found, work) = (concerns::find(&context).await, concerns::work(first, last));
+                let unreachable = concerns::unreachable(&context);
                 let mut state = monitor.state();
-                (state.concerns, state.unreachable) = (found, unreachable);
+                (state.concerns, state.work, state.unreachable) =
+                    ([found, work.clone()].concat(), work, unreachable);
             }
             sleep(HISTORY_STEP).await;
             let (_, _, sessions) = administration.count().await;

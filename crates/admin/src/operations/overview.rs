@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::cli::table;
 use crate::limits::{HISTORY_STEP, REPORT_TIME};
-use crate::monitor::{Concern, Report, Sample, UnreachableServer, percentile, slots_by_name};
+use crate::monitor::{Concern, Report, Sample, Subject, UnreachableServer, percentile, slots_by_name};
 use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target, members};
 
 /// Show all members with their sessions and slots, and what needs attention
@@ -53,7 +53,7 @@ pub struct MemberOverview {
     pub uptime_seconds: Option<u64>,
     /// Seconds since it has left, if it has.
     pub gone_seconds: Option<u64>,
-    /// What needs attention there.
+    /// What needs attention there. The member that answers also has the concerns of the whole cluster.
     pub concerns: Vec<Concern>,
     /// Its background jobs.
     #[serde(default)]
@@ -128,6 +128,7 @@ impl Operation for Show {
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<Overview> {
         let own = context.monitor.report(&context.administration).await;
+        let own = Report { concerns: context.recent_concerns().await, ..own };
         let mut slots = context.monitor.slots();
         let mut series = vec![(0, own.samples.clone())];
         let (answered_by, reports) = match &context.cluster {
@@ -185,7 +186,8 @@ impl Operation for Show {
         let rows: Vec<_> = overview.members.iter().map(row).collect();
         let mut lines = table(&["MEMBER", "STATE", "SESSIONS", "SLOTS"], &rows);
         for member in &overview.members {
-            lines.extend(member.concerns.iter().map(|concern| format!("{}: {}", member.name, concern.text)));
+            let concerns = member.concerns.iter().filter(|concern| concern.subject != Subject::Job);
+            lines.extend(concerns.map(|concern| format!("{}: {}", member.name, concern.text)));
             let failed = member.jobs.iter().filter_map(|job| Some((&job.name, job.error.as_ref()?)));
             lines.extend(
                 failed.map(|(job, error)| format!("{}: the job \"{job}\" has failed: {error}", member.name)),

@@ -12,6 +12,7 @@ use stentor_runtime::Administration;
 
 use crate::cli::{Failure, Terminal, duration};
 use crate::limits::END_PATIENCE;
+use crate::monitor::{Concern, Subject};
 use crate::{About, Answer, Caller, Context, Done, Effect, Operation, Phase, Role, Target};
 
 /// Show the state of the running server
@@ -45,6 +46,9 @@ pub struct ServerStatus {
     /// True if new features wait for `stentor cluster upgrade finish`.
     #[serde(default)]
     pub is_upgrading: bool,
+    /// What needs attention.
+    #[serde(default)]
+    pub concerns: Vec<Concern>,
 }
 
 /// The space for uploaded files.
@@ -77,7 +81,7 @@ impl Operation for Status {
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<ServerStatus> {
         let (_, _, sessions) = context.administration.count().await;
-        let config = context.config();
+        let (concerns, config) = (context.concerns().await, context.config());
         Ok(ServerStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             process: std::process::id(),
@@ -89,6 +93,7 @@ impl Operation for Status {
             sessions: Some(sessions as u64),
             uploads: UploadStatus::of(&context.administration),
             is_upgrading: context.administration.level() < FormatLevel::NEWEST,
+            concerns,
         })
     }
 
@@ -110,8 +115,13 @@ impl Operation for Status {
         }));
         let unfinished = "upgrade:   not finished, see `stentor cluster upgrade status`";
         lines.extend(status.is_upgrading.then(|| unfinished.to_owned()));
+        lines.extend(status.concerns.iter().map(attention));
         lines
     }
+}
+
+fn attention(concern: &Concern) -> String {
+    format!("attention: {}", concern.text)
 }
 
 /// The domains of this server that are no hosts.
@@ -137,6 +147,9 @@ pub struct ReloadReport {
     pub changes: Diff,
     /// Warnings about the configuration, one on each line.
     pub warnings: Vec<String>,
+    /// What needs attention afterwards.
+    #[serde(default)]
+    pub concerns: Vec<Concern>,
 }
 
 impl Operation for Reload {
@@ -148,7 +161,8 @@ impl Operation for Reload {
     }
 
     async fn run(self, context: &Context, _: &Caller) -> Answer<ReloadReport> {
-        context.process.reload().await
+        let report = context.process.reload().await?;
+        Ok(ReloadReport { concerns: context.concerns().await, ..report })
     }
 
     fn lines(&self, report: &ReloadReport) -> Vec<String> {
@@ -167,6 +181,7 @@ impl Operation for Reload {
             lines.push("needs a restart:".to_owned());
             lines.extend(waiting.iter().map(line));
         }
+        lines.extend(report.concerns.iter().filter(|it| it.subject != Subject::Settings).map(attention));
         lines
     }
 }

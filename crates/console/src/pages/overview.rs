@@ -141,7 +141,7 @@ fn concerns(overview: &Overview) -> Vec<Notice> {
                 Subject::Disk => "Disk",
                 Subject::Database => "Database",
                 Subject::Load => "Overload",
-                Subject::Other => "Problem",
+                _ => "Problem",
             };
             let members = overview.members.iter().filter(|member| member.concerns.contains(concern));
             let names = members.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");

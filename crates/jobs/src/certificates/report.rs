@@ -1,11 +1,14 @@
 //! Describes the certificates for operators: a list, warnings, and the numbers for metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::SystemTime;
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_config::covers;
+use stentor_config::limits::PEM_BYTES_MAX;
 
 use super::Keystore;
 use super::changes::prepared;
@@ -21,9 +24,9 @@ pub struct CertificateEntry {
     pub domain: String,
     /// Where its certificate comes from: `acme`, `added`, `wildcard`, `files` or `none`.
     pub source: String,
-    /// The names in the stored certificate.
+    /// The names in the certificate.
     pub names: Vec<String>,
-    /// The end of the stored certificate.
+    /// The end of the certificate.
     pub expires: Option<String>,
     /// The id of the secret that has encrypted its key.
     pub encrypted_by: Option<String>,
@@ -56,6 +59,12 @@ pub(super) fn date(seconds: u64) -> String {
 impl Keystore {
     /// The domains and stored certificates after a name, and whether more follow.
     pub async fn list(&self, after: &str) -> Answer<(Vec<CertificateEntry>, bool)> {
+        let (entries, has_more) = self.list_stored(after).await?;
+        Ok((entries.into_iter().map(|entry| self.with_shown(entry)).collect(), has_more))
+    }
+
+    /// The same, with the names and dates only of the domains' own stored certificates. It opens no file.
+    pub async fn list_stored(&self, after: &str) -> Answer<(Vec<CertificateEntry>, bool)> {
         self.catch_up().await?;
         let (hosts, wanted) = (self.administration.hosts(), CERTIFICATES_PAGE + 1);
         let listed = hosts.domains.listed().map(|served| served.host).filter(|host| *host.domain > *after);
@@ -76,7 +85,33 @@ impl Keystore {
         if self.administration.hosts().domains.host(&name).is_none() && self.table().get(&name).is_none() {
             return Err(ControlError::not_found(format!("there is no domain {name}")));
         }
-        Ok(self.describe(&name))
+        Ok(self.with_shown(self.describe(&name)))
+    }
+
+    fn file_of(&self, name: &str) -> Option<PathBuf> {
+        let hosts = self.administration.hosts();
+        Some(self.settings().config.settings_of(hosts.domains.host(name)?.host)?.certificate)
+    }
+
+    /// Adds the names and the date of a certificate that comes from a file or a wildcard.
+    fn with_shown(&self, entry: CertificateEntry) -> CertificateEntry {
+        let shown = || match entry.source.as_str() {
+            "wildcard" => {
+                self.entry_of(&entry.domain)?.1.record.certificate.clone().map(|it| (it.names, it.expires))
+            }
+            "files" => {
+                let text = stentor_files::read(&self.file_of(&entry.domain)?, PEM_BYTES_MAX).ok()?.bytes;
+                let chain = stentor_files::certificates(&text).ok()?;
+                let leaf = chain.iter().find(|it| covers(it, &entry.domain)).or(chain.first())?;
+                let (end, _) = stentor_config::expiry("".as_ref(), leaf, UNIX_EPOCH)?;
+                Some((stentor_config::certificate_names(leaf), end.try_into().ok()?))
+            }
+            _ => None,
+        };
+        match shown() {
+            Some((names, expires)) => CertificateEntry { names, expires: Some(date(expires)), ..entry },
+            None => entry,
+        }
     }
 
     fn describe(&self, name: &str) -> CertificateEntry {
@@ -85,16 +120,11 @@ impl Keystore {
         let record = entry.as_ref().map_or(&none, |entry| &entry.record);
         let is_usable = record.readable(&settings.secrets).is_some()
             && !entry.as_ref().is_some_and(|entry| entry.is_damaged());
-        let has_files = || {
-            let hosts = self.administration.hosts();
-            let host = hosts.domains.host(name).and_then(|it| settings.config.settings_of(it.host));
-            host.is_some_and(|host| host.certificate.exists())
-        };
         let source = match record.certificate.as_ref().filter(|_| is_usable) {
             Some(certificate) if certificate.directory.is_some() => "acme",
             Some(_) => "added",
             None if self.entry_of(name).is_some_and(|(shown, _)| shown != name) => "wildcard",
-            None if has_files() => "files",
+            None if self.file_of(name).is_some_and(|file| file.exists()) => "files",
             None => "none",
         };
         let next = self.needs(name).into_iter().map(|(_, at)| at).min();

@@ -25,6 +25,8 @@ pub struct Keeper {
     pub applied: broadcast::Sender<DomainRecord>,
     /// Notified when this member has applied changes.
     pub changed: Notify,
+    /// Notified when a reload has put its settings in force.
+    pub(crate) reloaded: Notify,
     /// Wakes the worker.
     pub(super) work: Notify,
     /// True if other members may not know of a change that this one has made.
@@ -58,6 +60,7 @@ impl Keeper {
             changing: Mutex::new(()),
             applied: broadcast::Sender::new(CHANGED_NAMES_MAX),
             changed: Notify::new(),
+            reloaded: Notify::new(),
             work: Notify::new(),
             is_unannounced: AtomicBool::new(false),
         })
@@ -111,6 +114,7 @@ impl Keeper {
         let mut known = self.known.lock().await;
         known.digest = digest;
         self.administration.reconfigure(hosts, derive);
+        self.reloaded.notify_one();
         if self.is_agreed(*known) {
             self.administration.change_domains(Domains::agree);
             return None;

@@ -21,6 +21,8 @@ pub struct Gate {
     /// A permit for each of those, and for each that waits.
     questions: Semaphore,
     outages: Mutex<Rarely>,
+    /// Why the last call got no answer, if it got none.
+    failure: Mutex<Option<String>>,
 }
 
 impl Gate {
@@ -38,6 +40,7 @@ impl Gate {
             calls: Semaphore::new(calls_max),
             questions: Semaphore::new(PROVIDER_QUESTIONS_MAX),
             outages: Mutex::default(),
+            failure: Mutex::default(),
         }
     }
 
@@ -58,7 +61,10 @@ impl Gate {
         if login.secret.is_empty() {
             return Err(Refusal::Denied("the password is empty".to_owned()));
         }
-        self.bounded(self.provider.verify(login, steps)).await?
+        let verdict =
+            self.bounded(self.provider.verify(login, steps)).await.unwrap_or_else(|why| Err(why.into()));
+        self.note(if let Err(Refusal::Unavailable(why)) = &verdict { Some(why) } else { None });
+        verdict
     }
 
     /// Asks whether a person is still enabled.
@@ -68,7 +74,20 @@ impl Gate {
         domain: &str,
         steps: &mut Steps,
     ) -> Result<Standing, Unavailable> {
-        self.bounded(self.provider.standing(user, domain, steps)).await?
+        let standing = self.bounded(self.provider.standing(user, domain, steps)).await.unwrap_or_else(Err);
+        // A provider that knows no standing was not asked.
+        if !matches!(standing, Ok(Standing::Unknown)) {
+            self.note(standing.as_ref().err());
+        }
+        standing
+    }
+
+    fn note(&self, failure: Option<&Unavailable>) {
+        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = failure.map(|why| why.0.clone());
+    }
+
+    pub(super) fn failure(&self) -> Option<String> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     async fn bounded<T>(&self, call: impl Future<Output = T>) -> Result<T, Unavailable> {

@@ -121,6 +121,15 @@ impl Providers {
         table.0.get(&Owner::of(self.administration.hosts().domains.host(domain)?.host)).cloned()
     }
 
+    /// The providers whose last call got no answer: the name of their host or profile, and the reason.
+    pub fn failures(&self) -> Vec<(String, String)> {
+        let table = self.table.borrow();
+        let failed = table.0.iter().filter_map(|(owner, gate)| Some((owner.name(), gate.failure()?)));
+        let mut failures: Vec<_> = failed.collect();
+        failures.sort();
+        failures
+    }
+
     fn count(&self, outcome: Outcome) {
         if let Some(count) = self.counts.get(outcome as usize) {
             count.fetch_add(1, Ordering::Relaxed);

@@ -38,7 +38,7 @@ pub(crate) fn warn_of_certificates(config: &Config, keystore: &Keystore) {
 }
 
 fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> {
-    let Connections { services, federation, jobs } = connections;
+    let Connections { services, federation, jobs, .. } = connections;
     if !is_renewed(config, &services.certificates)? {
         return Ok(false);
     }

@@ -68,7 +68,7 @@ fn retention_removes_old_messages_without_a_login() {
     assert_eq!(archive(&server).lines().count(), 2);
 
     change_file(&server, |text| text.replacen("[[host]]\n", "[[host]]\narchive_days = 10_000\n", 1));
-    let server = server.kill_and_restart();
+    runs(&server, "reload");
     wait_for("the old message goes", || !archive(&server).contains("<body>old"));
     assert!(archive(&server).contains("<body>kept"));
     stop(server);

@@ -3,6 +3,7 @@
 
 mod api;
 mod archives;
+mod attention;
 mod audit;
 mod authorities;
 mod bots;

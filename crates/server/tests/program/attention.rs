@@ -1,0 +1,102 @@
+//! What needs attention, and the limits that a reload changes.
+
+use std::fs;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+use stentor_testkit::checked::{Server, address, wait_for, web};
+use stentor_testkit::client::{Client, ask};
+use stentor_testkit::mock_service::MockService;
+
+use crate::domains::{change_file, runs, stop};
+
+const JULIET: &str = "juliet@example.org";
+
+/// The subjects and texts, as one text. The disk of the machine may be nearly full.
+fn named(concerns: &Value) -> String {
+    let concerns = concerns.as_array().unwrap().iter().filter(|it| it["subject"] != "disk");
+    concerns.map(|it| format!("{} {}\n", it["subject"], it["text"])).collect()
+}
+
+#[test]
+fn status_reload_and_overview_name_the_same() {
+    let (server, service) = (Server::start(&[]), MockService::start());
+    let status = || named(&server.told(&["status"])["concerns"]);
+    assert_eq!(status(), "");
+
+    service.always(500, "");
+    fs::write(server.folder().join("secret"), format!("whsec_{}", STANDARD.encode([7; 32]))).unwrap();
+    let webhook =
+        format!("\n[[webhook]]\nname = 'backend'\nurl = '{}'\nsecret_file = 'secret'\n", service.url);
+    let more = webhook + "[control]\ndrain_seconds = 11\n";
+    crate::providers::configure(&server, &format!("provider = 'http'\nhttp.url = '{}'", service.url), &more);
+    runs(&server, "domain add bare.example");
+    server.account(JULIET);
+    let check =
+        || server.command_with(&["check", "login", "boss@example.net", "--password-stdin"], b"a password");
+    check();
+    let mut juliet = Client::online(&server, address("attention"), &format!("{JULIET}/a"));
+    let report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/>";
+    let block =
+        format!("<block xmlns='urn:xmpp:blocking'><item jid='pills@example.com'>{report}</item></block>");
+    ask(&mut juliet, JULIET, "set", &block);
+    juliet.cut();
+    let expected = [
+        "\"certificate\" \"There is no certificate, so clients do not trust the server: bare.example.",
+        "\"webhook\" \"The webhook backend gets no events",
+        "\"provider\" \"The login provider of example.net does not answer",
+        "\"report\" \"A report of spam or abuse is open.",
+        "\"settings\" \"Changed settings wait for a restart: control.drain_seconds.",
+    ];
+    expected.iter().for_each(|concern| wait_for(concern, || status().contains(concern)));
+    assert_eq!(named(&server.told(&["overview"])["members"][0]["concerns"]), status());
+
+    service.always(200, r#"{"allow":false}"#);
+    check();
+    runs(&server, "report dismiss --about pills@example.com");
+    assert!(!status().contains("provider") && !status().contains("report"), "{}", status());
+    let reloaded = String::from_utf8(server.command(&["reload"]).stdout).unwrap();
+    assert!(reloaded.contains("attention: There is no certificate"), "{reloaded}");
+    stop(server);
+}
+
+#[test]
+fn certificate_in_a_file_has_its_names_and_date() {
+    let server = Server::start(&[]);
+    let shown = server.told(&["certificate", "show", "example.org"]);
+    assert_eq!((&shown["source"], &shown["names"][0]), (&"files".into(), &"example.org".into()), "{shown}");
+    assert!(shown["expires"].as_str().unwrap() > "2026", "{shown}");
+    stop(server);
+}
+
+#[test]
+fn reload_changes_the_limits_of_uploads() {
+    let server = web::start();
+    server.account(JULIET);
+    let mut juliet = Client::online(&server, address("quotas"), &format!("{JULIET}/a"));
+    let mut slot = || {
+        let request = "<request xmlns='urn:xmpp:http:upload:0' filename='a' size='5000'/>";
+        ask(&mut juliet, "upload.example.org", "get", request)
+    };
+    let before = fs::read_to_string(server.folder().join("stentor.toml")).unwrap();
+    for (place, limit) in [
+        ("[[host]]\n", "upload.file_bytes_max = 0"),
+        ("[[host]]\n", "upload.file_bytes_max = 4_000"),
+        ("\n[web]\n", "uploads_bytes_max = 4_000"),
+    ] {
+        assert!(slot().contains("<put "), "before {limit}");
+        change_file(&server, |text| text.replacen(place, &format!("{place}{limit}\n"), 1));
+        assert_eq!(server.told(&["reload"])["changes"]["needs_restart"], Value::Array(Vec::new()));
+        assert!(slot().contains("<error "), "{limit}");
+        change_file(&server, |_| before.clone());
+        runs(&server, "reload");
+    }
+    let old = web::upload(&server, &mut juliet);
+    change_file(&server, |text| text.replacen("[[host]]\n", "[[host]]\nupload.account_bytes_max = 7\n", 1));
+    runs(&server, "reload");
+    web::upload(&server, &mut juliet);
+    wait_for("the old file makes room", || !web::is_served(&server, &old));
+    juliet.cut();
+    stop(server);
+}
