@@ -12,6 +12,7 @@ use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
 use crate::inputs::Domain;
+use crate::operations::process::Warning;
 use crate::operations::server::ReloadReport;
 use crate::{Answer, Caller, ControlError};
 
@@ -33,6 +34,9 @@ pub trait Process: Send + Sync {
 
     /// The names of the settings that the last reload has found changed, and that need a restart.
     fn waiting(&self) -> Vec<String>;
+
+    /// The last warnings and errors of the log, the newest first.
+    fn warnings(&self) -> Vec<Warning>;
 
     /// Reads the configuration again, and applies what can change at run time.
     fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>>;

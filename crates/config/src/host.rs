@@ -8,7 +8,7 @@ use stentor_logins::LoginSettings;
 use super::auth::{AuthConfig, MECHANISMS, Mechanism};
 use super::rule::{ContactUri, DomainName, File, Flag, Integer, OneOf, Optional, OtherHost, Several};
 use super::setting::{
-    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, join, live, restart,
+    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, Shown, join, live, restart,
 };
 use super::tree::{Node, Value};
 use super::upload::UploadConfig;
@@ -343,6 +343,18 @@ impl Rule<Vec<HostConfig>> for Hosts {
 
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
         Rule::<HostConfig>::list(&Section, path, reload, list);
+    }
+
+    fn values(
+        &self,
+        path: &str,
+        hosts: &mut Vec<HostConfig>,
+        _: &mut Vec<HostConfig>,
+        list: &mut Vec<Shown>,
+    ) {
+        for host in hosts {
+            Section.values(&join(path, &host.domain), host, &mut HostConfig::default(), list);
+        }
     }
 }
 

@@ -83,7 +83,7 @@ pub use profile::{DEFAULT_PROFILE, ProfileConfig};
 pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use script::ScriptConfig;
-pub use setting::{Change, Diff, Listed, Reload};
+pub use setting::{Change, Diff, Listed, Reload, Shown};
 pub use stentor_logins::{LoginSettings, ProviderKind};
 pub use stentor_store::Engine;
 pub use store::{ENGINES, MONGODB_STANZA_BYTES_MAX, StoreConfig, StoreEngine, StoreTls};
@@ -346,6 +346,19 @@ impl Config {
     pub fn settings() -> Vec<Listed> {
         let mut list = Vec::new();
         Rule::<Self>::list(&Section, "", Reload::Live, &mut list);
+        list
+    }
+
+    /// All settings with their values. Secrets are in files, of which it has only the names. The query of a URL is left
+    /// out, since it may hold a key.
+    pub fn values(&self) -> Vec<Shown> {
+        let mut list = Vec::new();
+        Section.values("", &mut self.clone(), &mut Self::default(), &mut list);
+        for Shown { value, .. } in list.iter_mut().filter(|shown| shown.value.contains("://")) {
+            if let Some((before, _)) = value.split_once('?') {
+                *value = format!("{before}?…");
+            }
+        }
         list
     }
 

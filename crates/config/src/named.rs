@@ -3,7 +3,7 @@
 use super::cluster::is_label;
 use super::host::change;
 use super::limits::NAMED_MAX;
-use super::setting::{Component, Diff, Listed, Reader, Reload, Rule, Section, join};
+use super::setting::{Component, Diff, Listed, Reader, Reload, Rule, Section, Shown, join};
 use super::tree::{Node, Value};
 
 /// A table of such a list.
@@ -98,5 +98,11 @@ impl<C: Named> Rule<Vec<C>> for Each {
 
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
         Rule::<C>::list(&Section, path, reload, list);
+    }
+
+    fn values(&self, path: &str, tables: &mut Vec<C>, _: &mut Vec<C>, list: &mut Vec<Shown>) {
+        for table in tables {
+            Section.values(&join(path, table.name()), table, &mut C::default(), list);
+        }
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::cluster::is_label;
 use super::host::{HostConfig, change};
-use super::setting::{Component, Diff, Listed, Reader, Reload, Rule, Section, join};
+use super::setting::{Component, Diff, Listed, Reader, Reload, Rule, Section, Shown, join};
 use super::suggest::suggestion;
 use super::tree::{Node, Table, Value};
 use crate::Config;
@@ -164,6 +164,23 @@ impl Rule<Vec<ProfileConfig>> for Profiles {
             }
         }
         running.clone_from(new);
+    }
+
+    fn values(
+        &self,
+        path: &str,
+        all: &mut Vec<ProfileConfig>,
+        _: &mut Vec<ProfileConfig>,
+        list: &mut Vec<Shown>,
+    ) {
+        for profile in all {
+            Section.values(
+                &join(path, &profile.name),
+                &mut profile.settings,
+                &mut HostConfig::default(),
+                list,
+            );
+        }
     }
 
     /// Only the settings that differ from those of a host.

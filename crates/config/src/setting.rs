@@ -25,6 +25,17 @@ pub struct Listed {
     pub reload: Reload,
 }
 
+/// A setting with its value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shown {
+    /// The full name, with the domain of its host or the name of its table.
+    pub name: String,
+    /// The value, as the log shows it.
+    pub value: String,
+    /// True if that is its default.
+    pub is_default: bool,
+}
+
 /// A part of the configuration: one table of the file.
 pub(super) trait Component: Clone + Default + 'static {
     /// Every setting of the table.
@@ -90,6 +101,12 @@ pub(super) trait Rule<T>: Sync {
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
         list.push(Listed { name: path.to_owned(), allowed: self.allowed(), reload });
     }
+
+    /// Adds the settings in this value to `list`, with their values. `usual` is the default.
+    fn values(&self, path: &str, value: &mut T, usual: &mut T, list: &mut Vec<Shown>) {
+        let value = self.show(value);
+        list.push(Shown { name: path.to_owned(), is_default: value == self.show(usual), value });
+    }
 }
 
 /// A component's field and its rule.
@@ -102,6 +119,7 @@ pub(super) trait Field<C>: Sync {
     fn compare(&self, path: &str, reload: Reload, old: &mut C, new: &mut C, diff: &mut Diff);
     fn apply(&self, reload: Reload, running: &mut C, new: &mut C);
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>);
+    fn values(&self, path: &str, component: &mut C, usual: &mut C, list: &mut Vec<Shown>);
 }
 
 impl<C, T: Clone, R: Rule<T>> Field<C> for At<C, T, R> {
@@ -125,6 +143,10 @@ impl<C, T: Clone, R: Rule<T>> Field<C> for At<C, T, R> {
 
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
         self.1.list(path, reload, list);
+    }
+
+    fn values(&self, path: &str, component: &mut C, usual: &mut C, list: &mut Vec<Shown>) {
+        self.1.values(path, (self.0)(component), (self.0)(usual), list);
     }
 }
 
@@ -267,6 +289,12 @@ impl<C: Component> Rule<C> for Section {
     fn list(&self, path: &str, _reload: Reload, list: &mut Vec<Listed>) {
         for setting in C::SETTINGS {
             setting.field.list(&join(path, setting.key), setting.reload, list);
+        }
+    }
+
+    fn values(&self, path: &str, value: &mut C, usual: &mut C, list: &mut Vec<Shown>) {
+        for setting in C::SETTINGS {
+            setting.field.values(&join(path, setting.key), value, usual, list);
         }
     }
 }

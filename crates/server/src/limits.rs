@@ -69,3 +69,9 @@ pub const READY_TIME: Duration = Duration::from_secs(2);
 
 /// The size of one script's actions that wait. Beyond it, the oldest are dropped, and count as a failure.
 pub(crate) const SCRIPT_BACKLOG_BYTES_MAX: u64 = 1 << 30;
+
+/// Warnings and errors of the log that stay in memory.
+pub(crate) const WARNINGS_MAX: usize = 200;
+
+/// Characters of the message of such a line, and of its fields.
+pub(crate) const WARNING_CHARS_MAX: usize = 1_000;

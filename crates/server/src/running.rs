@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use stentor_admin::operations::process::Warning;
 use stentor_admin::operations::server::ReloadReport;
 use stentor_admin::{Answer, ControlError, Phase, Process, Shares};
 use stentor_config::{Config, Diff, settings_digest};
@@ -211,6 +212,10 @@ impl Process for Server {
 
     fn waiting(&self) -> Vec<String> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn warnings(&self) -> Vec<Warning> {
+        self.logs.recent.newest_first()
     }
 
     fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>> {

@@ -22,6 +22,15 @@ pub struct List {
     /// Show only what concerns this domain
     #[arg(long)]
     pub domain: Option<Domain>,
+    /// Show only what was done by somebody whose name or token has this text
+    #[arg(long, value_name = "TEXT")]
+    pub by: Option<String>,
+    /// Show only the operations whose name has this text, such as user.ban
+    #[arg(long, value_name = "TEXT")]
+    pub operation: Option<String>,
+    /// Show only what was done to an account, a room or another thing whose name has this text
+    #[arg(long, value_name = "TEXT")]
+    pub about: Option<String>,
     /// The number of entries. A page of the API has at most 500
     #[arg(long, default_value_t = ENTRIES)]
     #[serde(default = "entries")]
@@ -47,6 +56,18 @@ pub struct AuditEntry {
     pub deed: Deed,
 }
 
+impl List {
+    fn admits(&self, deed: &Deed) -> bool {
+        let has = |filter: &Option<String>, text: &str| {
+            filter.as_ref().is_none_or(|filter| text.to_lowercase().contains(&filter.to_lowercase()))
+        };
+        let about = [&deed.account, &deed.room, &deed.detail, &deed.created];
+        has(&self.by, &deed.by)
+            && has(&self.operation.as_ref().map(|name| name.replace(' ', ".")), &deed.operation)
+            && about.into_iter().any(|text| has(&self.about, text.as_deref().unwrap_or_default()))
+    }
+}
+
 impl Operation for List {
     const ABOUT: About = About::new("audit", Role::Administer, Effect::Reads);
     type Output = Page<AuditEntry>;
@@ -56,25 +77,37 @@ impl Operation for List {
     }
 
     async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
-        let domain = caller.domain.clone().or(self.domain.map(|domain| domain.0));
+        let domain = caller.domain.as_deref().or(self.domain.as_deref().map(String::as_str));
         let limit = (self.limit as usize).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
-        let query = Query::LogBetween {
-            contact: domain.as_deref().map(|domain| index(domain).into()),
-            after: LogId(0),
-            before: self.after.map_or(LogId::END, LogId).min(LogId::END),
-            is_backward: true,
-            limit: limit as u32 + 1,
-        };
-        let rows = context.read(registry::key(), vec![query]).await?;
-        let rows = if let [Rows::Log(rows)] = &rows[..] { &rows[..] } else { &[] };
+        let is_filtered = self.by.is_some() || self.operation.is_some() || self.about.is_some();
+        let portion = if is_filtered { CONTROL_PAGE_ENTRIES_MAX } else { limit } + 1;
         // A tenant does not see the entries of an earlier one with the same domain.
         let start = context.start_of(caller.domain.as_deref()).await?;
         let entry = |row: &LogRow| {
             let Stored { at, deed, .. } = decode("audit log", &row.value)?;
-            (at >= start).then(|| AuditEntry { id: row.id.0, time: Context::timestamp(at), deed })
+            (at >= start && self.admits(&deed)).then(|| AuditEntry {
+                id: row.id.0,
+                time: Context::timestamp(at),
+                deed,
+            })
         };
-        let entries: Vec<_> = rows.iter().take(limit).filter_map(entry).collect();
-        let has_more = rows.len() > limit && !entries.is_empty();
+        let (mut entries, mut before) =
+            (Vec::new(), Some(self.after.map_or(LogId::END, LogId).min(LogId::END)));
+        while let Some(end) = before.filter(|_| entries.len() <= limit) {
+            let query = Query::LogBetween {
+                contact: domain.map(|domain| index(domain).into()),
+                after: LogId(0),
+                before: end,
+                is_backward: true,
+                limit: portion as u32,
+            };
+            let rows = context.read(registry::key(), vec![query]).await?;
+            let rows = if let [Rows::Log(rows)] = &rows[..] { &rows[..] } else { &[] };
+            entries.extend(rows.iter().filter_map(entry));
+            before = rows.get(portion - 1).map(|last| last.id);
+        }
+        let has_more = entries.len() > limit;
+        entries.truncate(limit);
         Ok(Page::new(entries, has_more))
     }
 

@@ -29,6 +29,7 @@ pub mod memberships;
 pub mod nodes;
 pub mod overview;
 pub mod password_reset;
+pub mod process;
 pub mod profiles;
 pub mod push;
 pub mod reports;
@@ -47,6 +48,7 @@ pub mod tokens;
 pub mod trace;
 pub mod transfer;
 pub mod upgrade;
+pub mod user_count;
 pub mod user_export;
 pub mod user_list;
 pub mod users;
@@ -83,6 +85,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<users::Befriend>(),
     Entry::of::<user_list::List>(),
     Entry::of::<user_list::Show>(),
+    Entry::of::<user_count::Count>(),
     Entry::of::<user_export::Export>(),
     Entry::of::<memberships::Rooms>(),
     Entry::of::<memberships::Groups>(),
@@ -179,6 +182,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<store::Check>(),
     Entry::of::<server::Status>(),
     Entry::of::<overview::Show>(),
+    Entry::of::<process::Settings>(),
+    Entry::of::<process::Warnings>(),
     Entry::of::<console::Link>(),
     Entry::of::<server::Reload>(),
     Entry::of::<server::Stop>(),

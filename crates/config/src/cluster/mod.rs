@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use super::Config;
 use super::rule::{File, Integer, ListenAddress, Optional};
 use super::setting::{
-    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, live, restart,
+    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, Shown, live, restart,
 };
 use super::store::SHARED_ENGINES;
 use super::tree::{Node, Table};
@@ -154,6 +154,18 @@ impl Rule<Option<ClusterConfig>> for Membership {
 
     fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
         Rule::<ClusterConfig>::list(&Section, path, reload, list);
+    }
+
+    fn values(
+        &self,
+        path: &str,
+        value: &mut Option<ClusterConfig>,
+        _: &mut Option<ClusterConfig>,
+        list: &mut Vec<Shown>,
+    ) {
+        if let Some(cluster) = value {
+            Section.values(path, cluster, &mut ClusterConfig::default(), list);
+        }
     }
 }
 

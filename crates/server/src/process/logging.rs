@@ -17,10 +17,13 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
+use super::warnings::Recent;
+
 /// Changes the log of a running server.
 #[derive(Clone, Debug)]
 pub(crate) struct LogControl {
     filter: reload::Handle<EnvFilter, Registry>,
+    pub(crate) recent: Recent,
 }
 
 /// Why the log could not be started or changed.
@@ -61,8 +64,9 @@ pub(crate) fn start_logging(config: &LogConfig) -> Result<LogControl, LogError> 
         LogFormat::Json => false,
     };
     let lines = if is_pretty { pretty(is_terminal, io::stderr) } else { json(io::stderr) };
-    Registry::default().with(filter).with(lines).try_init()?;
-    Ok(LogControl { filter: handle })
+    let recent = Recent::default();
+    Registry::default().with(filter).with(lines).with(recent.clone()).try_init()?;
+    Ok(LogControl { filter: handle, recent })
 }
 
 fn pretty<S, W>(has_colours: bool, writer: W) -> Box<dyn Layer<S> + Send + Sync>

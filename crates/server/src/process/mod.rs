@@ -7,6 +7,7 @@ mod memory;
 mod metrics;
 mod shutdown;
 mod systemd;
+mod warnings;
 
 pub(crate) use descriptors::{prepare_descriptors, streams_allowed};
 pub(crate) use logging::{LogControl, start_logging};

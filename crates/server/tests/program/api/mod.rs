@@ -3,6 +3,7 @@
 mod accounts;
 mod chats;
 mod export;
+mod glance;
 mod history;
 mod limits;
 mod nodes;

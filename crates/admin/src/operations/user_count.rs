@@ -1,0 +1,85 @@
+//! `stentor user count`: how many people use the server.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::user_list::List;
+use crate::inputs::Domain;
+use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::{About, Answer, Caller, Context, Effect, Operation, Role, Target};
+
+const DAY: u64 = 86_400;
+
+/// Count the accounts, and those that were active lately
+///
+/// It reads each account. One is active if it has a session, or has logged in or out in that time.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Count {
+    /// Count only the accounts of this domain
+    #[arg(long)]
+    pub host: Option<Domain>,
+}
+
+/// Numbers of accounts.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Counted {
+    /// All accounts.
+    pub accounts: u64,
+    /// Those with a session.
+    pub online: u64,
+    /// Those that were active in the last 24 hours.
+    pub day: u64,
+    /// The same for 7 days.
+    pub week: u64,
+    /// The same for 30 days.
+    pub month: u64,
+    /// The disabled ones.
+    pub disabled: u64,
+    /// The addresses of the first 500 of those.
+    pub disabled_accounts: Vec<String>,
+}
+
+impl Operation for Count {
+    const ABOUT: About = About::new("user.count", Role::Read, Effect::Reads).level(1).long();
+    type Output = Counted;
+
+    fn target(&self) -> Target {
+        Target::filtered(self.host.as_deref().map(String::as_str))
+    }
+
+    async fn run(self, context: &Context, caller: &Caller) -> Answer<Counted> {
+        let (mut counted, mut after) = (Counted::default(), None);
+        loop {
+            let page = List { host: self.host.clone(), prefix: None, limit: None, after }
+                .run(context, caller)
+                .await?;
+            for user in &page.entries {
+                let within = |days| u64::from(user.seen_seconds.is_some_and(|seconds| seconds < days * DAY));
+                counted.accounts += 1;
+                counted.online += u64::from(user.sessions > 0);
+                counted.day += within(1);
+                counted.week += within(7);
+                counted.month += within(30);
+                counted.disabled += u64::from(user.is_disabled);
+                if user.is_disabled && counted.disabled_accounts.len() < CONTROL_PAGE_ENTRIES_MAX {
+                    counted.disabled_accounts.push(user.jid.clone());
+                }
+            }
+            after = page.entries.last().filter(|_| page.has_more).and_then(|last| last.jid.parse().ok());
+            if after.is_none() {
+                return Ok(counted);
+            }
+            caller.report(format!("{} accounts are counted", counted.accounts));
+        }
+    }
+
+    fn lines(&self, Counted { accounts, online, day, week, month, disabled, .. }: &Counted) -> Vec<String> {
+        vec![
+            format!("accounts:  {accounts}, of which {disabled} are disabled"),
+            format!("online:    {online}"),
+            format!("active:    {day} in a day, {week} in a week, {month} in a month"),
+        ]
+    }
+}
