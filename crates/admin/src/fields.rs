@@ -15,6 +15,8 @@ pub struct Field {
     pub description: String,
     /// What it takes.
     pub kind: FieldKind,
+    /// The format of a text: `account`, `room`, `group`, `session`, `address`, `domain`, or another.
+    pub format: String,
     /// True if it takes several values.
     pub is_list: bool,
     /// True if it needs a value.
@@ -58,8 +60,8 @@ impl Entry {
         fields
     }
 
-    /// The input that a submitted form stands for. Empty values and unknown names are left out. A list takes a value
-    /// for each line, and its name may be repeated.
+    /// The input that a submitted form stands for. Unknown names are left out, and so are empty values except those of
+    /// settings. A list takes a value for each line, and its name may be repeated.
     ///
     /// # Errors
     /// A number cannot be read, or a list is too long.
@@ -67,6 +69,7 @@ impl Entry {
         let mut input = Map::new();
         for field in self.fields() {
             let texts = form.iter().filter(|(name, _)| *name == field.name).map(|(_, text)| text.as_str());
+            let is_sent = field.is_setting && texts.clone().next().is_some();
             let texts: Vec<&str> = match field.is_list {
                 true => texts.flat_map(str::lines).map(str::trim).take(INPUT_VALUES_MAX + 1).collect(),
                 false => texts.collect(),
@@ -76,7 +79,10 @@ impl Entry {
             }
             let values = texts.into_iter().filter(|text| !text.is_empty()).map(|text| field.value(text));
             let mut values = values.collect::<Answer<Vec<_>>>()?;
-            let value = if field.is_list && !values.is_empty() { Some(values.into()) } else { values.pop() };
+            let value = match field.is_list {
+                true => (is_sent || !values.is_empty()).then(|| values.into()),
+                false => values.pop().or((is_sent && field.kind == FieldKind::Text).then(|| "".into())),
+            };
             input.extend(value.map(|value| (field.name, value)));
         }
         Ok(input.into())
@@ -104,16 +110,15 @@ fn field(name: &str, schema: &Value, is_required: bool) -> Field {
     let description = schema.get("description").map(text).unwrap_or_default().replace('\n', " ");
     let default = schema.get("default").filter(|it| !it.is_null() && !it.is_array()).map(text);
     let items = schema.get("items");
-    let kind = kind(items.unwrap_or(schema));
+    let one = items.unwrap_or(schema);
+    // An optional value is its own schema or null.
+    let one = list(one.get("anyOf")).next().unwrap_or(one);
+    let (kind, format) = (kind(one), one.get("format").map(text).unwrap_or_default());
     let (is_list, is_setting) = (items.is_some(), schema.get("x-setting").is_some());
-    Field { name: name.to_owned(), description, kind, is_list, is_required, default, is_setting }
+    Field { name: name.to_owned(), description, kind, format, is_list, is_required, default, is_setting }
 }
 
 fn kind(schema: &Value) -> FieldKind {
-    // An optional value is its own schema or null.
-    if let Some(first) = list(schema.get("anyOf")).next() {
-        return kind(first);
-    }
     let documented = list(schema.get("oneOf"));
     let documented = documented.flat_map(|choice| list(choice.get("enum")).chain(choice.get("const")));
     let choices = list(schema.get("enum")).chain(documented).filter_map(Value::as_str);

@@ -67,7 +67,11 @@ fn add_value(page: &mut Page, title: &str, value: &Value, schema: &Value) {
         parts.partition(|(key, value)| *key == "entries" || is_nested(value));
     let fact = |(key, value)| {
         let help = at(schema, &["properties", key, "description"]).as_str().unwrap_or_default();
-        let help = help.split_inclusive(". ").next().unwrap_or_default().replace('`', "");
+        let help = help
+            .split_inclusive(". ")
+            .find(|_| !help.starts_with("True if"))
+            .unwrap_or_default()
+            .replace('`', "");
         (label(key), cell(key, value).with_note(help))
     };
     if !simple.is_empty() {
@@ -98,6 +102,9 @@ fn table(title: &str, rows: &[Value], schema: &Value) -> Table {
 }
 
 fn cell(key: &str, value: &Value) -> Cell {
+    if let ("time" | "ended" | "expires", Some(time)) = (key, value.as_str()) {
+        return Cell::time(time);
+    }
     Cell::text(match value.as_u64() {
         Some(seconds) if key.ends_with("_seconds") => words::duration(seconds),
         Some(bytes) if key.ends_with("bytes") => words::bytes(bytes),

@@ -1,11 +1,12 @@
-//! A whole list as CSV, for spreadsheets. It is sent page by page, so its size does not matter.
+//! Downloads: an account's data, and a whole list as CSV. A list is sent page by page, so its size does not matter.
 
 use std::io;
 
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, X_CONTENT_TYPE_OPTIONS};
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpResponse, HttpResponseBuilder, web};
 use futures_util::{StreamExt as _, stream};
-use serde_json::Value;
+use serde_json::{Value, json};
+use stentor_admin::operations::user_export::Exported;
 use stentor_admin::{Answer, ControlError, Effect, Entry};
 
 use crate::answers::{at, keys, plain, rest};
@@ -13,6 +14,23 @@ use crate::visit::Visit;
 
 /// Without it, Excel does not read the file as UTF-8.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// The head of a file that the browser saves.
+pub(crate) fn download(name: &str, media_type: &str) -> HttpResponseBuilder {
+    let mut answer = HttpResponse::Ok();
+    answer
+        .insert_header((CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")))
+        .insert_header((CACHE_CONTROL, "no-store"))
+        .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"))
+        .content_type(media_type);
+    answer
+}
+
+/// The data of an account, as XEP-0227.
+pub(crate) async fn account(visit: &Visit, jid: &str) -> Answer<HttpResponse> {
+    let Exported { xml, .. } = visit.ask("user.export", json!({ "jid": jid })).await?;
+    Ok(download("account.xml", "application/xml").body(xml))
+}
 
 /// The entries of an operation that lists something. The page's address has its input. If a later page fails, the
 /// connection breaks, so the browser does not take the file for complete.
@@ -33,11 +51,7 @@ pub(crate) async fn csv(visit: &Visit, entry: &'static Entry) -> Answer<HttpResp
         Ok(Some((web::Bytes::from(rows), (export, after))))
     });
     let name = entry.about.name.replace('.', "-");
-    Ok(HttpResponse::Ok()
-        .insert_header((CONTENT_DISPOSITION, format!("attachment; filename=\"{name}.csv\"")))
-        .insert_header((CACHE_CONTROL, "no-store"))
-        .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"))
-        .content_type("text/csv; charset=utf-8")
+    Ok(download(&format!("{name}.csv"), "text/csv; charset=utf-8")
         .streaming(stream::iter([Ok([head, first].concat().into())]).chain(others)))
 }
 

@@ -13,7 +13,7 @@ use crate::forms::{self, Outcome};
 use crate::frame::{failure, framed, redirect, status_of};
 use crate::limits::{FORM_TIME, LOGIN_BYTES_MAX};
 use crate::login::{self, Login};
-use crate::view::{Notice, Tone};
+use crate::view::{Notice, Page, Tone};
 use crate::visit::{Values, Visit, too_large};
 use crate::{assets, export, pages};
 
@@ -60,14 +60,22 @@ async fn show(visit: &Visit, request: &HttpRequest) -> Answer<HttpResponse> {
         return Ok(answer(visit, request, forms::show(visit, Entry::named(name)?, is_own).await?));
     }
     if let Some(name) = visit.path.strip_prefix("/console/export/") {
-        return if is_own { export::csv(visit, Entry::named(name)?).await } else { Err(foreign()) };
+        return match name {
+            _ if !is_own => Err(foreign()),
+            "user.export" => export::account(visit, visit.parameter("jid")).await,
+            _ => export::csv(visit, Entry::named(name)?).await,
+        };
     }
-    let mut page = pages::page(visit).await?;
+    Ok(with_news(visit, request, StatusCode::OK, pages::page(visit).await?))
+}
+
+/// The page, with the result of the form that has led to it.
+fn with_news(visit: &Visit, request: &HttpRequest, status: StatusCode, mut page: Page) -> HttpResponse {
     let news = cookie(request, NEWS).and_then(|news| BASE64URL_NOPAD.decode(news.as_bytes()).ok());
-    let Some(news) = news else { return Ok(framed(visit, StatusCode::OK, &page)) };
+    let Some(news) = news else { return framed(visit, status, &page) };
     page.add(Notice::new(Tone::Good, String::from_utf8_lossy(&news)));
     page.blocks.rotate_right(1);
-    Ok(with_cookie(framed(visit, StatusCode::OK, &page), request, NEWS, "", 0))
+    with_cookie(framed(visit, status, &page), request, NEWS, "", 0)
 }
 
 async fn submit(
@@ -95,7 +103,7 @@ async fn submit(
 
 fn answer(visit: &Visit, request: &HttpRequest, outcome: Outcome) -> HttpResponse {
     match outcome {
-        Outcome::Page(status, page) => framed(visit, status, &page),
+        Outcome::Page(status, page) => with_news(visit, request, status, *page),
         Outcome::Done { next, news } => {
             with_cookie(redirect(&next), request, NEWS, &BASE64URL_NOPAD.encode(news.as_bytes()), 60)
         }

@@ -5,13 +5,25 @@ use std::time::Duration;
 /// Rows of a list on one page.
 pub(crate) const PAGE_ROWS: usize = 50;
 
+/// Accounts that a form offers to pick. Others are typed.
+pub(crate) const PICKED_MAX: usize = 200;
+
+/// Accounts up to which a page counts the active ones at once. With more, it has a button.
+pub(crate) const COUNTED_AT_ONCE_MAX: usize = 500;
+
+/// Lines of a command's answer that a page shows as sentences.
+pub(crate) const SENTENCES_MAX: usize = 20;
+
+/// Warnings of the log on the page that also has other things.
+pub(crate) const WARNINGS_SHOWN: usize = 10;
+
 /// Unreachable servers that the first page names. The page of other servers has all.
 pub(crate) const UNREACHABLE_NAMED_MAX: usize = 3;
 
 /// Bytes of a form that is no operation's: the longest address and password.
 pub(crate) const LOGIN_BYTES_MAX: usize = 16 * 1024;
 
-/// Fields of a form, and parameters of a page. The largest form has about ten.
+/// Fields of a form, and parameters of a page. The largest form has a box for each account to pick.
 pub(crate) const FIELDS_MAX: usize = 1_000;
 
 /// The longest time from the head of a request to the end of its form. A form may hold a file of accounts.

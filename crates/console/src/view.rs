@@ -98,7 +98,7 @@ pub(crate) enum Tone {
 }
 
 impl Tone {
-    fn class(self) -> &'static str {
+    pub(crate) fn class(self) -> &'static str {
         match self {
             Self::Good => "good",
             Self::Warn => "warn",
@@ -219,6 +219,20 @@ impl Notice {
     }
 }
 
+/// Sentences, in a card.
+#[derive(Template)]
+#[template(path = "sentences.html")]
+pub(crate) struct Sentences {
+    pub lines: Vec<String>,
+}
+
+/// The fields that narrow a list down: each with its name, its label and its text.
+#[derive(Template)]
+#[template(path = "filters.html")]
+pub(crate) struct Filters {
+    pub fields: Vec<(&'static str, &'static str, String)>,
+}
+
 /// Further buttons, in a card.
 #[derive(Template)]
 #[template(path = "buttons.html")]
@@ -234,6 +248,8 @@ pub(crate) struct Search {
     pub text: String,
     /// The domain to which the list is limited, or nothing.
     pub domain: String,
+    /// The domains to choose from. An empty one stands for all.
+    pub domains: Vec<String>,
     pub hint: &'static str,
 }
 

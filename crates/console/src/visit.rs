@@ -1,9 +1,10 @@
 //! A request of somebody who is logged in, as pages see it.
 
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 use stentor_admin::limits::INPUT_BYTES_MAX;
-use stentor_admin::{Answer, Caller, Chooser, Context, ControlError, Effect, Entry};
+use stentor_admin::operations::domains::DomainEntry;
+use stentor_admin::{Answer, Caller, Chooser, Context, ControlError, Effect, Entry, Page};
 
 use crate::limits::FIELDS_MAX;
 use crate::view::{Link, Weight, address};
@@ -28,6 +29,12 @@ impl Values {
     /// The value with this name. It is empty if there is none.
     pub(crate) fn get(&self, name: &str) -> &str {
         self.0.iter().rfind(|(key, _)| key == name).map_or("", |(_, value)| value)
+    }
+
+    /// All values with this name, one on each line.
+    pub(crate) fn all(&self, name: &str) -> String {
+        let values = self.0.iter().filter(|(key, value)| key == name && !value.is_empty());
+        values.map(|(_, value)| value.as_str()).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -75,6 +82,47 @@ impl Visit {
     pub(crate) async fn ask<T: DeserializeOwned>(&self, name: &str, mut input: Value) -> Answer<T> {
         input.as_object_mut().into_iter().for_each(|input| input.retain(|_, value| value != ""));
         serde_json::from_value(self.dispatch(name, input).await?).map_err(ControlError::fault)
+    }
+
+    /// The first page of the domains that the person may see, the first host first.
+    pub(crate) async fn domains(&self) -> Vec<String> {
+        let list: Answer<Page<DomainEntry>> = self.ask("domain.list", json!({})).await;
+        let mut domains: Vec<_> =
+            list.into_iter().flat_map(|list| list.entries).map(|it| it.domain).collect();
+        let first = self.context.first_host();
+        domains.sort_by_key(|domain| *domain != first);
+        // A page can be about a domain that the first page lacks.
+        let own = self.caller.domain.as_deref();
+        let named = ["domain", "host"].map(|name| self.parameter(name)).into_iter().find(|it| !it.is_empty());
+        domains.extend(
+            named
+                .filter(|it| own.is_none() && !domains.iter().any(|known| known == it))
+                .and_then(|it| self.context.host_of(it)),
+        );
+        domains
+    }
+
+    /// The domain in the page's address, or else the first of these.
+    pub(crate) fn chosen<'a>(&'a self, domains: &'a [String]) -> &'a str {
+        Some(self.parameter("domain"))
+            .filter(|it| !it.is_empty())
+            .or(domains.first().map(String::as_str))
+            .unwrap_or_default()
+    }
+
+    /// The domain of a domain's rooms.
+    pub(crate) fn rooms_of(&self, domain: &str) -> String {
+        self.context.hosts().rooms_of(domain).unwrap_or(domain).to_owned()
+    }
+
+    /// The host to which the domain of an address belongs.
+    pub(crate) fn host_of(&self, address: &str) -> Option<String> {
+        self.context.host_of(address.split('/').next()?.split_once('@')?.1)
+    }
+
+    /// The beginning of the public addresses of an account's domain.
+    pub(crate) fn public_url(&self, account: &str) -> String {
+        self.context.config().web.url(&self.host_of(account).unwrap_or_default())
     }
 
     /// The characters that a new password needs.

@@ -35,6 +35,11 @@ pub(crate) fn time(text: &str) -> String {
     text.get(..16).map_or(text.to_owned(), |minute| minute.replace('T', " ") + " UTC")
 }
 
+/// The same to the second.
+pub(crate) fn second(text: &str) -> String {
+    text.get(..19).map_or(text.to_owned(), |second| second.replace('T', " ") + " UTC")
+}
+
 /// A size in its largest unit.
 pub(crate) fn bytes(value: u64) -> String {
     let units = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
@@ -52,7 +57,10 @@ pub(crate) fn capital(text: &str) -> String {
 
 /// A message of the server as a sentence. An address at its beginning keeps its spelling.
 pub(crate) fn sentence(text: &str) -> String {
-    let is_word = text.split(' ').next().is_some_and(|word| word.chars().all(char::is_alphabetic));
+    let is_word = text
+        .split(' ')
+        .next()
+        .is_some_and(|word| word.trim_end_matches(':').chars().all(char::is_alphabetic));
     let text = if is_word { capital(text) } else { text.to_owned() };
     if text.ends_with(['.', '?', '!']) { text } else { text + "." }
 }

@@ -19,7 +19,8 @@ enum Kind {
     Choices(&'static [&'static str]),
 }
 
-const ROLES: Kind = Kind::Choices(&["moderator", "participant", "visitor"]);
+/// In the order in which a room writes them.
+const ROLES: Kind = Kind::Choices(&["visitor", "participant", "moderator"]);
 
 /// The name, the label and the kind of each, in the order of forms. A test compares this with a room's own form.
 const SETTINGS: &[(&str, &str, Kind)] = &[

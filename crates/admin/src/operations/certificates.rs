@@ -5,7 +5,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::certificates::CertificateEntry;
+pub use crate::certificates::CertificateEntry;
 use crate::cli::{Failure, Terminal, table};
 use crate::inputs::TextFile;
 use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};

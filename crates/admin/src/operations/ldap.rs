@@ -9,7 +9,8 @@ use stentor_logins::{Standing, Steps};
 
 use crate::inputs::{Account, Domain};
 use crate::providers::Gate;
-use crate::providers::ldap::{Options, Report, Round};
+pub use crate::providers::ldap::Report;
+use crate::providers::ldap::{Options, Round};
 use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
 
 /// The names of each kind that a command prints. `--json` has more.

@@ -12,6 +12,7 @@ pub mod bulk;
 pub mod certificates;
 pub mod chats;
 pub mod cluster;
+pub mod components;
 pub mod console;
 pub mod contacts;
 pub mod devices;
@@ -148,6 +149,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<sending::Publish>(),
     Entry::of::<webhooks::List>(),
     Entry::of::<webhooks::Test>(),
+    Entry::of::<components::List>(),
     Entry::of::<scripts::List>(),
     Entry::of::<s2s::List>(),
     Entry::of::<s2s::Check>(),
@@ -213,6 +215,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("stanza", "Send any message or request without a client"),
     ("node", "Create PubSub nodes, subscribe and publish, without a client"),
     ("webhook", "Show the state of the webhooks, and try one"),
+    ("component", "Show the state of bridges and other components"),
     ("token", "Create, list and revoke the tokens of the HTTP API"),
     ("admin", "Give accounts the rights of an administrator"),
     ("s2s", "Show and control the connections with other servers, and block some"),

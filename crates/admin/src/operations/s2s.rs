@@ -331,6 +331,18 @@ async fn ask(
     request: impl Request<Answer = Links>,
 ) -> Answer<PeerDetails> {
     let federation = federation_for(context, domain)?;
+    let links = links(context, domain, request).await?;
+    let mut connections = peer_connections(federation);
+    connections.retain(|connection| connection.domains.contains(domain));
+    Ok(PeerDetails { links, connections })
+}
+
+/// Asks the entity of another server or of a component.
+pub(super) async fn links(
+    context: &Context,
+    domain: &str,
+    request: impl Request<Answer = Links>,
+) -> Answer<Vec<PeerLinkEntry>> {
     let address = BareJid::parse(domain).map_err(ControlError::bad_request)?;
     let mut request = request.to_order(&address);
     request.set_id(Some("operator"));
@@ -339,10 +351,7 @@ async fn ask(
         let message = "the member that is connected to this domain does not answer; try again";
         return Err(ControlError::unavailable(message));
     };
-    let links = Links::within(&answer).into_iter().flat_map(|links| links.all).map(link).collect();
-    let mut connections = peer_connections(federation);
-    connections.retain(|connection| connection.domains.contains(domain));
-    Ok(PeerDetails { links, connections })
+    Ok(Links::within(&answer).into_iter().flat_map(|links| links.all).map(link).collect())
 }
 
 fn link(Link { from, state, waiting, seconds, why }: Link) -> PeerLinkEntry {

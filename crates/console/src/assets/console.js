@@ -41,6 +41,15 @@ function searchWhileTyping(form) {
     clearTimeout(timer);
     timer = setTimeout(search, TYPING_MS);
   });
+  // The heading and the buttons depend on the domain too.
+  form.querySelector("select")?.addEventListener("change", () => form.submit());
+}
+
+function offerAll(button) {
+  button.hidden = false;
+  button.addEventListener("click", () => {
+    button.parentElement.querySelectorAll("[type=checkbox]").forEach((box) => { box.checked = true; });
+  });
 }
 
 function offerCopy(button) {
@@ -83,6 +92,7 @@ const each = (selector, action) => document.querySelectorAll(selector).forEach((
 each("nav [aria-current]", (link) => { link.parentElement.scrollLeft = link.offsetLeft - link.offsetWidth; });
 each("[data-live]", (live) => setTimeout(refresh, REFRESH_MS, live));
 each("form[role=search]", searchWhileTyping);
+each("[data-all]", offerAll);
 each("[data-copy]", offerCopy);
 each("[data-fill]", offerFile);
 each("form[method=post]", sendOnce);

@@ -8,7 +8,7 @@ use stentor_admin::{Answer, Outcome, Page as List};
 
 use super::{AUDIT, TOKENS, accounts};
 use crate::limits::PAGE_ROWS;
-use crate::view::{Cell, Link, Page, Table, Tone};
+use crate::view::{Cell, Filters, Link, Page, Table, Tone, address};
 use crate::visit::Visit;
 
 pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
@@ -54,9 +54,17 @@ async fn administrators(visit: &Visit) -> Answer<Table> {
 }
 
 pub(super) async fn audit(visit: &Visit) -> Answer<Page> {
-    let input = json!({ "after": visit.parameter("after").parse::<u64>().ok(), "limit": PAGE_ROWS });
+    let filters = [("operation", "What"), ("about", "About"), ("by", "Who")];
+    let [operation, about, by] = filters.map(|(name, _)| visit.parameter(name));
+    let after = visit.parameter("after").parse::<u64>().ok();
+    let input =
+        json!({ "operation": operation, "about": about, "by": by, "after": after, "limit": PAGE_ROWS });
+    let export = address(
+        "/console/export/audit",
+        &[("operation", operation), ("about", about), ("by", by), ("limit", "500")],
+    );
     let List { entries, has_more, .. }: List<AuditEntry> = visit.ask("audit", input).await?;
-    let mut table = Table::new("", &["What", "About", "Who", "When", "Outcome"], "Nothing was changed yet.");
+    let mut table = Table::new("", &["What", "About", "Who", "When", "Outcome"], "There is no such entry.");
     for AuditEntry { time: when, deed, .. } in &entries {
         let mut about =
             [&deed.account, &deed.room, &deed.detail, &deed.created].into_iter().flatten().cloned();
@@ -77,7 +85,10 @@ pub(super) async fn audit(visit: &Visit) -> Answer<Page> {
     table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.id.to_string()).as_deref());
     let mut page = Page::new(AUDIT, "Audit log");
     page.intro = "Each change, and each look at private data. The newest comes first.".to_owned();
-    page.set_actions([Some(Link::new("Export CSV", "/console/export/audit?limit=500"))]);
+    page.set_actions([Some(Link::new("Export CSV", export))]);
+    page.add(Filters {
+        fields: filters.map(|(name, label)| (name, label, visit.parameter(name).to_owned())).into(),
+    });
     page.add(table);
     Ok(page)
 }

@@ -1,18 +1,21 @@
-//! The list of accounts, and one account with its sessions and devices.
+//! The list of accounts, and one account with its sessions, devices, groups and rooms.
 
 use serde_json::json;
+use stentor_admin::operations::administrators::AdministratorEntry;
+use stentor_admin::operations::contacts::AddressEntry;
 use stentor_admin::operations::devices::DeviceEntry;
+use stentor_admin::operations::profiles::Profile;
 use stentor_admin::operations::user_list::{UserDetails, UserEntry};
 use stentor_admin::{Answer, Page as List};
 
-use super::ACCOUNTS;
+use super::{ACCOUNTS, GROUPS, rooms};
 use crate::limits::PAGE_ROWS;
 use crate::view::{Buttons, Cell, Facts, Link, Notice, Page, Search, Table, Tone, address};
 use crate::visit::Visit;
 use crate::words::{ago, duration, number, sentence};
 
 /// An address that leads to its account's page.
-pub(super) fn link(jid: &str) -> Cell {
+pub(crate) fn link(jid: &str) -> Cell {
     Cell::link(jid, address(ACCOUNTS, &[("show", jid)]))
 }
 
@@ -48,10 +51,19 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     page.set_actions([
         Some(Link::new("Export CSV", address("/console/export/user.list", &[("host", host)]))),
         visit.action("Import CSV", "user.bulk", &[("host", host)]),
-        visit.action("Create an account", "user.add", &[]),
+        visit.action("Create an account", "user.add", &[("_domain", host)]),
         visit.action("Invite somebody", "invite", &[("host", host)]).map(Link::main),
     ]);
-    page.add(Search { text: prefix.to_owned(), domain: host.to_owned(), hint: "Address begins with…" });
+    let mut domains = visit.domains().await;
+    if domains.len() > 1 {
+        domains.insert(0, String::new());
+    }
+    page.add(Search {
+        text: prefix.to_owned(),
+        domain: host.to_owned(),
+        domains,
+        hint: "Address begins with…",
+    });
     page.add(table);
     Ok(page)
 }
@@ -76,7 +88,7 @@ pub(super) async fn one(visit: &Visit, jid: &str) -> Answer<Page> {
         action("Reset the password", "user.reset").filter(|_| !is_disabled).map(Link::main),
         if is_disabled { action("Enable", "user.enable") } else { action("Disable", "user.disable") },
         action("Ban", "user.ban"),
-        visit.action("Remove", "user.remove", &[("jid", jid), ("_next", ACCOUNTS)]),
+        visit.action("Delete", "user.remove", &[("jid", jid), ("_next", ACCOUNTS)]),
     ]);
     if let Some(disabled) = &user.disabled {
         let reason = disabled
@@ -89,23 +101,52 @@ pub(super) async fn one(visit: &Visit, jid: &str) -> Answer<Page> {
             ..Notice::new(Tone::Bad, reason)
         });
     }
+    // The person may lack the role for these, or the server the format level.
+    let name = visit.ask::<Profile>("profile.show", json!({ "jid": jid })).await.ok().and_then(|it| it.name);
+    let roles = visit.ask::<List<AdministratorEntry>>("admin.list", json!({})).await.ok();
+    let role = roles.iter().flat_map(|list| &list.entries).find(|it| it.jid == jid);
+    let contacts = number(user.contacts);
     let facts = [
-        ("Contacts", number(user.contacts)),
-        ("Messages that wait", number(user.offline_messages)),
-        ("Password stored for", user.mechanisms.join("\n")),
+        ("Name", Cell::text(name.clone().unwrap_or_default())),
+        ("Role", Cell::text(role.map(|it| it.role.within(it.domain.as_deref())).unwrap_or_default())),
+        (
+            "Contacts",
+            action("", "contact.list").map_or(Cell::text(&contacts), |list| Cell::link(&contacts, list.href)),
+        ),
+        ("Messages that wait", Cell::text(number(user.offline_messages))),
     ];
-    page.add(Facts {
-        title: String::new(),
-        facts: facts.map(|(name, text)| (name.to_owned(), Cell::text(text))).into(),
-    });
+    page.add(Facts { title: String::new(), facts: facts.map(|(name, cell)| (name.to_owned(), cell)).into() });
+    let export = Link::new("Export all data", address("/console/export/user.export", &[("jid", jid)]));
+    let data = [
+        action("Contacts", "contact.list"),
+        action("Blocked addresses", "block.list"),
+        action("Files and space", "file.list"),
+        action("Nodes", "node.list"),
+        Some(export).filter(|_| visit.may("user.export")),
+    ];
+    page.add(Buttons { title: "Data", actions: data.into_iter().flatten().collect() });
     page.add(sessions(visit, &user));
     page.add(devices(visit, jid).await?);
+    let group = |group: &str| Cell::link(group, address(GROUPS, &[("show", group)]));
+    for (title, name, link) in
+        [("Groups", "user.groups", &group as &dyn Fn(&str) -> Cell), ("Rooms", "user.rooms", &rooms::link)]
+    {
+        let Ok(list) = visit.ask::<List<AddressEntry>>(name, json!({ "jid": jid })).await else { continue };
+        let mut table = Table::new(title, &[title], "The account is in none.");
+        list.entries.iter().take(PAGE_ROWS).for_each(|it| table.add(vec![link(&it.jid)], []));
+        table.pages.extend(action("Show all", name).filter(|_| list.entries.len() > PAGE_ROWS));
+        page.add(table);
+    }
     let more = [
+        visit.action(
+            "Change the name",
+            "profile.change",
+            &[("jid", jid), ("name", &name.unwrap_or_default())],
+        ),
         action("Set a password", "user.passwd"),
-        action("Add a contact", "user.befriend"),
+        action("Give a role", "admin.grant"),
         action("Trace messages", "trace"),
         action("Check push", "check.push"),
-        action("Uploaded files", "file.list"),
         action("Delete the archive", "archive.delete"),
     ];
     page.add(Buttons { title: "More", actions: more.into_iter().flatten().collect() });

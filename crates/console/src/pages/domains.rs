@@ -1,13 +1,14 @@
-//! The list of domains.
+//! The list of domains, and that of their certificates.
 
 use serde_json::json;
+use stentor_admin::operations::certificates::CertificateEntry;
 use stentor_admin::operations::domains::DomainEntry;
 use stentor_admin::{Answer, Page as List};
 
-use super::{ACCOUNTS, DOMAINS, GROUPS, ROOMS};
+use super::{ACCOUNTS, CERTIFICATES, DOMAINS, GROUPS, ROOMS};
 use crate::view::{Cell, Link, Page, Table, Tone, address};
 use crate::visit::Visit;
-use crate::words::capital;
+use crate::words::{capital, sentence};
 
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     let input = json!({ "after": visit.parameter("after") });
@@ -45,6 +46,48 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         visit.action("Add domains", "domain.add", &[]).map(Link::main),
     ];
     page.set_actions(actions.into_iter().filter(|_| is_global));
+    page.add(table);
+    Ok(page)
+}
+
+pub(super) async fn certificates(visit: &Visit) -> Answer<Page> {
+    let input = json!({ "after": visit.parameter("after") });
+    let List { entries, has_more, .. }: List<CertificateEntry> = visit.ask("certificate.list", input).await?;
+    let mut table = Table::new("", &["Domain", "Source", "Expires"], "There are no more domains.");
+    let change = |label, name, domain: &str| {
+        visit.action(label, name, &[("domain", domain)]).filter(|_| visit.caller.domain.is_none())
+    };
+    for CertificateEntry { domain, source, names, expires, order, error, .. } in &entries {
+        let (text, tone) = match source.as_str() {
+            "none" if order.is_some() => ("Ordered", Tone::Warn),
+            "none" => ("Missing", Tone::Bad),
+            "acme" => ("Renews itself", Tone::Good),
+            "added" => ("Stored", Tone::Plain),
+            "files" => ("File", Tone::Plain),
+            _ => ("Wildcard", Tone::Plain),
+        };
+        let cells = vec![
+            Cell::text(domain).with_note(
+                names.iter().filter(|name| *name != domain).cloned().collect::<Vec<_>>().join(", "),
+            ),
+            Cell::badge(text, if error.is_some() { Tone::Bad } else { tone })
+                .with_note(error.as_deref().map(sentence).unwrap_or_default()),
+            expires.as_deref().map_or(Cell::text(""), Cell::time),
+        ];
+        let actions = [
+            if order.is_some() {
+                change("Order now", "certificate.renew", domain)
+            } else {
+                change("Upload", "certificate.add", domain)
+            },
+            change("Delete", "certificate.remove", domain)
+                .filter(|_| matches!(source.as_str(), "acme" | "added")),
+        ];
+        table.add(cells, actions);
+    }
+    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
+    let mut page = Page::new(CERTIFICATES, "Certificates");
+    page.intro = "Clients and other servers connect to a domain only if it has one.".to_owned();
     page.add(table);
     Ok(page)
 }

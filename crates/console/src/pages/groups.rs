@@ -11,7 +11,8 @@ use crate::visit::Visit;
 use crate::words::{capital, number};
 
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
-    let (prefix, host) = (visit.parameter("q"), visit.parameter("domain"));
+    let (prefix, domains) = (visit.parameter("q"), visit.domains().await);
+    let host = visit.chosen(&domains);
     let input =
         json!({ "prefix": prefix, "host": host, "after": visit.parameter("after"), "limit": PAGE_ROWS });
     let List { entries, has_more, .. }: List<GroupEntry> = visit.ask("group.list", input).await?;
@@ -28,14 +29,15 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         table.add(vec![group, size, room(entry), Cell::text(capital(entry.source()))], []);
     }
     table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.group.as_str()));
-    let mut page =
-        Page::new(GROUPS, if host.is_empty() { "Groups".to_owned() } else { format!("Groups of {host}") });
+    let mut page = Page::new(GROUPS, "Groups");
     page.intro = "The members of a group are on each other's contact lists.".to_owned();
-    if host.is_empty() && visit.caller.domain.is_none() {
-        page.intro += " These are the groups of the first domain. The page of domains leads to the others.";
-    }
-    page.set_actions([visit.action("Create a group", "group.create", &[]).map(Link::main)]);
-    page.add(Search { text: prefix.to_owned(), domain: host.to_owned(), hint: "Id begins with…" });
+    page.set_actions([visit.action("Create a group", "group.create", &[("_domain", host)]).map(Link::main)]);
+    page.add(Search {
+        text: prefix.to_owned(),
+        domain: host.to_owned(),
+        domains: domains.clone(),
+        hint: "Id begins with…",
+    });
     page.add(table);
     Ok(page)
 }

@@ -1,15 +1,18 @@
 //! The pages that are written by hand, and their menu.
 
 mod access;
-mod accounts;
+pub(crate) mod accounts;
+mod connected;
 mod domains;
+mod glance;
 mod groups;
 mod moderation;
 mod operations;
 mod overview;
-mod rooms;
+pub(crate) mod rooms;
 mod scripts;
 mod servers;
+mod usage;
 
 use stentor_admin::{Answer, ControlError};
 
@@ -22,6 +25,13 @@ const GROUPS: &str = "/console/groups";
 const ROOMS: &str = "/console/rooms";
 const INVITATIONS: &str = "/console/invitations";
 const REPORTS: &str = "/console/reports";
+const SESSIONS: &str = "/console/sessions";
+const SPACE: &str = "/console/space";
+const GLANCE: &str = "/console/glance";
+const CERTIFICATES: &str = "/console/certificates";
+const COMPONENTS: &str = "/console/components";
+const WEBHOOKS: &str = "/console/webhooks";
+const LDAP: &str = "/console/ldap";
 const DOMAINS: &str = "/console/domains";
 const SERVERS: &str = "/console/servers";
 const SCRIPTS: &str = "/console/scripts";
@@ -39,6 +49,8 @@ pub(crate) struct MenuEntry {
     operation: &'static str,
     /// True if the page is about the whole server, and not for a person who is limited to a domain.
     is_global: bool,
+    /// True if a new part of the menu begins with it.
+    pub is_first: bool,
 }
 
 const fn entry(
@@ -47,12 +59,16 @@ const fn entry(
     operation: &'static str,
     icon: &'static str,
 ) -> MenuEntry {
-    MenuEntry { path, label, icon, operation, is_global: false }
+    MenuEntry { path, label, icon, operation, is_global: false, is_first: false }
 }
 
 impl MenuEntry {
     const fn global(self) -> Self {
         Self { is_global: true, ..self }
+    }
+
+    const fn first(self) -> Self {
+        Self { is_first: true, ..self }
     }
 
     pub(crate) fn is_offered(&self, visit: &Visit) -> bool {
@@ -62,7 +78,15 @@ impl MenuEntry {
 
 pub(crate) static MENU: &[MenuEntry] = &[
     entry(HOME, "Overview", "overview", "M2 10.5h3.5L8 4l4 12 2.5-5.5H18").global(),
-    entry(ACCOUNTS, "Accounts", "user.list", "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-3 2.5-5 6-5s6 2 6 5"),
+    entry(
+        GLANCE,
+        "At a glance",
+        "settings",
+        "M2 10c4-7 12-7 16 0-4 7-12 7-16 0M10 8a2 2 0 1 0 0 4 2 2 0 0 0 0-4",
+    )
+    .global(),
+    entry(ACCOUNTS, "Accounts", "user.list", "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-3 2.5-5 6-5s6 2 6 5")
+        .first(),
     entry(
         GROUPS,
         "Groups",
@@ -72,20 +96,35 @@ pub(crate) static MENU: &[MenuEntry] = &[
     entry(ROOMS, "Rooms", "room.list", "M3 4h14v10H9l-4 3v-3H3z"),
     entry(INVITATIONS, "Invitations", "invitation.list", "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5"),
     entry(REPORTS, "Reports", "report.list", "M5 18V3h11l-2.5 4 2.5 4H5"),
+    entry(SESSIONS, "Sessions", "session.list", "M6 2.5h8v15H6zM9.5 15h1"),
+    entry(SPACE, "Space", "space.files", "M10 3a7 7 0 1 0 7 7h-7zM13 2.5V7h4.5A5 5 0 0 0 13 2.5"),
     entry(
         DOMAINS,
         "Domains",
         "domain.list",
         "M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14M3 10h14M10 3c-4 4-4 10 0 14 4-4 4-10 0-14",
-    ),
+    )
+    .first(),
+    entry(CERTIFICATES, "Certificates", "certificate.list", "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3"),
+    entry(LDAP, "LDAP", "ldap.status", "M8 3h4v4H8zM3 13h4v4H3zM13 13h4v4h-4zM10 7v3M5 13v-3h10v3"),
     entry(SERVERS, "Other servers", "s2s.list", "M3 6.5h13l-3-3M17 13.5H4l3 3").global(),
+    entry(COMPONENTS, "Components", "component.list", "M7 2.5V6M13 2.5V6M5 6h10v4a5 5 0 0 1-10 0zM10 15v3")
+        .global(),
+    entry(WEBHOOKS, "Webhooks", "webhook.list", "M11 2.5L4.5 11H10l-1 6.5L15.5 9H10z").global(),
+    entry(
+        "/console/do/node.list",
+        "Nodes",
+        "node.list",
+        "M4 15.5v0M4 9.5a6 6 0 0 1 6 6M4 4a11.5 11.5 0 0 1 11.5 11.5",
+    ),
     entry(SCRIPTS, "Scripts", "script.list", "M7 6l-4 4 4 4M13 6l4 4-4 4").global(),
     entry(
         TOKENS,
         "Tokens",
         "token.list",
         "M6.5 10a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7M9 11l8-8M14 6l2.5 2.5",
-    ),
+    )
+    .first(),
     entry(AUDIT, "Audit log", "audit", "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2"),
     entry(OPERATIONS_PATH, "All operations", "status", "M4 5l5 5-5 5M11 15h5"),
 ];
@@ -108,6 +147,13 @@ pub(crate) async fn page(visit: &Visit) -> Answer<Page> {
         (ROOMS, room) => rooms::one(visit, room).await,
         (INVITATIONS, _) => moderation::invitations(visit).await,
         (REPORTS, _) => moderation::reports(visit).await,
+        (SESSIONS, _) => usage::sessions(visit).await,
+        (SPACE, _) => usage::space(visit).await,
+        (GLANCE, _) => glance::page(visit).await,
+        (CERTIFICATES, _) => domains::certificates(visit).await,
+        (COMPONENTS, _) => connected::components(visit).await,
+        (WEBHOOKS, _) => connected::webhooks(visit).await,
+        (LDAP, _) => connected::directories(visit).await,
         (DOMAINS, _) => domains::list(visit).await,
         (SERVERS, "") => servers::list(visit).await,
         (SERVERS, domain) => servers::one(visit, domain).await,

@@ -3,7 +3,7 @@
 use stentor_admin::OPERATIONS;
 
 use super::OPERATIONS_PATH;
-use crate::forms::title;
+use crate::titles::title;
 use crate::view::{Groups, Link, Page};
 use crate::visit::Visit;
 use crate::words::label;

@@ -6,12 +6,12 @@ use stentor_admin::Answer;
 use stentor_admin::monitor::Subject;
 use stentor_admin::operations::overview::{MemberOverview, MemberState, Moment, Overview};
 
-use super::{HOME, SERVERS};
+use super::{CERTIFICATES, GLANCE, HOME, LDAP, MENU, REPORTS, SERVERS, SPACE, WEBHOOKS};
 use crate::chart::{Curve, bands, curve};
 use crate::limits::UNREACHABLE_NAMED_MAX;
 use crate::view::{Cell, Link, Notice, Page, Tone};
 use crate::visit::Visit;
-use crate::words::{ago, capital, count, duration, number, rounded};
+use crate::words::{ago, capital, count, duration, number, rounded, sentence};
 
 const SLOTS: f64 = 4_096.0;
 /// The style sheet has this many colours for members.
@@ -72,12 +72,13 @@ pub(super) async fn page(visit: &Visit) -> Answer<Page> {
     let mut page = Page::new(HOME, if answered_by.is_some() { "Cluster" } else { "Server" });
     page.intro = answered_by.as_ref().map_or("Live".to_owned(), |name| format!("Live, as {name} sees it"));
     page.set_actions([
+        visit.action("Trace messages", "trace", &[]),
         visit.action("Announce", "announce", &[]),
         visit.action("Invite somebody", "invite", &[]).map(Link::main),
     ]);
     page.add(Live {
         is_cluster: answered_by.is_some(),
-        concerns: concerns(&overview),
+        concerns: concerns(visit, &overview),
         members: members.iter().zip(bands).enumerate().map(member).collect(),
         charts: [
             chart("Sessions", "online", 1, |moment| Some(moment.sessions as f64)),
@@ -115,7 +116,7 @@ fn member((index, (member, band)): (usize, (&MemberOverview, String))) -> Member
 }
 
 /// What needs attention, the urgent first. A concern of several members is there once.
-fn concerns(overview: &Overview) -> Vec<Notice> {
+fn concerns(visit: &Visit, overview: &Overview) -> Vec<Notice> {
     let notice = |tone, lead: String, text: &str| Notice { lead, ..Notice::new(tone, text) };
     let mut notices: Vec<Notice> = Vec::new();
     for MemberOverview { name, state, concerns, .. } in &overview.members {
@@ -133,24 +134,35 @@ fn concerns(overview: &Overview) -> Vec<Notice> {
             _ => None,
         });
         for concern in concerns {
-            if notices.iter().any(|notice| notice.text == concern.text) {
+            if notices.iter().any(|notice| notice.text == sentence(&concern.text)) {
                 continue;
             }
-            let subject = match concern.subject {
-                Subject::Certificate => "Certificate",
-                Subject::Disk => "Disk",
-                Subject::Database => "Database",
-                Subject::Load => "Overload",
-                _ => "Problem",
+            let (subject, path) = match concern.subject {
+                Subject::Certificate => ("Certificate", CERTIFICATES),
+                Subject::Disk => ("Disk", SPACE),
+                Subject::Database => ("Database", GLANCE),
+                Subject::Load => ("Overload", GLANCE),
+                Subject::Webhook => ("Webhook", WEBHOOKS),
+                Subject::Directory => ("Directory", LDAP),
+                Subject::Provider => ("Logins", GLANCE),
+                Subject::Job => ("Job", GLANCE),
+                Subject::Report => ("Reports", REPORTS),
+                Subject::Settings => ("Settings", GLANCE),
+                Subject::Other => ("Problem", GLANCE),
             };
+            let page = MENU.iter().find(|entry| entry.path == path && entry.is_offered(visit));
+            let link = page.map(|entry| Link::new(format!("See “{}”", entry.label), path));
+            let is_shared =
+                matches!(concern.subject, Subject::Webhook | Subject::Directory | Subject::Report);
             let members = overview.members.iter().filter(|member| member.concerns.contains(concern));
             let names = members.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");
-            let lead = if overview.answered_by.is_some() {
+            let lead = if overview.answered_by.is_some() && !is_shared {
                 format!("{subject} at {names}:")
             } else {
                 format!("{subject}:")
             };
-            notices.push(notice(if concern.is_urgent { Tone::Bad } else { Tone::Warn }, lead, &concern.text));
+            let tone = if concern.is_urgent { Tone::Bad } else { Tone::Warn };
+            notices.push(Notice { link, ..notice(tone, lead, &sentence(&concern.text)) });
         }
     }
     if !overview.unreachable.is_empty() {

@@ -2,16 +2,23 @@
 
 use serde_json::json;
 use stentor_admin::operations::rooms::{RoomDetails, RoomEntry};
-use stentor_admin::{Answer, Page as List};
+use stentor_admin::{Answer, Entry, FieldKind, Page as List};
 
 use super::ROOMS;
+use crate::answers::{at, plain};
 use crate::limits::PAGE_ROWS;
 use crate::view::{Cell, Link, Page, Search, Table, Tone, address};
 use crate::visit::Visit;
 use crate::words::capital;
 
+/// An address that leads to its room's page.
+pub(crate) fn link(room: &str) -> Cell {
+    Cell::link(room, address(ROOMS, &[("show", room)]))
+}
+
 pub(super) async fn list(visit: &Visit) -> Answer<Page> {
-    let (prefix, host) = (visit.parameter("q"), visit.parameter("domain"));
+    let (prefix, domains) = (visit.parameter("q"), visit.domains().await);
+    let host = visit.chosen(&domains);
     let input =
         json!({ "prefix": prefix, "host": host, "after": visit.parameter("after"), "limit": PAGE_ROWS });
     let List { entries, has_more, .. }: List<RoomEntry> = visit.ask("room.list", input).await?;
@@ -21,7 +28,7 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     };
     let mut table = Table { is_result: true, ..Table::new("", &["Room", "Name"], empty) };
     for RoomEntry { jid, name, .. } in &entries {
-        table.add(vec![Cell::link(jid, address(ROOMS, &[("show", jid)])), Cell::text(name)], []);
+        table.add(vec![link(jid), Cell::text(name)], []);
     }
     let mut next = entries.last().filter(|_| has_more).map(|last| last.jid.as_str());
     if next.is_some() {
@@ -31,19 +38,18 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         next = next.filter(|_| !rest.entries.is_empty());
     }
     table.pages = visit.pages(next);
-    let mut page =
-        Page::new(ROOMS, if host.is_empty() { "Rooms".to_owned() } else { format!("Rooms of {host}") });
-    if host.is_empty() && visit.caller.domain.is_none() {
-        page.intro = "Those of the first domain, also hidden ones. The page of domains leads to the others."
-            .to_owned();
-    }
+    let mut page = Page::new(ROOMS, "Rooms");
     page.set_actions([
         Some(Link::new("Export CSV", address("/console/export/room.list", &[("host", host)]))),
-        visit.action("Show the defaults", "room.defaults", &[("host", host)]),
-        visit.action("Change them", "room.set-defaults", &[("host", host)]),
-        visit.action("Create a room", "room.create", &[]).map(Link::main),
+        visit.action("Settings of new rooms", "room.set-defaults", &[("host", host)]),
+        visit.action("Create a room", "room.create", &[("_domain", host)]).map(Link::main),
     ]);
-    page.add(Search { text: prefix.to_owned(), domain: host.to_owned(), hint: "Address begins with…" });
+    page.add(Search {
+        text: prefix.to_owned(),
+        domain: host.to_owned(),
+        domains: domains.clone(),
+        hint: "Address begins with…",
+    });
     page.add(table);
     Ok(page)
 }
@@ -61,9 +67,18 @@ pub(super) async fn one(visit: &Visit, room: &str) -> Answer<Page> {
     let mut page = Page::new(ROOMS, room);
     page.back = Some(Link::new("Rooms", ROOMS));
     page.intro = details.settings.get("roomname").cloned().unwrap_or_default();
+    let values = json!(details.values);
+    let is = |name| at(&values, &[name]) == true;
+    let privacy = if is("membersonly") { "Members only" } else { "Open" };
+    page.state = Some(Cell::badge(
+        format!("{privacy}, {}", if is("publicroom") { "listed" } else { "hidden" }),
+        Tone::Plain,
+    ));
     page.set_actions([
+        visit.action("Change the settings", "room.config", &[("room", room)]).map(Link::main),
+        visit.action("History", "room.history", &[("room", room)]),
         affiliate("Add a person", "", "member"),
-        visit.action("Destroy", "room.destroy", &[("room", room), ("_next", ROOMS)]),
+        visit.action("Delete", "room.destroy", &[("room", room), ("_next", ROOMS)]),
     ]);
     let mut occupants = Table::new("Occupants", &["Nickname", "Address"], "Nobody is in the room.");
     for jid in &details.occupants {
@@ -78,13 +93,13 @@ pub(super) async fn one(visit: &Visit, room: &str) -> Answer<Page> {
         people.add(vec![Cell::text(&person.jid), Cell::badge(capital(&person.affiliation), tone)], [change]);
     }
     let mut settings = Table::new("Settings", &["Setting", "Value"], "");
-    for (name, value) in &details.settings {
-        let change = visit.action(
-            "Change",
-            "room.config",
-            &[("room", room), ("settings", &format!("{name}={value}"))],
-        );
-        settings.add(vec![Cell::code(name), Cell::text(value)], [change]);
+    for field in Entry::named("room.config")?
+        .fields()
+        .iter()
+        .filter(|it| it.is_setting && it.kind != FieldKind::Secret)
+    {
+        settings
+            .add(vec![Cell::text(&field.description), Cell::text(plain(at(&values, &[&field.name])))], []);
     }
     [occupants, people, settings].into_iter().for_each(|table| page.add(table));
     Ok(page)

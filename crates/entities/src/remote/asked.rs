@@ -45,7 +45,15 @@ impl RemoteDomain {
         }
         let is_component = self.is_component();
         let all = self.links.iter().map(|(from, link)| link.describe(now, served_domain(from), is_component));
-        Reply::Answer(request.result_reply(Some(&Links { all: all.collect() }.to_element())))
+        let mut all: Vec<_> = all.collect();
+        // A component's link opens only with the first stanza for it.
+        if is_component && !self.offers.is_empty() && all.iter().all(|link| link.state != "open") {
+            all.push(remote::Link {
+                state: "open".into(),
+                ..Link::default().describe(now, self.domain.as_str(), true)
+            });
+        }
+        Reply::Answer(request.result_reply(Some(&Links { all }.to_element())))
     }
 }
 

@@ -159,6 +159,15 @@ fn each_page_needs_a_login_and_its_role() {
         ("reports?domain=example.org", [403, 403]),
         ("domains", [200, 200]),
         ("servers", [200, 403]),
+        ("sessions", [200, 200]),
+        ("space", [200, 200]),
+        ("glance", [403, 403]),
+        ("certificates", [200, 200]),
+        ("ldap", [200, 200]),
+        ("components", [200, 403]),
+        ("webhooks", [200, 403]),
+        ("export/user.export?jid=juliet@example.org", [403, 403]),
+        ("do/contact.list?jid=juliet@example.org", [403, 403]),
         ("tokens", [403, 200]),
         ("audit", [403, 200]),
         ("export/audit", [403, 200]),
@@ -173,7 +182,7 @@ fn each_page_needs_a_login_and_its_role() {
             [expected[0], expected[1], 200],
             "{page}: {answers:?}"
         );
-        assert!(answers[1].status == 403 || !answers[1].body.contains(JULIET), "{page}");
+        assert!(page.contains(JULIET) || !answers[1].body.contains(JULIET), "{page}");
         let policy = "content-security-policy: default-src 'none'; style-src 'self'; script-src 'self';";
         assert!(page.starts_with("export/") || answers[2].head.contains(policy), "{page}");
     }
@@ -321,6 +330,7 @@ fn markup_and_formulas_stay_text() {
         ("room.config", format!("room={ROOM}&settings=roomname%3D%3D{markup}")),
         ("group.create", format!("group=sales@example.org&members={JULIET}&name={markup}")),
         ("token.create", format!("name={markup}")),
+        ("contact.add", format!("jid={JULIET}&contact=romeo&name={markup}")),
     ] {
         let answer = console.post(&login, &format!("do/{operation}"), &form);
         assert!(answer.status < 400, "{answer:?}");
@@ -334,6 +344,10 @@ fn markup_and_formulas_stay_text() {
         format!("accounts?show={markup}"),
         format!("rooms?show={ROOM}"),
         format!("do/room.show?room={ROOM}"),
+        format!("do/room.config?room={ROOM}"),
+        format!("do/contact.list?jid={JULIET}"),
+        format!("audit?by={markup}"),
+        "sessions".to_owned(),
         format!("do/user.disable?reason={markup}"),
         format!("do/{markup}"),
         "groups".to_owned(),
@@ -354,6 +368,48 @@ fn markup_and_formulas_stay_text() {
     let rooms = console.get(&login, "export/room.list").body;
     assert!(rooms.contains(&format!("\"{ROOM}\",\"'=\"\"><img src=x>\"\n")), "{rooms}");
     client.cut();
+    console.stop(&[]);
+}
+
+#[test]
+fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
+    let console = Console::start();
+    let (login, stranger) = (console.by_link(""), console.by_link("--domain example.net"));
+    for (login, operation, form) in [
+        (&login, "user.add", "jid=john.doe&password=a+long+password"),
+        (&login, "user.add", "jid=mercutio&_domain=example.net&password=a+long+password"),
+        (&stranger, "user.add", "jid=tybalt&password=a+long+password"),
+        (&login, "room.create", "room=lounge&owner=juliet"),
+        (
+            &login,
+            "room.config",
+            "room=lounge&membersonly=false&membersonly=true&publicroom=false&persistentroom=true",
+        ),
+        (&login, "group.create", "group=sales&members=&members=juliet@example.org&members=john.doe%0D%0A"),
+    ] {
+        let answer = console.post(login, &format!("do/{operation}"), form);
+        assert!(answer.status < 400, "{form}: {answer:?}");
+    }
+    assert_eq!(
+        console.server.told(&["group", "show", "sales@example.org"])["members"][0]["jid"],
+        "john.doe@example.org"
+    );
+    let form = console.get(&login, "do/room.config?room=lounge@rooms.example.org").body;
+    assert!(form.contains(" checked>Only members may enter") && !form.contains(" checked>Listed"), "{form}");
+    let deeds = console.server.told(&["audit", "--operation", "room.config"]);
+    assert!(!deeds[0]["detail"].as_str().unwrap().contains("persistentroom"), "{deeds}");
+    for page in ["do/group.create", "do/group.create?_domain=example.org", "do/trace?host=example.org"] {
+        let form = console.get(&stranger, page).body;
+        assert!(
+            !form.contains(JULIET)
+                && (page.contains('?')
+                    || form.contains("mercutio@example.net") && form.contains("tybalt@example.net")),
+            "{form}"
+        );
+    }
+    let link = format!("GET /console/export/user.export?jid={JULIET}");
+    let foreign = format!("Sec-Fetch-Site: cross-site\r\nCookie: {}\r\n", login.cookie);
+    assert_eq!(exchange(console.address, &link, &foreign, "").status, 403);
     console.stop(&[]);
 }
 

@@ -112,6 +112,9 @@ fn second_connection_takes_over_from_the_first() {
     let address = listening["address"].as_str().expect("an address");
 
     let mut bot = Component::connect(address, "bot.example.org");
+    let listed = stentor(folder.path(), &["component", "list"]).output().expect("it runs").stdout;
+    let listed = String::from_utf8(listed).expect("UTF-8").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(listed.ends_with("bot.example.org connected 0 pool.example.org away 0"), "{listed}");
     let mut first = Component::connect(address, "pool.example.org");
     bot.send("<presence id='here' from='ann@bot.example.org/x' to='pool.example.org'/>");
     first.read_to("id='here'");

@@ -67,9 +67,7 @@ fn reload_changes_the_rate() {
     let api = Api::start(&[]);
     let is_refused = || (0..30).any(|_| api.call_by(&api.token, "whoami", &json!({})).0 == 429);
     assert!(!is_refused());
-    crate::domains::change_file(&api.server, |text| {
-        text + "[admin]\nrequests_per_second_max = 1\n"
-    });
+    crate::domains::change_file(&api.server, |text| text + "[admin]\nrequests_per_second_max = 1\n");
     api.run("reload");
     stentor_testkit::checked::wait_for("a refusal", is_refused);
     api.stop();

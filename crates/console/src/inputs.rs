@@ -1,0 +1,206 @@
+//! The fields of a form as people see them: with labels, with things to pick, and without the need to type a domain.
+
+use serde_json::{Value, json};
+use stentor_admin::operations::user_list::UserEntry;
+use stentor_admin::{Answer, Entry, Field, FieldKind, Page};
+
+use crate::answers::{at, plain};
+use crate::limits::PICKED_MAX;
+use crate::visit::{Values, Visit};
+use crate::words::{label, sentence};
+
+/// Fields that nobody fills in. Buttons set them, or the owner of an account does.
+const UNSEEN: [&str; 3] = ["after", "dry_run", "picture"];
+
+/// The operations whose form begins with the values in force: each with the one that shows them, and their place in its
+/// answer.
+const SHOWN_BY: [(&str, &str, &[&str]); 3] = [
+    ("room.config", "room.show", &["values"]),
+    ("room.set-defaults", "room.defaults", &["values"]),
+    ("welcome.change", "welcome.show", &[]),
+];
+
+/// What a form knows about the server.
+pub(crate) struct Known {
+    /// The domains to choose from.
+    pub domains: Vec<String>,
+    /// The domain of a name that is typed without one.
+    pub domain: String,
+    /// True if the form's address or values have named that domain.
+    pub is_named: bool,
+    /// The first accounts of that domain, if a field takes one.
+    pub accounts: Vec<String>,
+    /// The values in force, if the form changes settings.
+    pub current: Option<Value>,
+}
+
+impl Known {
+    pub(crate) async fn of(visit: &Visit, entry: &Entry, values: &Values) -> Self {
+        let (fields, domains) = (entry.fields(), visit.domains().await);
+        let chosen =
+            ["_domain", "host"].map(|name| values.get(name).to_owned()).into_iter().find(|it| !it.is_empty());
+        let named = chosen.or_else(|| fields.iter().find_map(|field| visit.host_of(values.get(&field.name))));
+        let domain = named.clone().or(domains.first().cloned()).unwrap_or_default();
+        let mut known =
+            Self { domains, domain, is_named: named.is_some(), accounts: Vec::new(), current: None };
+        let is_new = matches!(entry.about.name, "user.add" | "group.remove");
+        if !is_new
+            && fields.iter().any(|it| takes_account(it) && (it.is_list || values.get(&it.name).is_empty()))
+        {
+            let input = json!({ "host": named, "limit": PICKED_MAX });
+            let list: Answer<Page<UserEntry>> = visit.ask("user.list", input).await;
+            known.accounts = list.into_iter().flat_map(|list| list.entries).map(|user| user.jid).collect();
+        }
+        if let Some((_, show, place)) = SHOWN_BY.into_iter().find(|(name, ..)| *name == entry.about.name) {
+            let input =
+                Entry::named(show).and_then(|show| show.input_of(&known.completed(visit, &fields, values)));
+            if let Ok(input) = input {
+                known.current = visit.dispatch(show, input).await.ok().map(|shown| at(&shown, place).clone());
+            }
+        }
+        known
+    }
+
+    /// The values of a form, with a domain behind each name that lacks one. A word with a dot is a domain where a field
+    /// takes those too.
+    pub(crate) fn completed(
+        &self,
+        visit: &Visit,
+        fields: &[Field],
+        values: &Values,
+    ) -> Vec<(String, String)> {
+        let complete = |(name, text): &(String, String)| {
+            // Browsers send each end of a line as CR LF.
+            let text = text.replace("\r\n", "\n");
+            let Some(field) = fields.iter().find(|it| it.name == *name && it.kind == FieldKind::Address)
+            else {
+                return (name.clone(), text);
+            };
+            let domain =
+                if field.format == "room" { visit.rooms_of(&self.domain) } else { self.domain.clone() };
+            let whole = |line: &str| match line.trim() {
+                word if word.is_empty()
+                    || word.contains('@')
+                    || field.format == "address" && word.contains('.') =>
+                {
+                    word.to_owned()
+                }
+                word => format!("{word}@{domain}"),
+            };
+            (name.clone(), text.lines().map(whole).collect::<Vec<_>>().join("\n"))
+        };
+        values.0.iter().map(complete).collect()
+    }
+
+    /// The fields to show, with these values.
+    pub(crate) fn inputs(&self, fields: Vec<Field>, values: &Values) -> Vec<Input> {
+        let is_shown = |field: &Field| match field.name.as_str() {
+            // Without the values in force, a box that is not ticked would turn its setting off.
+            _ if field.is_setting => self.current.is_some(),
+            "settings" => self.current.is_none(),
+            "host" => self.domains.len() != 1,
+            name => !UNSEEN.contains(&name),
+        };
+        fields.into_iter().filter(is_shown).map(|field| self.input(field, values)).collect()
+    }
+
+    /// A password is never sent back.
+    fn input(&self, mut field: Field, values: &Values) -> Input {
+        let current = self.current.as_ref().and_then(|current| current.get(&field.name));
+        let value = match current.filter(|_| values.0.iter().all(|(name, _)| *name != field.name)) {
+            _ if field.kind == FieldKind::Secret => String::new(),
+            Some(Value::Bool(is)) => is.to_string(),
+            Some(Value::Array(words)) => words.iter().map(plain).collect::<Vec<_>>().join("\n"),
+            Some(value) => plain(value),
+            None if field.is_list => values.all(&field.name),
+            None => Some(values.get(&field.name))
+                .filter(|it| !it.is_empty())
+                .or(field.default.as_deref())
+                .unwrap_or_default()
+                .to_owned(),
+        };
+        if field.name == "host" && self.domains.len() < PICKED_MAX {
+            field.kind = FieldKind::Choice(self.domains.clone());
+        }
+        let offered = match &field.kind {
+            FieldKind::Choice(words) if field.is_list => words.as_slice(),
+            _ if field.is_list && takes_account(&field) => &self.accounts,
+            _ => &[],
+        };
+        let boxes =
+            offered.iter().map(|word| (word.clone(), value.lines().any(|line| line == word))).collect();
+        let rest: Vec<_> = value.lines().filter(|line| !offered.iter().any(|word| word == line)).collect();
+        Input { value: if field.is_list { rest.join("\n") } else { value.clone() }, boxes, field }
+    }
+}
+
+fn takes_account(field: &Field) -> bool {
+    matches!(field.format.as_str(), "account" | "address" | "session")
+}
+
+/// A field with its value.
+pub(crate) struct Input {
+    pub field: Field,
+    pub value: String,
+    /// The values of a list that can be ticked, each with its state.
+    pub boxes: Vec<(String, bool)>,
+}
+
+impl Input {
+    pub(crate) fn label(&self) -> String {
+        match (self.field.name.as_str(), self.field.format.as_str()) {
+            _ if self.field.is_setting => self.field.description.clone(),
+            ("jid", "account") => "Account".to_owned(),
+            ("other", _) => "The other side".to_owned(),
+            (name, _) => label(name),
+        }
+    }
+
+    pub(crate) fn kind(&self) -> &'static str {
+        match self.field.kind {
+            FieldKind::Secret => "password",
+            FieldKind::Number => "number",
+            _ => "text",
+        }
+    }
+
+    pub(crate) fn is_large(&self) -> bool {
+        self.field.is_list || self.field.kind == FieldKind::File || self.field.name == "text"
+    }
+
+    pub(crate) fn is_optional(&self) -> bool {
+        !self.field.is_required && self.field.default.is_none() && !self.field.is_setting
+    }
+
+    pub(crate) fn takes_account(&self) -> bool {
+        takes_account(&self.field)
+    }
+
+    /// True if a domain is added to what is typed.
+    pub(crate) fn needs_domain(&self) -> bool {
+        self.field.kind == FieldKind::Address && !self.value.contains('@')
+    }
+
+    /// The help of the command's argument, as sentences.
+    pub(crate) fn help(&self) -> String {
+        let text = self.field.description.replace('`', "");
+        let mut help = match text.split_once(" [default: ") {
+            _ if self.field.is_setting => return String::new(),
+            Some((text, default)) => {
+                format!("{} Default: {}.", sentence(text), default.trim_end_matches(']'))
+            }
+            None => sentence(&text),
+        };
+        if self.needs_domain() {
+            help += " The part before the @ is enough.";
+        }
+        if self.field.is_list {
+            help += if self.boxes.is_empty() {
+                " One on each line."
+            } else {
+                " Tick them, or type one on each line."
+            };
+        }
+        help
+    }
+}

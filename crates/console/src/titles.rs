@@ -1,0 +1,77 @@
+//! The heading, the introduction and the button of an operation's form. They come from its help.
+
+use serde_json::Value;
+use stentor_admin::{Effect, Entry};
+
+use crate::limits::BUTTON_BYTES_MAX;
+use crate::words::{capital, sentence};
+
+/// The title and the button of those whose help speaks of a terminal, or begins with a verb that says too little.
+const OWN: &[(&str, &str, &str)] = &[
+    ("archive.export", "Show an account's archive", "Show"),
+    ("cluster.drain", "Drain and stop this member", "Drain and stop"),
+    ("domain.add", "Add domains", "Add domains"),
+    ("room.config", "Settings of a room", "Save"),
+    ("room.set-defaults", "Settings of new rooms", "Save"),
+    ("trace", "Trace messages", "Trace"),
+    ("user.befriend", "Make two accounts contacts", "Make them contacts"),
+    ("user.export", "Export an account's data", "Export"),
+];
+
+fn own(entry: &Entry) -> Option<(&'static str, &'static str)> {
+    OWN.iter().find(|(name, ..)| *name == entry.about.name).map(|(_, title, button)| (*title, *button))
+}
+
+/// The text up to the first of these marks.
+fn until<'a>(text: &'a str, marks: &[&str]) -> &'a str {
+    let end = marks.iter().filter_map(|mark| text.find(mark)).min();
+    text.get(..end.unwrap_or(text.len())).unwrap_or_default()
+}
+
+/// The first clause of an operation's help. If it destroys something, a later clause may say so, and stays.
+pub(crate) fn title(entry: &Entry) -> String {
+    let marks: &[_] =
+        if entry.about.effect == Effect::Destroys { &[": ", ". ", " ("] } else { &[": ", ". ", " (", ", "] };
+    own(entry).map_or_else(|| until(&entry.summary(), marks).to_owned(), |(title, _)| title.to_owned())
+}
+
+/// The text of the button that calls an operation.
+pub(crate) fn button(entry: &Entry) -> String {
+    let title = title(entry);
+    match (own(entry), entry.about.effect) {
+        (Some((_, button)), _) => button.to_owned(),
+        _ if title.len() <= BUTTON_BYTES_MAX => title,
+        (_, Effect::Destroys) => capital(entry.about.name.rsplit('.').next().unwrap_or_default()),
+        _ => title.split(' ').take(1).collect(),
+    }
+}
+
+/// The heading, and the rest of the help. Sentences that name a command are left out.
+pub(crate) fn heading(entry: &Entry) -> (String, String) {
+    let schema = entry.input_schema();
+    let help = schema.get("description").and_then(Value::as_str).unwrap_or_default();
+    let help =
+        help.replace("\n\n", ". ").replace(".. ", ". ").replace('\n', " ").replace("--dry-run", "a dry run");
+    let first = until(&help, &[": ", ". "]);
+    let rest = help.get(first.len()..).unwrap_or_default().trim_start_matches([':', '.']).split(". ");
+    let rest =
+        rest.map(str::trim).filter(|it| !it.is_empty() && !it.contains("`stentor ") && !it.contains("JSON"));
+    let intro = rest.map(|it| sentence(&capital(&it.replace('`', "")))).collect::<Vec<_>>().join(" ");
+    (own(entry).map_or(until(first, &[" ("]), |(title, _)| title).to_owned(), intro)
+}
+
+#[cfg(test)]
+mod tests {
+    use stentor_admin::OPERATIONS;
+
+    use super::*;
+
+    #[test]
+    fn no_form_repeats_its_heading() {
+        for entry in OPERATIONS {
+            let (heading, intro) = heading(entry);
+            assert!(!intro.starts_with(&heading) && !intro.contains("stentor "), "{heading}: {intro}");
+        }
+        assert!(OWN.iter().all(|(name, ..)| Entry::named(name).is_ok()));
+    }
+}
