@@ -262,6 +262,7 @@ impl Config {
         }
         mistakes.extend(cluster::check_files(&config, &root, now));
         mistakes.extend(webhook::check_files(&config, &root));
+        mistakes.extend(config.web.check_logo(root.get("web")));
         mistakes.extend(secrets::check(&config, &root));
         mistakes.extend(login::check_files(&config, &root));
         mistakes.extend(s3::check_key(&config.s3, root.get("s3")));
@@ -389,6 +390,7 @@ impl Config {
             &mut self.store.authority,
             &mut self.tls.secret_file,
             &mut self.acme.authority,
+            &mut self.web.logo,
             &mut self.calls.secret_file,
             &mut self.s3.credentials_file,
         ];

@@ -47,3 +47,6 @@ pub(crate) const LDAP_TEXT_BYTES_MAX: usize = 4_096;
 pub(crate) const COMPONENT_NAMES_MAX: usize = 16;
 /// The number of connections of one component. An account recognises repeats from so many streams of one domain.
 pub(crate) const COMPONENT_CONNECTIONS_MAX: u64 = 8;
+
+/// The size of the operator's logo. It is part of each page for users.
+pub const LOGO_BYTES_MAX: u64 = 100_000;

@@ -6,7 +6,7 @@ use stentor_logins::{HttpProtocol, HttpSettings, JwtSettings, LoginSettings, Pro
 
 use super::certificate::{Check, Content};
 use super::mistake::{Mistake, Severity};
-use super::rule::{File, Integer, OneOf, Optional, Several};
+use super::rule::{File, Integer, OneOf, Optional, Several, Text};
 use super::setting::{At, Component, Reader, Rule, Section, Setting, live};
 use super::tree::{Node, Table, Value};
 use super::{Config, HostConfig, Registration};
@@ -43,15 +43,15 @@ impl Component for JwtSettings {
         live("secret_file", &At(|it: &mut Self| &mut it.secret_file, Optional(File))),
         live("key_file", &At(|it: &mut Self| &mut it.key_file, Optional(File))),
         live("jwks_url", &At(|it: &mut Self| &mut it.jwks_url, Optional(ServiceUrl))),
-        live("issuer", &At(|it: &mut Self| &mut it.issuer, Optional(Claim))),
-        live("audience", &At(|it: &mut Self| &mut it.audience, Optional(Claim))),
-        live("user_claim", &At(|it: &mut Self| &mut it.user_claim, Claim)),
-        live("name_suffix", &At(|it: &mut Self| &mut it.name_suffix, Optional(Claim))),
+        live("issuer", &At(|it: &mut Self| &mut it.issuer, Optional(Text))),
+        live("audience", &At(|it: &mut Self| &mut it.audience, Optional(Text))),
+        live("user_claim", &At(|it: &mut Self| &mut it.user_claim, Text)),
+        live("name_suffix", &At(|it: &mut Self| &mut it.name_suffix, Optional(Text))),
         live(
             "required_claims",
             &At(|it: &mut Self| &mut it.required_claims, Several { item: RequiredClaim, min: 0, max: 16 }),
         ),
-        live("id_claim", &At(|it: &mut Self| &mut it.id_claim, Optional(Claim))),
+        live("id_claim", &At(|it: &mut Self| &mut it.id_claim, Optional(Text))),
         live("session_seconds", &At(|it: &mut Self| &mut it.session_seconds, seconds(365 * 24 * 3_600))),
     ];
 }
@@ -65,27 +65,6 @@ impl Component for HttpSettings {
         live("protocol", &At(|it: &mut Self| &mut it.protocol, OneOf(PROTOCOLS))),
         live("secret_file", &At(|it: &mut Self| &mut it.secret_file, Optional(File))),
     ];
-}
-
-/// The name or the value of a token's claim.
-struct Claim;
-
-impl Rule<String> for Claim {
-    fn allowed(&self) -> String {
-        "a text that is not empty".to_owned()
-    }
-
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
-        if text.is_empty() {
-            reader.mistake(&node.place, "is \"\"".to_owned(), self.allowed());
-        }
-        (!text.is_empty()).then(|| text.to_owned())
-    }
-
-    fn show(&self, value: &String) -> String {
-        value.clone()
-    }
 }
 
 /// The name of a claim, and the value that it must have.

@@ -355,3 +355,24 @@ impl Rule<String> for LogFilter {
         value.clone()
     }
 }
+
+/// Any text that is not empty.
+pub(super) struct Text;
+
+impl Rule<String> for Text {
+    fn allowed(&self) -> String {
+        "a text that is not empty".to_owned()
+    }
+
+    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
+        let text = reader.text(node, || self.allowed())?;
+        if text.is_empty() {
+            reader.mistake(&node.place, "is \"\"".to_owned(), self.allowed());
+        }
+        (!text.is_empty()).then(|| text.to_owned())
+    }
+
+    fn show(&self, value: &String) -> String {
+        value.clone()
+    }
+}

@@ -5,8 +5,11 @@ use std::path::PathBuf;
 
 use stentor_net::Proxy;
 
+use super::certificate::Check;
+use super::limits::LOGO_BYTES_MAX;
 use super::listen::any_address;
-use super::rule::{File, Integer, ListenAddress, Optional, Several};
+use super::mistake::{Mistake, Severity};
+use super::rule::{File, Integer, ListenAddress, Optional, Several, Text};
 use super::setting::{At, Component, Reader, Rule, Setting, live, restart};
 use super::tree::Node;
 
@@ -20,6 +23,12 @@ pub struct WebConfig {
     /// The address at which clients reach the port, without a final slash. `None`: the host's domain and the first
     /// port.
     pub public_url: Option<String>,
+    /// The operator's name, for the pages.
+    pub name: Option<String>,
+    /// The file with the operator's logo.
+    pub logo: Option<PathBuf>,
+    /// The address of the operator's terms of use.
+    pub terms_url: Option<String>,
     /// The folder of the chat for browsers. In the file, relative to `data`.
     pub chat: PathBuf,
     /// The folder of uploaded files, which members of a cluster share. In the file, relative to `data`.
@@ -42,6 +51,9 @@ impl Default for WebConfig {
             listen: any_address(5443),
             proxies: Vec::new(),
             public_url: None,
+            name: None,
+            logo: None,
+            terms_url: None,
             chat: PathBuf::from("chat"),
             uploads: PathBuf::from("uploads"),
             uploads_bytes_max: 0,
@@ -68,6 +80,9 @@ impl Component for WebConfig {
         ),
         restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
+        restart("name", &At(|config: &mut Self| &mut config.name, Optional(Text))),
+        restart("logo", &At(|config: &mut Self| &mut config.logo, Optional(File))),
+        restart("terms_url", &At(|config: &mut Self| &mut config.terms_url, Optional(PublicUrl))),
         restart("chat", &At(|config: &mut Self| &mut config.chat, File)),
         restart("uploads", &At(|config: &mut Self| &mut config.uploads, File)),
         live("uploads_bytes_max", &At(|config: &mut Self| &mut config.uploads_bytes_max, BYTES)),
@@ -100,6 +115,39 @@ impl WebConfig {
             443 => format!("https://{domain}"),
             port => format!("https://{domain}:{port}"),
         }
+    }
+
+    /// The media type and the bytes of the logo, if there is one.
+    ///
+    /// # Errors
+    /// The text says why the file cannot be used.
+    pub fn read_logo(&self) -> Result<Option<(&'static str, Vec<u8>)>, String> {
+        let Some(path) = &self.logo else { return Ok(None) };
+        let kinds =
+            [("png", "image/png"), ("svg", "image/svg+xml"), ("jpg", "image/jpeg"), ("webp", "image/webp")];
+        let kind = kinds
+            .into_iter()
+            .find(|(ending, _)| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(ending)));
+        let (_, kind) = kind.ok_or_else(|| format!("{} has another ending", path.display()))?;
+        let file = stentor_files::read(path, LOGO_BYTES_MAX);
+        Ok(Some((
+            kind,
+            file.map_err(|error| format!("{} cannot be read: {error}", path.display()))?.bytes.to_vec(),
+        )))
+    }
+
+    /// The mistake in the logo's file, if it has one.
+    pub(super) fn check_logo(&self, table: Option<&Node>) -> Vec<Mistake> {
+        let mut check = Check::new("web", table);
+        if let Err(what) = self.read_logo() {
+            check.note(
+                Severity::Error,
+                "logo",
+                what,
+                &format!("a .png, .svg, .jpg or .webp of at most {LOGO_BYTES_MAX} bytes"),
+            );
+        }
+        check.mistakes
     }
 
     /// The port in addresses for users, if there is no `public_url`. A port on loopback behind a proxy is of no use to

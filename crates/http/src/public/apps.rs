@@ -2,8 +2,9 @@
 
 use std::fmt::Write as _;
 
-use actix_web::HttpRequest;
 use actix_web::http::header::USER_AGENT;
+
+use super::Frame;
 
 /// A system, the words by which its browsers identify it, and its apps.
 type System = (&'static str, &'static [&'static str], &'static [(&'static str, &'static str)]);
@@ -14,11 +15,11 @@ const SYSTEMS: &[System] = &[
         &["Android"],
         &[
             ("Conversations", "https://play.google.com/store/apps/details?id=eu.siacs.conversations"),
-            ("Conversations from F-Droid", "https://f-droid.org/packages/eu.siacs.conversations/"),
+            ("Conversations (F-Droid)", "https://f-droid.org/packages/eu.siacs.conversations/"),
         ],
     ),
     (
-        "iPhone and iPad",
+        "iPhone, iPad",
         &["iPhone", "iPad"],
         &[
             ("Monal", "https://apps.apple.com/app/id317711500"),
@@ -31,15 +32,22 @@ const SYSTEMS: &[System] = &[
 ];
 
 /// The apps of all systems as an HTML list. The visitor's own system comes first.
-pub(super) fn list(request: &HttpRequest) -> String {
-    let agent = request.headers().get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
+pub(super) fn list(frame: &Frame<'_>) -> String {
+    let agent =
+        frame.request.headers().get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
     let own = SYSTEMS.iter().find(|system| system.1.iter().any(|name| agent.contains(name)));
     let others = SYSTEMS.iter().filter(|system| own.is_none_or(|own| own.0 != system.0));
     let mut list = "<ul>".to_owned();
     for (system, _, apps) in own.into_iter().chain(others) {
-        let links: Vec<_> =
-            apps.iter().map(|(name, address)| format!("<a href=\"{address}\">{name}</a>")).collect();
-        let _ = write!(list, "<li>{system}: {}</li>", links.join(" or "));
+        let links: Vec<_> = apps
+            .iter()
+            .map(|(name, address)| format!("<a href=\"{address}\"><bdi>{name}</bdi></a>"))
+            .collect();
+        let _ = write!(
+            list,
+            "<li><bdi>{system}</bdi>: {}</li>",
+            links.join(&format!(" {} ", frame.language.text("or")))
+        );
     }
     list + "</ul>"
 }

@@ -11,8 +11,8 @@ use actix_web::http::header::{
 };
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 
-use super::Site;
 use super::site::Domain;
+use super::{Frame, Site};
 
 const PAGE: &str = include_str!("chat/index.html");
 const START: &str = include_str!("chat/start.js");
@@ -32,13 +32,11 @@ fn is_installed(site: &Site) -> bool {
 }
 
 /// A button for another page, which opens the chat. Empty if there is no chat. `root` is the way from that page to `/`.
-pub(super) fn button(site: &Site, root: &str) -> String {
-    if !is_installed(site) {
+pub(super) fn button(frame: &Frame<'_>, root: &str) -> String {
+    if !is_installed(frame.site) {
         return String::new();
     }
-    format!(
-        "<p><a id=\"chat\" class=\"button\" href=\"{root}chat/\">Log in to the chat in this browser</a></p>"
-    )
+    format!("<p><a id=\"chat\" class=\"button\" href=\"{root}chat/\">{}</a></p>", frame.language.text("chat"))
 }
 
 /// Redirects to the path with a final slash, because the page's files are relative to it. A relative address also

@@ -3,23 +3,24 @@
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 
-use super::page::{escaped, page};
-use super::{Site, apps, chat};
+use super::page::escaped;
+use super::{Frame, Site, apps, chat};
 
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     app.service(web::resource("/").route(web::get().to(home)).route(web::head().to(home)));
 }
 
 async fn home(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
-    let Some(domain) = site.domain(request.connection_info().host()) else {
+    let frame = Frame::new(&request, &site);
+    let (Some(domain), words) = (frame.domain(), frame.language) else {
         return HttpResponse::NotFound().finish();
     };
+    let [heading, new, ask] = ["apps", "home-new", "home-ask"].map(|id| words.text(id));
     let content = format!(
-        "{}<h2>Chat with an app</h2><p>Log in with your address, such as name@{}. Any app for XMPP works, for \
-         example:</p>{}<h2>No account yet?</h2><p>Ask the people who run this server for an invitation.</p>",
-        chat::button(&site, ""),
-        escaped(&domain.name),
-        apps::list(&request),
+        "{}<h2>{heading}</h2><p>{}</p>{}<h2>{new}</h2><p>{ask}</p>",
+        chat::button(&frame, ""),
+        words.with("home-apps", &escaped(&format!("name@{domain}"))),
+        apps::list(&frame),
     );
-    page(StatusCode::OK, &format!("Chat at {}", domain.name), &content)
+    frame.page(StatusCode::OK, &words.with("home-title", &domain), &content)
 }

@@ -15,8 +15,8 @@ use actix_web::rt::time::timeout;
 use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 
-use super::page::{escaped, page};
-use super::{Site, apps, chat};
+use super::page::escaped;
+use super::{Frame, Language, Site, apps, chat};
 use crate::browser::is_from_another_site;
 use crate::limits::{FORM_BYTES_MAX, FORM_TIME};
 
@@ -114,10 +114,10 @@ async fn show(
     path: web::Path<(String, String)>,
     site: web::Data<Site>,
 ) -> HttpResponse {
-    let (host, token) = path.into_inner();
+    let ((host, token), frame) = (path.into_inner(), Frame::new(&request, &site));
     match find(&site, &host, &token).await {
-        Ok(invited) => Offer { request: &request, host: &host, invited }.page(StatusCode::OK, "", ""),
-        Err(error) => unavailable(&site, &error),
+        Ok(invited) => Offer { frame: &frame, host: &host, invited }.page(StatusCode::OK, "", ""),
+        Err(error) => unavailable(&frame, &error),
     }
 }
 
@@ -127,29 +127,26 @@ async fn submit(
     body: web::Payload,
     site: web::Data<Site>,
 ) -> HttpResponse {
+    let frame = Frame::new(&request, &site);
+    let words = frame.language;
     if is_from_another_site(&request) {
-        let content =
-            "<p>Another site sent this form. Open the link of your invitation, and use the form there.</p>";
-        return page(StatusCode::FORBIDDEN, "No account was created", content);
+        let content = format!("<p>{}</p>", words.text("foreign"));
+        return frame.page(StatusCode::FORBIDDEN, &words.text("invite-nothing"), &content);
     }
     let fields =
         timeout(FORM_TIME, web::Form::<Fields>::from_request(&request, &mut body.into_inner())).await;
     let (host, token) = path.into_inner();
     let offer = match find(&site, &host, &token).await {
-        Ok(invited) => Offer { request: &request, host: &host, invited },
-        Err(error) => return unavailable(&site, &error),
+        Ok(invited) => Offer { frame: &frame, host: &host, invited },
+        Err(error) => return unavailable(&frame, &error),
     };
     let Ok(Ok(web::Form(Fields { username, password, repeated }))) = fields else {
-        return offer.page(
-            StatusCode::BAD_REQUEST,
-            "",
-            "The form was incomplete or too long. Fill it in again.",
-        );
+        return offer.page(StatusCode::BAD_REQUEST, "", &words.text("incomplete"));
     };
     // The keyboards of phones add a space after a word.
     let username = username.trim();
     if password != repeated {
-        return offer.page(StatusCode::BAD_REQUEST, username, "The two passwords differ. Type them again.");
+        return offer.page(StatusCode::BAD_REQUEST, username, &words.text("passwords-differ"));
     }
     let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
     let guest = Guest { address, host: host.clone(), token, username: username.to_owned(), password };
@@ -157,9 +154,11 @@ async fn submit(
     let own = site.clone();
     let accepted = actix_web::rt::spawn(async move { own.invitations.accept(guest).await }).await;
     match accepted.unwrap_or(Err(GuestError::Fault)) {
-        Ok(account) => welcome(&request, &site, &account),
-        Err(GuestError::Invalid) => unavailable(&site, &GuestError::Invalid),
-        Err(error) => offer.page(error.status(), username, error.text()),
+        Ok(account) => welcome(&frame, &account),
+        Err(GuestError::Invalid) => unavailable(&frame, &GuestError::Invalid),
+        Err(error) => {
+            offer.page(error.status(), username, &error.text(words, offer.invited.password_length_min))
+        }
     }
 }
 
@@ -180,19 +179,19 @@ impl GuestError {
         }
     }
 
-    pub(super) fn text(&self) -> &str {
+    pub(super) fn text(&self, words: &Language, length_min: usize) -> String {
         match self {
-            Self::Invalid => "It was used, or it has expired. Ask for a new one.",
-            Self::Refused(text) => text,
-            Self::Busy => "There were too many attempts. Try again in a minute.",
-            Self::Fault => "The server has a problem. Try again later.",
+            Self::Invalid => words.text("expired"),
+            Self::Refused(text) => words.refusal(text, length_min),
+            Self::Busy => words.text("busy"),
+            Self::Fault => words.text("fault"),
         }
     }
 }
 
 /// The page of a valid invitation.
 struct Offer<'a> {
-    request: &'a HttpRequest,
+    frame: &'a Frame<'a>,
     host: &'a str,
     invited: Invited,
 }
@@ -201,58 +200,62 @@ impl Offer<'_> {
     /// `username` is what the guest has typed, and `problem` what was wrong. A password is never sent back.
     fn page(&self, status: StatusCode, username: &str, problem: &str) -> HttpResponse {
         let Invited { uri, by, name, password_length_min, code } = &self.invited;
+        let (words, host) = (self.frame.language, escaped(self.host));
         let title = match by {
-            Some(by) => format!("{by} invites you to chat"),
-            None => format!("You are invited to chat at {}", self.host),
+            Some(by) => words.with("invite-by", by),
+            None => words.with("invite-to", self.host),
         };
-        let host = escaped(self.host);
         let (username, readonly, hint) = match name.as_deref().map(escaped) {
-            Some(name) => (name.clone(), " readonly", format!("Your address will be {name}@{host}.")),
-            None => (escaped(username), "", format!("One word. Your address will be that word and @{host}.")),
+            Some(name) => (name.clone(), " readonly", words.with("invite-fixed", &format!("{name}@{host}"))),
+            None => (escaped(username), "", words.with("invite-free", &format!("@{host}"))),
         };
+        let terms = self.frame.terms().map(|link| format!("<p>{}</p>", words.with("invite-terms", &link)));
+        let [heading, silent, name, password, again, create] =
+            ["invite-form", "silent", "invite-username", "password", "password-again", "invite-create"]
+                .map(|id| words.text(id));
+        let [app, install, then, open, scan] =
+            ["invite-app", "invite-install", "invite-then", "invite-open", "invite-scan"]
+                .map(|id| words.text(id));
         let content = format!(
-            "<h2>Create your account</h2><form method=\"post\"><p id=\"problem\" role=\"alert\">{problem}</p>\
-             <label for=\"username\">Username</label><input id=\"username\" name=\"username\" value=\"{username}\" \
-             required{readonly} autocomplete=\"username\" autocapitalize=\"none\" spellcheck=\"false\" \
+            "<h2>{heading}</h2><form method=\"post\"><p id=\"problem\" role=\"alert\">{problem}</p>\
+             <p id=\"silent\" hidden>{silent}</p>\
+             <label for=\"username\">{name}</label><input id=\"username\" name=\"username\" value=\"{username}\" \
+             required{readonly} dir=\"auto\" autocomplete=\"username\" autocapitalize=\"none\" spellcheck=\"false\" \
              aria-describedby=\"hint\"><small id=\"hint\">{hint}</small>\
-             <label for=\"password\">Password</label><input id=\"password\" name=\"password\" type=\"password\" \
-             required autocomplete=\"new-password\" aria-describedby=\"length\">\
-             <small id=\"length\">At least {password_length_min} characters.</small>\
-             <label for=\"repeated\">Password, once more</label><input id=\"repeated\" name=\"repeated\" \
-             type=\"password\" required autocomplete=\"new-password\">\
-             <p><button class=\"button\">Create the account</button></p></form>\
-             <h2>Or continue in an app</h2><p>Install one:</p>{apps}\
-             <p>Then open the invitation in the app. There you choose a password, or use an account that you already \
-             have. If the app cannot open it, create your account above, and log in with that.</p>\
-             <p><a class=\"button second\" href=\"{uri}\">Open the invitation</a></p>\
-             <p>To continue on another device, scan this code with it:</p>{code}\
+             <label for=\"password\">{password}</label><input id=\"password\" name=\"password\" type=\"password\" \
+             required autocomplete=\"new-password\" aria-describedby=\"length\"><small id=\"length\">{length}</small>\
+             <label for=\"repeated\">{again}</label><input id=\"repeated\" name=\"repeated\" \
+             type=\"password\" required autocomplete=\"new-password\">{terms}\
+             <p><button class=\"button\">{create}</button></p></form>\
+             <h2>{app}</h2><p>{install}</p>{apps}<p>{then}</p>\
+             <p><a class=\"button second\" href=\"{uri}\">{open}</a></p><p>{scan}</p>{code}\
              <script type=\"module\" src=\"../form.js\"></script>",
             problem = escaped(problem),
-            apps = apps::list(self.request),
+            length = words.with("length", &password_length_min.to_string()),
+            terms = terms.unwrap_or_default(),
+            apps = apps::list(self.frame),
             uri = escaped(uri),
         );
-        page(status, &title, &content)
+        self.frame.page(status, &title, &content)
     }
 }
 
 /// The page after the account was created.
-fn welcome(request: &HttpRequest, site: &Site, account: &str) -> HttpResponse {
+fn welcome(frame: &Frame<'_>, account: &str) -> HttpResponse {
+    let (words, address) = (frame.language, format!("<strong id=\"address\">{}</strong>", escaped(account)));
     let content = format!(
-        "<p>Your address is <strong id=\"address\">{}</strong>. Log in with this address and your password.</p>{}\
-         <h2>Chat with an app</h2>{}",
-        escaped(account),
-        chat::button(site, ROOT),
-        apps::list(request),
+        "<p>{}</p>{}<h2>{}</h2>{}",
+        words.with("invite-address", &address),
+        chat::button(frame, ROOT),
+        words.text("apps"),
+        apps::list(frame),
     );
-    page(StatusCode::OK, "Your account is ready", &content)
+    frame.page(StatusCode::OK, &words.text("invite-ready"), &content)
 }
 
 /// The page without an invitation. A guest who opens the link a second time finds the chat there.
-fn unavailable(site: &Site, error: &GuestError) -> HttpResponse {
-    let title = match error {
-        GuestError::Invalid => "This invitation is not valid any more",
-        _ => "This invitation cannot be used now",
-    };
-    let content = format!("<p>{}</p>{}", escaped(error.text()), chat::button(site, ROOT));
-    page(error.status(), title, &content)
+fn unavailable(frame: &Frame<'_>, error: &GuestError) -> HttpResponse {
+    let title = if matches!(error, GuestError::Invalid) { "invite-invalid" } else { "invite-later" };
+    let content = format!("<p>{}</p>{}", escaped(&error.text(frame.language, 0)), chat::button(frame, ROOT));
+    frame.page(error.status(), &frame.language.text(title), &content)
 }

@@ -8,6 +8,7 @@ mod chat;
 mod home;
 mod host_meta;
 mod invite;
+mod language;
 mod page;
 mod reset;
 mod routes;
@@ -19,6 +20,8 @@ mod ws;
 
 pub use bosh::{Answering, BoshRequests};
 pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
+pub use language::Language;
+pub use page::{Frame, Operator};
 pub use reset::{ResetLink, Resets};
 pub use site::{Domain, Domains, Site};
 pub use uploads::{

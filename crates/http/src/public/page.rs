@@ -1,35 +1,79 @@
-//! The frame of the server's own pages: `/`, invitations and password resets. They load nothing from other sites, and
-//! tell them nothing.
+//! The frame of the pages for users: `/`, invitations, password resets and accounts. They load nothing from other
+//! sites, and tell them nothing.
 
 use std::sync::LazyLock;
 
-use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
+use actix_web::{HttpRequest, HttpResponse, web};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
 
+use super::{Language, Site};
 use crate::browser::{STYLE, html};
 
 /// The style is part of each page, so the policy names it by its hash.
 static POLICY: LazyLock<String> = LazyLock::new(|| {
     format!(
-        "default-src 'none'; style-src 'sha256-{}'; script-src 'self'; connect-src 'self'; form-action 'self'; \
-         base-uri 'none'; frame-ancestors 'none'",
+        "default-src 'none'; style-src 'sha256-{}'; img-src data:; script-src 'self'; connect-src 'self'; \
+         form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
         STANDARD.encode(Sha256::digest(STYLE))
     )
 });
 
-/// A whole page. `title` is plain text, and also the heading. `content` is HTML.
-pub(super) fn page(status: StatusCode, title: &str, content: &str) -> HttpResponse {
-    let title = escaped(title);
-    let text = format!(
-        "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" \
-         content=\"width=device-width, initial-scale=1\"><meta name=\"robots\" content=\"noindex\">\
-         <title>{title}</title><style>{STYLE}</style></head><body><main class=\"sheet\"><h1>{title}</h1>{content}</main>\
-         </body></html>\n"
-    );
-    html(status, &POLICY).body(text)
+/// How the operator appears on the pages.
+#[derive(Clone, Debug, Default)]
+pub struct Operator {
+    /// The name.
+    pub name: Option<String>,
+    /// The logo: its media type, and its bytes.
+    pub logo: Option<(&'static str, Vec<u8>)>,
+    /// The address of the terms of use.
+    pub terms: Option<String>,
+}
+
+/// Makes the pages for one request.
+pub struct Frame<'a> {
+    /// The browser's language.
+    pub language: &'static Language,
+    pub(super) request: &'a HttpRequest,
+    pub(super) site: &'a Site,
+}
+
+impl<'a> Frame<'a> {
+    /// The frame for a request to this site.
+    pub fn new(request: &'a HttpRequest, site: &'a web::Data<Site>) -> Self {
+        Self { language: Language::of(request), request, site }
+    }
+
+    /// The domain to which the request has come.
+    pub fn domain(&self) -> Option<String> {
+        self.site.domain(self.request.connection_info().host()).map(|domain| domain.name)
+    }
+
+    /// A link to the operator's terms of use, if there are any.
+    pub(super) fn terms(&self) -> Option<String> {
+        let address = escaped(self.site.operator.terms.as_ref()?);
+        Some(format!("<a href=\"{address}\">{}</a>", self.language.text("terms")))
+    }
+
+    /// A whole page. `title` is plain text, and also the heading. `content` is HTML.
+    pub fn page(&self, status: StatusCode, title: &str, content: &str) -> HttpResponse {
+        let (title, Operator { name, logo, .. }) = (escaped(title), &self.site.operator);
+        let logo = logo.iter().map(|(kind, bytes)| {
+            format!("<img src=\"data:{kind};base64,{}\" alt=\"\">", STANDARD.encode(bytes))
+        });
+        let brand: String = logo.chain(name.as_deref().map(escaped)).collect();
+        let terms = self.terms().map(|link| format!("<footer>{link}</footer>")).unwrap_or_default();
+        let (code, direction) = (self.language.code, if self.language.is_from_right { "rtl" } else { "ltr" });
+        let text = format!(
+            "<!doctype html><html lang=\"{code}\" dir=\"{direction}\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" \
+             content=\"width=device-width, initial-scale=1\"><meta name=\"robots\" content=\"noindex\">\
+             <title>{title}</title><style>{STYLE}</style></head><body><main class=\"sheet\">\
+             <div class=\"operator\">{brand}</div><h1>{title}</h1>{content}{terms}</main></body></html>\n"
+        );
+        html(status, &POLICY).body(text)
+    }
 }
 
 /// Text for an element, or for an attribute in double quotes.

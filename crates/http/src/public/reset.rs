@@ -9,8 +9,8 @@ use actix_web::rt::time::timeout;
 use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 
-use super::page::{escaped, page};
-use super::{Asking, GuestError, Site, chat};
+use super::page::escaped;
+use super::{Asking, Frame, GuestError, Site, chat};
 use crate::browser::is_from_another_site;
 use crate::limits::{FORM_BYTES_MAX, FORM_TIME};
 
@@ -69,10 +69,10 @@ async fn show(
     path: web::Path<(String, String)>,
     site: web::Data<Site>,
 ) -> HttpResponse {
-    let link = link(&request, path);
+    let (link, frame) = (link(&request, path), Frame::new(&request, &site));
     match site.resets.check(&link).await {
-        Ok(length_min) => form(StatusCode::OK, &link, length_min, ""),
-        Err(error) => unavailable(&error),
+        Ok(length_min) => form(&frame, StatusCode::OK, &link, length_min, ""),
+        Err(error) => unavailable(&frame, &error),
     }
 }
 
@@ -82,70 +82,73 @@ async fn submit(
     body: web::Payload,
     site: web::Data<Site>,
 ) -> HttpResponse {
+    let frame = Frame::new(&request, &site);
+    let words = frame.language;
     if is_from_another_site(&request) {
-        let content = "<p>Another site sent this form. Open your link, and use the form there.</p>";
-        return page(StatusCode::FORBIDDEN, "The password was not changed", content);
+        let content = format!("<p>{}</p>", words.text("foreign"));
+        return frame.page(StatusCode::FORBIDDEN, &words.text("reset-nothing"), &content);
     }
     let fields =
         timeout(FORM_TIME, web::Form::<Fields>::from_request(&request, &mut body.into_inner())).await;
     let link = link(&request, path);
     let length_min = match site.resets.check(&link).await {
         Ok(length_min) => length_min,
-        Err(error) => return unavailable(&error),
+        Err(error) => return unavailable(&frame, &error),
     };
+    let again = |status, problem: String| form(&frame, status, &link, length_min, &problem);
     let Ok(Ok(web::Form(Fields { password, repeated }))) = fields else {
-        return form(
-            StatusCode::BAD_REQUEST,
-            &link,
-            length_min,
-            "The form was incomplete or too long. Fill it in again.",
-        );
+        return again(StatusCode::BAD_REQUEST, words.text("incomplete"));
     };
     if password != repeated {
-        return form(
-            StatusCode::BAD_REQUEST,
-            &link,
-            length_min,
-            "The two passwords differ. Type them again.",
-        );
+        return again(StatusCode::BAD_REQUEST, words.text("passwords-differ"));
     }
     match site.resets.reset(&link, password).await {
         Ok(()) => {
-            let content = format!(
-                "<p>Log in as <strong>{}</strong> with the new password. Each of your devices will ask for it.</p>{}",
-                escaped(&link.account),
-                chat::button(&site, ROOT),
-            );
-            page(StatusCode::OK, "Your password is changed", &content)
+            let done = words.with("reset-done", &format!("<strong>{}</strong>", escaped(&link.account)));
+            let content = format!("<p>{done}</p>{}", chat::button(&frame, ROOT));
+            frame.page(StatusCode::OK, &words.text("password-changed"), &content)
         }
-        Err(GuestError::Invalid) => unavailable(&GuestError::Invalid),
-        Err(error) => form(error.status(), &link, length_min, error.text()),
+        Err(GuestError::Invalid) => unavailable(&frame, &GuestError::Invalid),
+        Err(error) => again(error.status(), error.text(words, length_min)),
     }
 }
 
 /// The field with the address tells a password manager whose password this is.
-fn form(status: StatusCode, link: &ResetLink, length_min: usize, problem: &str) -> HttpResponse {
+fn form(
+    frame: &Frame<'_>,
+    status: StatusCode,
+    link: &ResetLink,
+    length_min: usize,
+    problem: &str,
+) -> HttpResponse {
+    let ids = [
+        "reset-title",
+        "address",
+        "new-password",
+        "new-password-again",
+        "change-password-hint",
+        "change-password",
+    ];
+    let [title, address, password, again, hint, change] = ids.map(|id| frame.language.text(id));
     let content = format!(
         "<form method=\"post\"><p id=\"problem\" role=\"alert\">{problem}</p>\
-         <label for=\"account\">Your address</label><input id=\"account\" value=\"{account}\" readonly \
+         <label for=\"account\">{address}</label><input id=\"account\" value=\"{account}\" readonly dir=\"auto\" \
          autocomplete=\"username\">\
-         <label for=\"password\">New password</label><input id=\"password\" name=\"password\" type=\"password\" \
+         <label for=\"password\">{password}</label><input id=\"password\" name=\"password\" type=\"password\" \
          required autofocus autocomplete=\"new-password\" aria-describedby=\"length\">\
-         <small id=\"length\">At least {length_min} characters.</small>\
-         <label for=\"repeated\">New password, once more</label><input id=\"repeated\" name=\"repeated\" \
-         type=\"password\" required autocomplete=\"new-password\">\
-         <small>Your contacts and messages stay. All your devices are logged out.</small>\
-         <p><button class=\"button\">Change the password</button></p></form>",
+         <small id=\"length\">{length}</small>\
+         <label for=\"repeated\">{again}</label><input id=\"repeated\" name=\"repeated\" \
+         type=\"password\" required autocomplete=\"new-password\"><small>{hint}</small>\
+         <p><button class=\"button\">{change}</button></p></form>",
         problem = escaped(problem),
         account = escaped(&link.account),
+        length = frame.language.with("length", &length_min.to_string()),
     );
-    page(status, "Choose a new password", &content)
+    frame.page(status, &title, &content)
 }
 
-fn unavailable(error: &GuestError) -> HttpResponse {
-    let title = match error {
-        GuestError::Invalid => "This link is not valid any more",
-        _ => "This link cannot be used now",
-    };
-    page(error.status(), title, &format!("<p>{}</p>", escaped(error.text())))
+fn unavailable(frame: &Frame<'_>, error: &GuestError) -> HttpResponse {
+    let title = if matches!(error, GuestError::Invalid) { "reset-invalid" } else { "reset-later" };
+    let content = format!("<p>{}</p>", escaped(&error.text(frame.language, 0)));
+    frame.page(error.status(), &frame.language.text(title), &content)
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use super::{BoshRequests, Invitations, Resets, UploadSettings};
+use super::{BoshRequests, Invitations, Operator, Resets, UploadSettings};
 
 /// The content of the public port.
 #[derive(Debug)]
@@ -16,6 +16,8 @@ pub struct Site {
     pub invitations: Box<dyn Invitations>,
     /// Checks and uses the links to reset passwords.
     pub resets: Box<dyn Resets>,
+    /// How the operator appears on the pages.
+    pub operator: Operator,
     /// The folder with the files of the chat for browsers.
     pub chat: PathBuf,
     /// The uploaded files of users. `None`: uploads are disabled.

@@ -1,17 +1,17 @@
 //! The public HTTP port: it is bound, and connected with sessions, pages and files.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stentor_config::{Config, PublicPort, WebConfig};
-use stentor_http::{BoshRequests, Connection, Files, PublicServer, Site, Visit};
+use stentor_http::{BoshRequests, Connection, Files, Operator, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Passed, Port, Security, Services, Web, WebLimits};
 use stentor_runtime::{AnswerRelayed, Runtime};
 use stentor_upload::SlotKey;
 use tokio::task::JoinHandle;
 
-use super::error::ServeError;
+use super::error::{ServeError, unusable};
 use super::invitation_page::invitation_pages;
 use super::ports::{Bound, is_without_ipv6, listen_hint};
 use super::served::Table;
@@ -121,6 +121,11 @@ fn site(
         bosh,
         invitations: invitation_pages(services, config),
         resets: Box::new(super::resets::ResetPages(Arc::clone(services))),
+        operator: Operator {
+            name: config.web.name.clone(),
+            logo: config.web.read_logo().map_err(|why| unusable(Path::new("web.logo"), why))?,
+            terms: config.web.terms_url.clone(),
+        },
         chat: chat_folder(config),
         uploads: uploads::settings(config, key, &services.administration)?,
     })

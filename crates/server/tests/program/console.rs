@@ -37,11 +37,16 @@ struct Answer {
 
 impl Console {
     pub(crate) fn start() -> Self {
-        let server = Server::start(&[
+        Self::with(&[])
+    }
+
+    fn with(settings: &[(&'static str, &str)]) -> Self {
+        let ports = [
             ("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__WEB__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__WEB__PROXIES", "['127.0.0.1']"),
-        ]);
+        ];
+        let server = Server::start(&[&ports, settings].concat());
         server.account(JULIET);
         Self::of(server)
     }
@@ -493,6 +498,48 @@ fn token_outlasts_the_link_that_created_it() {
             .lines()
             .any(|line| line.contains("backend") && line.ends_with("never"))
     );
+    console.stop(&[]);
+}
+
+#[test]
+fn pages_follow_the_browser_and_show_the_operator() {
+    let logo = tempfile::Builder::new().suffix(".svg").tempfile().unwrap();
+    std::fs::write(&logo, "<svg/>").unwrap();
+    let console = Console::with(&[
+        ("STENTOR__WEB__NAME", "<Verona>"),
+        ("STENTOR__WEB__LOGO", logo.path().to_str().unwrap()),
+        ("STENTOR__WEB__TERMS_URL", "https://example.org/terms"),
+    ]);
+    let (reset, invitation) = (console.link(&format!("user reset {JULIET}")), console.link("invite"));
+    let page = |request: String, language: &str, form: &str| {
+        exchange(console.server.web.unwrap(), &request, &format!("Accept-Language: {language}\r\n"), form)
+            .body
+    };
+    let arabic = page(format!("GET {invitation}"), "ar-EG", "");
+    for part in [
+        "lang=\"ar\" dir=\"rtl\"",
+        "أنشئ حسابك",
+        "&lt;Verona&gt;",
+        "image/svg+xml;base64,PHN2Zy8+",
+        "href=\"https://example.org/terms\"",
+    ] {
+        assert!(arabic.contains(part), "{part}: {arabic}");
+    }
+    for (link, username, password, expected) in [
+        (&invitation, "juliet", "a+long+password", "ist vergeben"),
+        (&invitation, "a+b", "a+long+password", "etwa ein Leerzeichen"),
+        (&invitation, "", "a+long+password", "sind nötig"),
+        (&invitation, "romeo", "a+long+password%07", "Das Passwort ist zu lang oder"),
+        (&invitation, "romeo", "short", "braucht mindestens 10 Zeichen"),
+        (&reset, "", "short", "braucht mindestens 10 Zeichen"),
+    ] {
+        let form = format!("username={username}&password={password}&repeated={password}");
+        let refusal = page(format!("POST {link}"), "de", &form);
+        assert!(refusal.contains(expected), "{form}: {refusal}");
+    }
+    drop(logo);
+    let refused = String::from_utf8(console.server.command(&["reload"]).stderr).unwrap();
+    assert!(refused.contains("web.logo: ") && refused.contains("cannot be read"), "{refused}");
     console.stop(&[]);
 }
 

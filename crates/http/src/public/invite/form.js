@@ -2,6 +2,7 @@
 // guest arrives in the chat without typing the password again.
 const form = document.querySelector("form");
 const problem = document.getElementById("problem");
+const silent = document.getElementById("silent").textContent;
 const button = form.querySelector("button");
 
 form.addEventListener("submit", async (event) => {
@@ -13,7 +14,7 @@ form.addEventListener("submit", async (event) => {
     const response = await fetch(form.action, { method: "POST", body: fields });
     show(new DOMParser().parseFromString(await response.text(), "text/html"), fields.get("password"));
   } catch {
-    problem.textContent = "The server did not answer. Try again.";
+    problem.textContent = silent;
   }
   button.disabled = false;
 });

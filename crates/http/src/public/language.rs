@@ -1,0 +1,125 @@
+//! The languages of the pages for users. Each is a Fluent file in `languages/`. A message has text and at
+//! most one variable.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use actix_web::HttpRequest;
+use actix_web::http::header::{AcceptLanguage, Header as _};
+use fluent_syntax::ast::{Entry, Pattern, PatternElement};
+use fluent_syntax::parser::parse_runtime;
+
+/// English comes first.
+const FILES: [(&str, &str); 6] = [
+    ("en", include_str!("languages/en.ftl")),
+    ("de", include_str!("languages/de.ftl")),
+    ("fr", include_str!("languages/fr.ftl")),
+    ("es", include_str!("languages/es.ftl")),
+    ("ru", include_str!("languages/ru.ftl")),
+    ("ar", include_str!("languages/ar.ftl")),
+];
+
+static LANGUAGES: LazyLock<[Language; FILES.len()]> = LazyLock::new(|| FILES.map(Language::new));
+
+/// The messages in one language.
+pub struct Language {
+    /// Its tag (BCP 47).
+    pub(super) code: &'static str,
+    /// True if it is written from right to left.
+    pub(super) is_from_right: bool,
+    messages: BTreeMap<&'static str, Pattern<&'static str>>,
+}
+
+impl Language {
+    fn new((code, file): (&'static str, &'static str)) -> Self {
+        let message = |entry: Entry<&'static str>| match entry {
+            Entry::Message(message) => Some((message.id.name, message.value?)),
+            _ => None,
+        };
+        let entries = parse_runtime(file).unwrap_or_else(|(readable, _)| readable).body;
+        Self {
+            code,
+            is_from_right: code == "ar",
+            messages: entries.into_iter().filter_map(message).collect(),
+        }
+    }
+
+    fn english() -> &'static Self {
+        let [english, ..] = &*LANGUAGES;
+        english
+    }
+
+    /// The language that the browser likes best, or else English.
+    pub(super) fn of(request: &HttpRequest) -> &'static Self {
+        let liked = AcceptLanguage::parse(request).map(|header| header.ranked()).unwrap_or_default();
+        let mut tags = liked.iter().filter_map(|liked| Some(liked.item()?.primary_language()));
+        tags.find_map(|tag| LANGUAGES.iter().find(|it| it.code.eq_ignore_ascii_case(tag)))
+            .unwrap_or_else(Self::english)
+    }
+
+    /// A message.
+    pub fn text(&self, id: &str) -> String {
+        self.with(id, "")
+    }
+
+    /// A message with a value for its variable. It is HTML if the value is.
+    pub fn with(&self, id: &str, value: &str) -> String {
+        // Invisible marks keep an address in its own direction.
+        let variable = if self.is_from_right { format!("\u{2068}{value}\u{2069}") } else { value.to_owned() };
+        let parts =
+            self.messages.get(id).into_iter().flat_map(|message| &message.elements).map(|part| match part {
+                PatternElement::TextElement { value } => *value,
+                PatternElement::Placeable { .. } => variable.as_str(),
+            });
+        parts.collect()
+    }
+
+    /// Translates a refusal that the server has given in English. One without a message stays as it is.
+    pub(super) fn refusal(&self, english: &str, length_min: usize) -> String {
+        let text = |language: &Self, id: &str| language.with(id, &length_min.to_string());
+        let mut refusals = self.messages.keys().filter(|id| id.starts_with("refused-"));
+        refusals
+            .find(|id| text(Self::english(), id) == english)
+            .map_or_else(|| english.to_owned(), |id| text(self, id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::test::TestRequest;
+
+    use super::*;
+
+    #[test]
+    fn each_language_has_all_messages_with_their_variables() {
+        let variables = |file: &'static str| {
+            let messages = file.lines().filter_map(|line| line.split_once(" = "));
+            messages
+                .map(|(id, text)| (id, text.split(' ').find(|word| word.starts_with('$'))))
+                .collect::<Vec<_>>()
+        };
+        for ((code, file), language) in FILES.into_iter().zip(LANGUAGES.iter()) {
+            assert_eq!(variables(file), variables(FILES[0].1), "{code}");
+            assert_eq!(language.messages.len(), variables(file).len(), "{code}");
+            assert!(
+                !file.contains(['<', '>', '&', '"']) && (code == "en" || file.contains("Model-translated")),
+                "{code}"
+            );
+        }
+    }
+
+    #[test]
+    fn browser_gets_the_language_that_it_likes_best() {
+        for (header, expected) in [
+            ("de-CH,de;q=0.9,en;q=0.8", "de"),
+            ("ja, en;q=0.5, AR;q=0.7", "ar"),
+            ("ja, *;q=0.5", "en"),
+            (";;q=é", "en"),
+        ] {
+            let request = TestRequest::default()
+                .insert_header(("accept-language", header.as_bytes()))
+                .to_http_request();
+            assert_eq!(Language::of(&request).code, expected, "{header}");
+        }
+    }
+}

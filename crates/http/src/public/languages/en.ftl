@@ -1,0 +1,71 @@
+### The pages for users in English. The other languages have the same messages. No message has markup.
+
+## All pages
+
+terms = Terms of use
+or = or
+chat = Log in to the chat in this browser
+apps = Chat with an app
+address = Your address
+password = Password
+password-again = Password, once more
+new-password = New password
+new-password-again = New password, once more
+length = At least { $length } characters.
+change-password = Change the password
+change-password-hint = Your contacts and messages stay. All your devices are logged out.
+password-changed = Your password is changed
+
+## Problems. The English text of each that begins with refused- is the one that the server gives to apps.
+
+incomplete = The form was incomplete or too long. Fill it in again.
+passwords-differ = The two passwords differ. Type them again.
+foreign = Another site sent this form. Open your link, and use the form there.
+expired = It was used, or it has expired. Ask for a new one.
+busy = There were too many attempts. Try again in a minute.
+fault = The server has a problem. Try again later.
+silent = The server did not answer. Try again.
+refused-short = Too short: the password needs at least { $length } characters.
+refused-password = The password is too long, or has a character that no password may have.
+refused-empty = A username and a password are needed.
+refused-name = The username is too long, or has a character that no address may have, such as a space or @.
+refused-taken = This username is taken, or looks too much like another. Choose a different one.
+refused-other = This invitation is for another username.
+refused-closed = This server creates no accounts at present.
+
+## The first page
+
+home-title = Chat at { $domain }
+home-apps = Log in with your address, such as { $address }. Any app for XMPP works, for example:
+home-account = Manage your account
+home-new = No account yet?
+home-ask = Ask the people who run this server for an invitation.
+
+## An invitation
+
+invite-by = { $person } invites you to chat
+invite-to = You are invited to chat at { $domain }
+invite-form = Create your account
+invite-username = Username
+invite-fixed = Your address will be { $address }.
+invite-free = One word. Your address will be that word and { $ending }.
+invite-terms = By creating an account, you accept these: { $terms }.
+invite-create = Create the account
+invite-app = Or continue in an app
+invite-install = Install one:
+invite-then = Then open the invitation in the app. There you choose a password, or use an account that you already have. If the app cannot open it, create your account above, and log in with that.
+invite-open = Open the invitation
+invite-scan = To continue on another device, scan this code with it:
+invite-ready = Your account is ready
+invite-address = Your address is { $address }. Log in with this address and your password.
+invite-nothing = No account was created
+invite-invalid = This invitation is not valid any more
+invite-later = This invitation cannot be used now
+
+## A link to reset a password
+
+reset-title = Choose a new password
+reset-done = Log in as { $address } with the new password. Each of your devices will ask for it.
+reset-nothing = The password was not changed
+reset-invalid = This link is not valid any more
+reset-later = This link cannot be used now
