@@ -59,6 +59,16 @@ impl Context {
         permits.ok_or_else(|| ControlError::unavailable("the store did not answer; try again"))
     }
 
+    /// When an account was created, in milliseconds since 1970 UTC. 0 if that is not on record.
+    pub(crate) async fn created(&self, jid: &BareJid) -> Answer<u64> {
+        let created = Query::Record { collection: collection::STATE, key: "created".into() };
+        let rows = self.read(Key::User(jid.clone()), vec![created]).await?;
+        let [Rows::Record(Some(created))] = &rows[..] else { return Ok(0) };
+        Ok(decode::<serde_json::Value>("created", &created.value)
+            .and_then(|it| it.get("at")?.as_u64())
+            .unwrap_or(0))
+    }
+
     /// Gives an account these rights, or none. The list never lacks an account that has some.
     pub(crate) async fn set_grant(&self, jid: &BareJid, grant: Option<Grant>) -> Answer<()> {
         let name = format!("administrator {}", place(jid).join(" "));
@@ -118,13 +128,24 @@ impl Context {
         jid: &BareJid,
         password: &str,
     ) -> Answer<Option<Caller>> {
+        match self.verify_password(address, jid, password).await? {
+            true => self.caller_of_account(jid).await,
+            false => Ok(None),
+        }
+    }
+
+    /// True if this is the account's password. Wrong ones count against `address`.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn verify_password(&self, address: IpAddr, jid: &BareJid, password: &str) -> Answer<bool> {
         let iterations = u32::try_from(self.config().auth.scram_iterations).ok().and_then(Iterations::new);
         let iterations = iterations.ok_or_else(ControlError::failed)?;
         match self.services.check_password(address, jid, password, iterations).await {
-            Ok(()) => self.caller_of_account(jid).await,
-            Err(Condition::NotAuthorized) => Ok(None),
+            Ok(()) => Ok(true),
+            Err(Condition::NotAuthorized) => Ok(false),
             Err(Condition::ResourceConstraint) => {
-                Err(ControlError::refused("too many wrong passwords; try again in some minutes"))
+                Err(ControlError::too_many("too many wrong passwords; try again in some minutes"))
             }
             Err(Condition::RemoteServerTimeout) => {
                 Err(ControlError::unavailable("the login provider did not answer; try again"))

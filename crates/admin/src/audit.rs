@@ -91,7 +91,9 @@ impl<'a> Audit<'a> {
         target: Target,
     ) -> Answer<Option<Self>> {
         let is_local = caller.identity == Identity::Operator;
-        if about.effect == Effect::Reads || is_local && target.is_continued {
+        // What users do to their own accounts would push the entries of administrators out of the log.
+        let is_own = matches!(caller.identity, Identity::Owner(_));
+        if about.effect == Effect::Reads || is_own || is_local && target.is_continued {
             return Ok(None);
         }
         let domain = caller.domain.clone().or_else(|| context.host_of(target.domains.first()?));

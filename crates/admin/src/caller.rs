@@ -55,6 +55,8 @@ pub enum Identity {
     },
     /// An account that has a role.
     Account(BareJid),
+    /// The owner of this account, at its own page. That page calls operations only for this account.
+    Owner(BareJid),
     /// The script with this name.
     Script(String),
 }
@@ -64,7 +66,7 @@ impl fmt::Display for Identity {
         match self {
             Self::Operator => f.write_str("operator"),
             Self::Token { id, name } => write!(f, "token {id} ({name})"),
-            Self::Account(jid) => write!(f, "{jid}"),
+            Self::Account(jid) | Self::Owner(jid) => write!(f, "{jid}"),
             Self::Script(name) => write!(f, "script {name}"),
         }
     }

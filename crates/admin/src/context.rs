@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use stentor_config::Config;
+use stentor_config::{Config, Registration};
 use stentor_net::Services;
 use stentor_net::federation::Federation;
 use stentor_runtime::cluster::ClusterHandle;
@@ -88,6 +88,15 @@ impl Context {
         let hosts = self.hosts();
         let component = || hosts.components.get(domain).map(|component| component.host.to_string());
         hosts.domains.find(domain).map(|served| served.host.domain.to_string()).or_else(component)
+    }
+
+    /// True if the users of a domain may invite people who then create an account.
+    pub fn do_users_invite(&self, domain: &str) -> bool {
+        let host =
+            self.hosts().domains.host(domain).and_then(|served| self.config().settings_of(served.host));
+        host.is_some_and(|it| {
+            it.users_invite && it.registration != Registration::Off && !it.login.has_provider()
+        })
     }
 
     /// This server as a member.

@@ -9,8 +9,8 @@ use crate::audit::Audit;
 use crate::entry::Call;
 use crate::limits::WALK_PAGE;
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Entry, Operation, Role, Target,
-    audit,
+    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Entry, Identity, Operation, Role,
+    Target, audit,
 };
 
 impl Context {
@@ -54,7 +54,9 @@ impl Context {
 
     /// Otherwise a domain's administrator could set the password of the server's, or a moderator lock one out.
     async fn check_rank(&self, about: &About, caller: &Caller, target: &Target) -> Answer<()> {
-        if about.effect == Effect::Reads || caller.covers(Role::Administer, None) {
+        let is_owner =
+            matches!(&caller.identity, Identity::Owner(own) if target.subjects.iter().all(|it| it == own));
+        if about.effect == Effect::Reads || is_owner || caller.covers(Role::Administer, None) {
             return Ok(());
         }
         // A limited caller changes no account of another domain, and must not learn which of them have a role.

@@ -116,6 +116,12 @@ pub const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a login to the console lasts: a working day.
 pub const LOGIN_TIME: Duration = Duration::from_secs(12 * 3_600);
 
+/// How long a login to the page of an account lasts. People also use it on computers that they share.
+pub const OWNER_LOGIN_TIME: Duration = Duration::from_secs(3_600);
+
+/// Requests of one account to that page.
+pub const OWNER_REQUESTS_PER_SECOND_MAX: u64 = 10;
+
 /// Expired logins that are deleted with each new one.
 pub const EXPIRED_LOGINS_AT_ONCE: usize = 16;
 

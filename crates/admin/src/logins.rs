@@ -1,22 +1,27 @@
-//! Logins to the console, and the links that lead to one. The registry has them, so they hold on every member.
+//! Logins to the console, the links that lead to one, and logins to the page of an account.
+//! The registry has them, so they hold on every member.
 //!
 //! A login has no rights of its own. It names a token or an account, whose rights are read at each request. Its secret
 //! is the time at which it ends, a dot, and 256 random bits. Its record is named by that time and the secret's digest,
 //! so the expired ones come first.
 
+use std::time::Instant;
+
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Reply;
+use stentor_engine::{FormatLevel, Reply};
 use stentor_entities::registry::Change;
 use stentor_xmpp::BareJid;
 
-use crate::limits::{EXPIRED_LOGINS_AT_ONCE, LOGIN_TIME};
+use crate::inputs::Account;
+use crate::limits::{EXPIRED_LOGINS_AT_ONCE, LOGIN_TIME, OWNER_LOGIN_TIME};
 use crate::registry::VERSION;
 use crate::tokens::digest;
 use crate::{Answer, Caller, Context, ControlError, Identity};
 
 const LOGIN: &str = "login";
 const LINK: &str = "login-link";
+const OWNER: &str = "login-owner";
 
 #[derive(Serialize, Deserialize)]
 struct Stored {
@@ -87,15 +92,72 @@ impl Context {
                 Some(token) => self.caller_of_token(token).await,
                 None => Ok(None),
             },
-            Holder::Account { jid, credential } => match BareJid::parse(jid) {
-                Ok(jid) if self.credential_of(&jid).await?.as_ref() == Some(credential) => {
-                    // A login to the console is shorter than the time for which an outage is excused.
-                    let is_admitted = self.providers.still_admits(&jid, Self::now()).await?;
-                    if is_admitted { self.caller_since(&jid, given).await } else { Ok(None) }
-                }
-                _ => Ok(None),
+            Holder::Account { .. } => match self.account_of(holder).await? {
+                Some(jid) => self.caller_since(&jid, given).await,
+                None => Ok(None),
             },
         }
+    }
+
+    /// The holder's account, if it still has that credential, and its provider still admits it.
+    async fn account_of(&self, holder: &Holder) -> Answer<Option<BareJid>> {
+        let Holder::Account { jid, credential } = holder else { return Ok(None) };
+        let Ok(jid) = BareJid::parse(jid) else { return Ok(None) };
+        // A login is shorter than the time for which an outage is excused.
+        let holds = self.credential_of(&jid).await?.as_ref() == Some(credential)
+            && self.providers.still_admits(&jid, Self::now()).await?;
+        Ok(holds.then_some(jid))
+    }
+
+    async fn holder_of(&self, jid: &BareJid) -> Answer<Holder> {
+        Ok(Holder::Account {
+            jid: jid.to_string(),
+            credential: self.credential_of(jid).await?.unwrap_or_default(),
+        })
+    }
+
+    /// Returns the secret of a new login to the page of an account whose owner has shown its password. `None` if the
+    /// account may not act.
+    ///
+    /// # Errors
+    /// The format level is too low, the account has used up its rate, or the store has not answered.
+    pub async fn log_in_owner(&self, jid: &BareJid) -> Answer<Option<String>> {
+        let needed = FormatLevel::new(3);
+        self.administration
+            .level()
+            .require(needed, "the page of an account")
+            .map_err(ControlError::not_configured)?;
+        self.shares.rates.admit_owner(jid, Instant::now())?;
+        if !self.permits(jid).await?.holds(u64::MAX) {
+            return Ok(None);
+        }
+        self.store_login(OWNER, self.holder_of(jid).await?, OWNER_LOGIN_TIME.as_millis() as u64)
+            .await
+            .map(Some)
+    }
+
+    /// The owner who is logged in with this secret, if that login is still a permit.
+    ///
+    /// # Errors
+    /// The account has used up its rate, or the store has not answered.
+    pub async fn owner_of_login(&self, secret: &str) -> Answer<Option<Account>> {
+        let Some(name) = name_of(OWNER, secret) else { return Ok(None) };
+        let Some(Stored { holder, .. }) = self.record(&name).await? else { return Ok(None) };
+        let Some(jid) = self.account_of(&holder).await? else { return Ok(None) };
+        self.shares.rates.admit_owner(&jid, Instant::now())?;
+        let given = end_of(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TIME.as_millis() as u64);
+        let holds = self.expect_served(jid.domain()).is_ok()
+            && self.permits(&jid).await?.holds(given)
+            && self.created(&jid).await? <= given;
+        Ok(holds.then_some(Account(jid)))
+    }
+
+    /// Ends such a login on all members.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn log_out_owner(&self, secret: &str) -> Answer<()> {
+        self.take_login(OWNER, secret).await.map(drop)
     }
 
     /// Stores a link that logs in once with this token, and returns its secret.
@@ -122,11 +184,8 @@ impl Context {
     pub async fn log_in(&self, caller: &Caller) -> Answer<String> {
         let holder = match &caller.identity {
             Identity::Token { id, .. } => Holder::Token(id.clone()),
-            Identity::Account(jid) => Holder::Account {
-                jid: jid.to_string(),
-                credential: self.credential_of(jid).await?.unwrap_or_default(),
-            },
-            Identity::Operator | Identity::Script(_) => {
+            Identity::Account(jid) => self.holder_of(jid).await?,
+            Identity::Operator | Identity::Owner(_) | Identity::Script(_) => {
                 return Err(ControlError::forbidden("the operator logs in by a link"));
             }
         };

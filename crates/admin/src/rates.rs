@@ -9,7 +9,12 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::limits::{API_BURST, API_RATES_MAX, LOGIN_CHECKS_PER_SECOND_MAX, WRONG_TOKENS_PER_SECOND_MAX};
+use stentor_xmpp::BareJid;
+
+use crate::limits::{
+    API_BURST, API_RATES_MAX, LOGIN_CHECKS_PER_SECOND_MAX, OWNER_REQUESTS_PER_SECOND_MAX,
+    WRONG_TOKENS_PER_SECOND_MAX,
+};
 use crate::tokens::digest;
 use crate::{Answer, ControlError};
 
@@ -20,6 +25,7 @@ pub(crate) struct Rates {
     tenants: Mutex<Allowances<String>>,
     /// By [`Caller::holder`](crate::Caller::holder).
     login_checks: Mutex<Allowances<String>>,
+    owners: Mutex<Allowances<BareJid>>,
 }
 
 /// For each sender, the time at which its earlier requests are paid for.
@@ -68,6 +74,7 @@ impl Rates {
             addresses: Allowances::new(WRONG_TOKENS_PER_SECOND_MAX),
             tenants: Allowances::new(per_second),
             login_checks: Allowances::new(LOGIN_CHECKS_PER_SECOND_MAX),
+            owners: Allowances::new(OWNER_REQUESTS_PER_SECOND_MAX),
         }
     }
 
@@ -79,6 +86,12 @@ impl Rates {
     pub(crate) fn admit_tenant(&self, domain: &str, now: Instant) -> Answer<()> {
         let message = "this domain has sent too many requests; the setting is admin.requests_per_second_max";
         lock(&self.tenants).spend(domain.to_owned(), now).ok_or_else(|| ControlError::too_many(message))
+    }
+
+    /// Counts a request to the page of an account. It takes nothing from the share of the domain's administrators.
+    pub(crate) fn admit_owner(&self, account: &BareJid, now: Instant) -> Answer<()> {
+        let message = "this account has sent too many requests";
+        lock(&self.owners).spend(account.clone(), now).ok_or_else(|| ControlError::too_many(message))
     }
 
     /// Counts a password that a caller tries for another person.

@@ -9,7 +9,7 @@ use super::certificate::Check;
 use super::limits::LOGO_BYTES_MAX;
 use super::listen::any_address;
 use super::mistake::{Mistake, Severity};
-use super::rule::{File, Integer, ListenAddress, Optional, Several, Text};
+use super::rule::{File, Flag, Integer, ListenAddress, Optional, Several, Text};
 use super::setting::{At, Component, Reader, Rule, Setting, live, restart};
 use super::tree::Node;
 
@@ -23,6 +23,8 @@ pub struct WebConfig {
     /// The address at which clients reach the port, without a final slash. `None`: the host's domain and the first
     /// port.
     pub public_url: Option<String>,
+    /// True if users can manage their accounts at `/account/`.
+    pub account: bool,
     /// The operator's name, for the pages.
     pub name: Option<String>,
     /// The file with the operator's logo.
@@ -51,6 +53,7 @@ impl Default for WebConfig {
             listen: any_address(5443),
             proxies: Vec::new(),
             public_url: None,
+            account: false,
             name: None,
             logo: None,
             terms_url: None,
@@ -80,6 +83,7 @@ impl Component for WebConfig {
         ),
         restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
+        restart("account", &At(|config: &mut Self| &mut config.account, Flag)),
         restart("name", &At(|config: &mut Self| &mut config.name, Optional(Text))),
         restart("logo", &At(|config: &mut Self| &mut config.logo, Optional(File))),
         restart("terms_url", &At(|config: &mut Self| &mut config.terms_url, Optional(PublicUrl))),

@@ -110,7 +110,7 @@ fn answer(visit: &Visit, request: &HttpRequest, outcome: Outcome) -> HttpRespons
     }
 }
 
-fn foreign() -> ControlError {
+pub(crate) fn foreign() -> ControlError {
     ControlError::forbidden(
         "this request comes from another site, or from an earlier login; nothing was done",
     )

@@ -37,3 +37,12 @@ pub(crate) const STORE_TIME: Duration = Duration::from_secs(5);
 
 /// Bytes of a button's text. A longer one does not fit a phone.
 pub(crate) const BUTTON_BYTES_MAX: usize = 28;
+
+/// Bytes of a form on the page of an account. Its script makes a picture of about 15,000.
+pub(crate) const ACCOUNT_FORM_BYTES_MAX: usize = 100_000;
+
+/// Characters of the name that a user gives there.
+pub(crate) const NAME_CHARS_MAX: usize = 100;
+
+/// Open invitations up to which a user can make another one there.
+pub(crate) const OWN_INVITATIONS_MAX: usize = 20;

@@ -24,7 +24,7 @@ const COOKIE: &str = "stentor-login";
 /// A valid login.
 pub(crate) struct Login {
     pub caller: Caller,
-    secret: String,
+    pub secret: String,
 }
 
 impl Login {

@@ -25,6 +25,6 @@ pub use public::{
     Share, Shares, Site, SlotCheck, UploadPlace, UploadSettings, Visit, check_bucket,
 };
 pub use public::{Files, FilesError, Holding, Ranking, UploadedFile};
-pub use public::{Frame, Language, Operator};
+pub use public::{Frame, Language, Operator, Pages};
 pub use server::HttpServer;
 pub use source::{Source, Told};

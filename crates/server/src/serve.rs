@@ -108,7 +108,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         let (runtime, services) = (Arc::clone(&runtime), Arc::clone(&services));
         async move { listener.run(&runtime, &services).await }
     })?;
-    let (accepting_web, files) = wiring::accept_web(web_ports, &config, slots, &runtime, &services)?;
+    let for_pages = Arc::default();
+    let (accepting_web, files) =
+        wiring::accept_web(web_ports, &config, slots, &runtime, &services, &for_pages)?;
     accepting.extend(accepting_web);
     if let Some(federation) = &federation {
         accepting.extend(accept(peer_ports, |listener| {
@@ -144,6 +146,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::spawn(Monitor::run(context.clone())));
     runtime.shared().on_call(context.receiver());
     wiring::accept_admin(admin_ports, &context)?;
+    for_pages.get_or_init(|| context.clone());
     desk.open(context.clone());
     if let (Some(http), Some(somebody)) = (&http, somebody) {
         http.tell(Running { context, somebody });

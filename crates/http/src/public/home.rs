@@ -16,8 +16,13 @@ async fn home(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
         return HttpResponse::NotFound().finish();
     };
     let [heading, new, ask] = ["apps", "home-new", "home-ask"].map(|id| words.text(id));
+    let account = site
+        .account
+        .iter()
+        .map(|_| format!("<p><a href=\"account/\">{}</a></p>", words.text("home-account")));
+    let account: String = account.collect();
     let content = format!(
-        "{}<h2>{heading}</h2><p>{}</p>{}<h2>{new}</h2><p>{ask}</p>",
+        "{}{account}<h2>{heading}</h2><p>{}</p>{}<h2>{new}</h2><p>{ask}</p>",
         chat::button(&frame, ""),
         words.with("home-apps", &escaped(&format!("name@{domain}"))),
         apps::list(&frame),

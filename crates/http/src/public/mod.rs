@@ -23,7 +23,7 @@ pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
 pub use language::Language;
 pub use page::{Frame, Operator};
 pub use reset::{ResetLink, Resets};
-pub use site::{Domain, Domains, Site};
+pub use site::{Domain, Domains, Pages, Site};
 pub use uploads::{
     AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, Shares, SlotCheck, UploadPlace,
     UploadSettings, check_bucket,
@@ -173,7 +173,8 @@ async fn service(
     (),
 > {
     let keep_alive = if visit == Visit::Proxied { KeepAlive::Disabled } else { KeepAlive::Timeout(IDLE) };
-    let mut app = App::new().app_data(site).app_data(visit).configure(routes::all);
+    let account = |app: &mut web::ServiceConfig| site.account.iter().for_each(|pages| pages.0(app));
+    let mut app = App::new().app_data(site.clone()).app_data(visit).configure(account).configure(routes::all);
     if let Some(uploads) = uploads {
         app = app.app_data(uploads);
     }

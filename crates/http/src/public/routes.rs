@@ -27,8 +27,8 @@ pub(super) fn all(app: &mut web::ServiceConfig) {
     ROUTES.iter().for_each(|routes| routes(app));
 }
 
-/// An answer that pages of all origins may read. This server uses no cookies, so such pages see only what everybody
-/// sees.
+/// An answer that pages of all origins may read. Browsers then send no cookies, so such pages see only what
+/// everybody sees.
 pub(super) fn open(status: StatusCode) -> HttpResponseBuilder {
     let mut answer = HttpResponse::build(status);
     answer

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use actix_web::web;
+
 use super::{BoshRequests, Invitations, Operator, Resets, UploadSettings};
 
 /// The content of the public port.
@@ -16,12 +18,23 @@ pub struct Site {
     pub invitations: Box<dyn Invitations>,
     /// Checks and uses the links to reset passwords.
     pub resets: Box<dyn Resets>,
+    /// The page on which users manage their accounts, if it is on.
+    pub account: Option<Pages>,
     /// How the operator appears on the pages.
     pub operator: Operator,
     /// The folder with the files of the chat for browsers.
     pub chat: PathBuf,
     /// The uploaded files of users. `None`: uploads are disabled.
     pub uploads: Option<UploadSettings>,
+}
+
+/// Adds the routes of pages that another crate makes.
+pub struct Pages(pub Box<dyn Fn(&mut web::ServiceConfig) + Send + Sync>);
+
+impl fmt::Debug for Pages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Pages")
+    }
 }
 
 /// The domains of this server. They can change while it runs.

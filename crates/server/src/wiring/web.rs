@@ -2,8 +2,9 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use stentor_admin::Context;
 use stentor_config::{Config, PublicPort, WebConfig};
 use stentor_http::{BoshRequests, Connection, Files, Operator, PublicServer, Site, Visit};
 use stentor_net::{Bosh, Passed, Port, Security, Services, Web, WebLimits};
@@ -45,20 +46,24 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> 
     Ok(bound)
 }
 
-/// Accepts connections of browsers. Also returns the uploaded files, if the port is open.
+/// Accepts connections of browsers. Also returns the uploaded files, if the port is open. The page of
+/// accounts works once `context` is set.
 pub(crate) fn accept_web(
     ports: Vec<Bound>,
     config: &Config,
     key: SlotKey,
     runtime: &Arc<Runtime>,
     services: &Arc<Services>,
+    context: &Arc<OnceLock<Context>>,
 ) -> Result<(Vec<JoinHandle<()>>, Option<Files>), ServeError> {
     if ports.is_empty() {
         return Ok((Vec::new(), None));
     }
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
     let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
-    let pages = PublicServer::start(site(config, key, bosh, services)?).map_err(ServeError::Http)?;
+    let account = config.web.account.then(|| stentor_console::account_page(Arc::clone(context)));
+    let pages = PublicServer::start(Site { account, ..site(config, key, bosh, services)? })
+        .map_err(ServeError::Http)?;
     let (files, uploaded) = (pages.clone(), pages.files());
     runtime.shared().on_removal(Box::new(move |account| files.account_removed(account.as_str())));
     let pass_on = move |passed: Passed| {
@@ -121,6 +126,7 @@ fn site(
         bosh,
         invitations: invitation_pages(services, config),
         resets: Box::new(super::resets::ResetPages(Arc::clone(services))),
+        account: None,
         operator: Operator {
             name: config.web.name.clone(),
             logo: config.web.read_logo().map_err(|why| unusable(Path::new("web.logo"), why))?,

@@ -29,10 +29,10 @@ pub(crate) struct Login {
 }
 
 #[derive(Debug)]
-struct Answer {
-    status: u16,
-    head: String,
-    body: String,
+pub(crate) struct Answer {
+    pub(crate) status: u16,
+    pub(crate) head: String,
+    pub(crate) body: String,
 }
 
 impl Console {
@@ -40,7 +40,7 @@ impl Console {
         Self::with(&[])
     }
 
-    fn with(settings: &[(&'static str, &str)]) -> Self {
+    pub(crate) fn with(settings: &[(&'static str, &str)]) -> Self {
         let ports = [
             ("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__WEB__LISTEN", "['127.0.0.1:0']"),
@@ -120,7 +120,7 @@ impl Console {
     }
 }
 
-fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> Answer {
+pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> Answer {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
     let kind = "Content-Type: application/x-www-form-urlencoded";
@@ -137,7 +137,7 @@ fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> An
     Answer { status: head[9..12].parse().unwrap(), head: head.to_owned(), body: body.to_owned() }
 }
 
-fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
+pub(crate) fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     text.split_once(before)?.1.split(after).next()
 }
 

@@ -69,3 +69,37 @@ reset-done = Log in as { $address } with the new password. Each of your devices 
 reset-nothing = The password was not changed
 reset-invalid = This link is not valid any more
 reset-later = This link cannot be used now
+
+## The page of an account
+
+account-title = Your account
+account-log-in = Log in
+account-log-out = Log out
+account-wrong = The address or the password is wrong.
+account-wrong-password = The current password is wrong.
+account-refused = That did not work. Nothing was changed.
+account-saved = The change is saved
+account-profile = Name and picture
+account-name = The name that your contacts see
+account-picture = Picture
+account-no-picture = Remove the picture
+account-bad-picture = This file is no picture.
+account-save = Save
+account-current = Current password
+account-devices = Devices
+account-no-devices = No device has logged in yet.
+account-unknown-app = Unknown app
+account-seen = Last login: { $date }
+account-revoke = Log this device out
+account-lost = If you have lost a device, also change your password.
+account-invitations = Invitations
+account-open = Open invitations: { $count }
+account-invite = Invite somebody
+account-withdraw = Withdraw all
+account-link = Send this link. It works once, and is shown only now.
+account-data = Your data
+account-data-hint = One file has your profile, your contacts and your messages. Uploaded files are not in it.
+account-export = Download your data
+account-delete = Delete the account
+account-delete-hint = This deletes your contacts, messages and files. It cannot be undone.
+account-deleted = Your account is deleted

@@ -99,6 +99,7 @@ impl Web {
             })),
             invitations: Box::new(pages::OneInvitation),
             resets: Box::new(pages::OneReset),
+            account: None,
             operator: stentor_http::Operator::default(),
             chat: folder.path().join("chat"),
             uploads: Some(settings),

@@ -1,0 +1,200 @@
+//! What the owner of an account sees and does there. Each operation gets the owner's own address, whatever a form has.
+
+use std::net::IpAddr;
+
+use actix_web::HttpResponse;
+use actix_web::http::StatusCode;
+use askama::Template;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use stentor_admin::inputs::Account;
+use stentor_admin::operations::devices::DeviceEntry;
+use stentor_admin::operations::invitations::InvitationDetails;
+use stentor_admin::operations::profiles::Profile;
+use stentor_admin::operations::user_export::Exported;
+use stentor_admin::{Answer, Caller, Chooser, Context, ControlError, Identity, Listing, Role, qr};
+use stentor_http::{Frame, Language};
+
+use super::{page, problem, with_login};
+use crate::export::download;
+use crate::frame::{redirect, status_of};
+use crate::limits::{NAME_CHARS_MAX, OWN_INVITATIONS_MAX};
+use crate::login::Login;
+use crate::visit::Values;
+
+/// The ids of the messages that the page's address can name after a change.
+const NEWS: [&str; 2] = ["account-saved", "password-changed"];
+
+pub(super) struct Owner<'a> {
+    context: &'a Context,
+    frame: &'a Frame<'a>,
+    peer: IpAddr,
+    jid: Account,
+    pub login: Login,
+}
+
+#[derive(Template)]
+#[template(path = "account/page.html")]
+struct Overview<'a> {
+    words: &'a Language,
+    jid: &'a str,
+    proof: String,
+    note: Note,
+    profile: Profile,
+    devices: Vec<DeviceEntry>,
+    /// The number of open invitations. `None` if users do not invite.
+    invitations: Option<usize>,
+    /// The characters of a new password. `None` if a provider has the passwords, and decides who has an account.
+    length_min: Option<usize>,
+}
+
+/// What the page says at its top.
+enum Note {
+    Nothing,
+    /// The id of a message.
+    News(&'static str),
+    /// The id of a message.
+    Problem(&'static str),
+    /// The link of a new invitation.
+    Link(String),
+}
+
+impl Overview<'_> {
+    /// A message that may name the length of passwords.
+    fn text(&self, id: &str) -> String {
+        self.words.with(id, &self.length_min.unwrap_or_default().to_string())
+    }
+
+    fn seen(&self, device: &DeviceEntry) -> String {
+        let time =
+            Context::timestamp(Context::now().saturating_sub(device.seen_seconds.saturating_mul(1_000)));
+        self.words.with("account-seen", time.get(..10).unwrap_or_default())
+    }
+}
+
+impl<'a> Owner<'a> {
+    pub(super) fn new(
+        context: &'a Context,
+        frame: &'a Frame<'a>,
+        peer: IpAddr,
+        jid: Account,
+        secret: &str,
+    ) -> Self {
+        let caller =
+            Caller::new(Identity::Owner(jid.0.clone()), Role::Administer, Some(jid.domain().to_owned()));
+        Self { context, frame, peer, jid, login: Login { caller, secret: secret.to_owned() } }
+    }
+
+    /// Calls an operation whose input has the account under `key`.
+    async fn call<T: DeserializeOwned>(&self, name: &str, key: &str, mut input: Value) -> Answer<T> {
+        input.as_object_mut().and_then(|input| input.insert(key.to_owned(), self.jid.as_str().into()));
+        serde_json::from_value(self.context.dispatch(&self.login.caller, name, input).await?)
+            .map_err(ControlError::fault)
+    }
+
+    async fn invitations(&self) -> Answer<Option<usize>> {
+        if !self.context.do_users_invite(self.jid.domain()) {
+            return Ok(None);
+        }
+        let open: Listing<Value> = self.call("invitation.list", "contact", json!({})).await?;
+        Ok(Some(open.entries.len()))
+    }
+
+    fn length_min(&self) -> Option<usize> {
+        let is_own = self.context.providers.of(self.jid.domain()).is_none();
+        is_own.then(|| self.context.administration.password_length_min(Chooser::Page))
+    }
+
+    async fn page(&self, status: StatusCode, note: Note) -> Answer<HttpResponse> {
+        let overview = Overview {
+            words: self.frame.language,
+            jid: self.jid.as_str(),
+            proof: self.login.proof(),
+            note,
+            profile: self.call("profile.show", "jid", json!({})).await?,
+            devices: self.call("client.list", "jid", json!({})).await?,
+            invitations: self.invitations().await?,
+            length_min: self.length_min(),
+        };
+        Ok(page(self.frame, status, &overview))
+    }
+
+    pub(super) async fn show(&self, query: &str) -> Answer<HttpResponse> {
+        self.page(StatusCode::OK, NEWS.into_iter().find(|id| *id == query).map_or(Note::Nothing, Note::News))
+            .await
+    }
+
+    /// Carries out a form whose proof is checked.
+    pub(super) async fn act(&self, action: &str, values: &Values) -> Answer<HttpResponse> {
+        let (status, problem) = match self.attempt(action, values).await {
+            Ok(Ok(answer)) => {
+                tracing::info!(account = %self.jid, action, address = %self.peer, "a user acted on the page of the account");
+                return Ok(answer);
+            }
+            Ok(Err(problem)) => (StatusCode::BAD_REQUEST, problem),
+            Err(error) => (status_of(&error), problem(&error)),
+        };
+        self.page(status, Note::Problem(problem)).await
+    }
+
+    /// The inner error is the id of a message.
+    async fn attempt(&self, action: &str, values: &Values) -> Answer<Result<HttpResponse, &'static str>> {
+        let (name, key, input) = match (action, self.length_min()) {
+            ("logout", _) => {
+                self.context.log_out_owner(&self.login.secret).await?;
+                return Ok(Ok(with_login(redirect("./"), "")));
+            }
+            ("export", _) => {
+                let Exported { xml, .. } = self.call("user.export", "jid", json!({})).await?;
+                return Ok(Ok(download("account.xml", "application/xml").body(xml)));
+            }
+            ("invite", _) if self.invitations().await?.is_some_and(|open| open < OWN_INVITATIONS_MAX) => {
+                let InvitationDetails { url, uri, .. } = self.call("invite", "contact", json!({})).await?;
+                return self.page(StatusCode::OK, Note::Link(url.unwrap_or(uri))).await.map(Ok);
+            }
+            ("password" | "delete", Some(_))
+                if !self.context.verify_password(self.peer, &self.jid, values.get("current")).await? =>
+            {
+                return Ok(Err("account-wrong-password"));
+            }
+            ("password", Some(length_min)) => return self.change_password(values, length_min).await,
+            ("delete", Some(_)) => {
+                self.call::<Value>("user.remove", "jid", json!({})).await?;
+                let page = self.frame.page(StatusCode::OK, &self.frame.language.text("account-deleted"), "");
+                return Ok(Ok(with_login(page, "")));
+            }
+            ("profile", _) => {
+                let name: String = values.get("name").trim().chars().take(NAME_CHARS_MAX).collect();
+                let picture = Some(values.get("picture")).filter(|picture| !picture.is_empty());
+                let picture = if values.get("no-picture").is_empty() { picture } else { Some("") };
+                ("profile.change", "jid", json!({ "name": name, "picture": picture }))
+            }
+            ("device", _) => ("client.remove", "jid", json!({ "id": values.get("id") })),
+            ("withdraw", _) => ("invitation.revoke", "contact", json!({})),
+            _ => return Ok(Err("account-refused")),
+        };
+        self.call::<Value>(name, key, input).await?;
+        Ok(Ok(redirect("./?account-saved")))
+    }
+
+    /// A new password ends all logins, so this browser gets another one.
+    async fn change_password(
+        &self,
+        values: &Values,
+        length_min: usize,
+    ) -> Answer<Result<HttpResponse, &'static str>> {
+        let (new, repeated) = (values.get("password"), values.get("repeated"));
+        if new != repeated {
+            return Ok(Err("passwords-differ"));
+        }
+        if new.chars().count() < length_min {
+            return Ok(Err("refused-short"));
+        }
+        match self.call::<Value>("user.passwd", "jid", json!({ "password": new })).await {
+            Err(error) if error.status() == 422 => return Ok(Err("refused-password")),
+            changed => changed?,
+        };
+        let secret = self.context.log_in_owner(&self.jid).await?.unwrap_or_default();
+        Ok(Ok(with_login(redirect("./?password-changed"), &secret)))
+    }
+}
