@@ -29,6 +29,7 @@ pub mod operations;
 pub mod qr;
 mod range;
 mod rates;
+pub mod second_factor;
 mod shares;
 pub mod socket;
 mod submit;

@@ -122,6 +122,12 @@ pub const OWNER_LOGIN_TIME: Duration = Duration::from_secs(3_600);
 /// Requests of one account to that page.
 pub const OWNER_REQUESTS_PER_SECOND_MAX: u64 = 10;
 
+/// Wrong codes of a second factor in a row, after which the next one must wait.
+pub const WRONG_CODES_MAX: u32 = 5;
+
+/// That wait. It doubles with each further wrong code, up to about 17 hours.
+pub const WRONG_CODE_PAUSE: Duration = Duration::from_secs(60);
+
 /// Expired logins that are deleted with each new one.
 pub const EXPIRED_LOGINS_AT_ONCE: usize = 16;
 

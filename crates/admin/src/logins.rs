@@ -93,8 +93,10 @@ impl Context {
                 None => Ok(None),
             },
             Holder::Account { .. } => match self.account_of(holder).await? {
-                Some(jid) => self.caller_since(&jid, given).await,
-                None => Ok(None),
+                Some(jid) if self.second_factor_since(&jid).await? <= Some(given) => {
+                    self.caller_since(&jid, given).await
+                }
+                _ => Ok(None),
             },
         }
     }

@@ -20,13 +20,20 @@ pub struct Shares {
     pub(crate) rates: Rates,
     calls: Arc<Pool>,
     large_calls: Arc<Pool>,
+    /// Checks of second factors take turns, so that each wrong code counts.
+    pub(crate) codes: tokio::sync::Mutex<()>,
 }
 
 impl Shares {
     /// Shares in which each token and each tenant has this rate.
     pub fn new(requests_per_second: u64) -> Self {
         let (calls, large_calls) = (Pool::new(RUNNING_MAX), Pool::new(LARGE_RUNNING_MAX));
-        Self { rates: Rates::new(requests_per_second), calls, large_calls }
+        Self {
+            rates: Rates::new(requests_per_second),
+            calls,
+            large_calls,
+            codes: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Changes that rate.
@@ -91,7 +98,7 @@ impl Context {
     /// # Errors
     /// The caller has used up its share.
     pub fn admit(&self, caller: Caller) -> Answer<Caller> {
-        let Shares { rates, calls, large_calls } = &*self.shares;
+        let Shares { rates, calls, large_calls, .. } = &*self.shares;
         caller.domain.iter().try_for_each(|domain| rates.admit_tenant(domain, Instant::now()))?;
         let busy = || ControlError::too_many("too many operations are under way; try again");
         let (place, large_calls) = (calls.take(&caller).ok_or_else(busy)?, Arc::clone(large_calls));

@@ -17,6 +17,8 @@ pub struct AdminConfig {
     pub api: bool,
     /// True if the port has the console.
     pub console: bool,
+    /// True if an account with a role needs a second factor to use it.
+    pub second_factor_required: bool,
     /// The address by which browsers reach the port, if a proxy or a load balancer is in front of it.
     pub public_url: Option<String>,
     /// The reverse proxies whose `X-Forwarded-For` counts. Without any, those of `[web]` do.
@@ -31,6 +33,7 @@ impl Default for AdminConfig {
             listen: Vec::new(),
             api: true,
             console: true,
+            second_factor_required: false,
             public_url: None,
             proxies: Vec::new(),
             requests_per_second_max: 200,
@@ -46,6 +49,7 @@ impl Component for AdminConfig {
         ),
         restart("api", &At(|config: &mut Self| &mut config.api, Flag)),
         restart("console", &At(|config: &mut Self| &mut config.console, Flag)),
+        live("second_factor_required", &At(|config: &mut Self| &mut config.second_factor_required, Flag)),
         restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
         restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
         live(

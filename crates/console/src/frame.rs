@@ -23,6 +23,7 @@ struct Frame<'a> {
     menu: Vec<&'static MenuEntry>,
     name: String,
     rights: String,
+    is_account: bool,
     proof: &'a str,
 }
 
@@ -34,8 +35,9 @@ pub(crate) fn framed(visit: &Visit, status: StatusCode, page: &Page) -> HttpResp
         identity => identity.to_string(),
     };
     let rights = format!("Role: {}", caller.role.within(caller.domain.as_deref()));
+    let is_account = matches!(caller.identity, Identity::Account(_));
     let menu = MENU.iter().filter(|entry| entry.is_offered(visit)).collect();
-    rendered(status, &Frame { page, menu, name, rights, proof: &visit.proof })
+    rendered(status, &Frame { page, menu, name, rights, is_account, proof: &visit.proof })
 }
 
 /// The answer with a whole document.

@@ -15,7 +15,7 @@ use crate::limits::{FORM_TIME, LOGIN_BYTES_MAX};
 use crate::login::{self, Login};
 use crate::view::{Notice, Page, Tone};
 use crate::visit::{Values, Visit, too_large};
-use crate::{assets, export, pages};
+use crate::{assets, export, pages, second_factor};
 
 /// The cookie that carries the result of a form to the next page.
 const NEWS: &str = "stentor-news";
@@ -43,7 +43,17 @@ async fn guarded(request: HttpRequest, body: web::Payload, context: web::Data<Co
         Ok(visit) => visit,
         Err(error) => return login::refused(&error, ""),
     };
+    let is_enrolment = visit.path == second_factor::PATH;
+    match second_factor::is_due(&context, &login).await {
+        Ok(true) if !is_enrolment && visit.path != "/console/logout" => return redirect(second_factor::PATH),
+        Ok(_) => {}
+        Err(error) => return login::refused(&error, ""),
+    }
     let answer = match *request.method() {
+        Method::GET | Method::POST if is_enrolment => {
+            let body = (request.method() == Method::POST).then_some(body);
+            second_factor::answer(&visit, &context, &login, &request, body).await
+        }
         Method::GET | Method::HEAD => show(&visit, &request).await,
         Method::POST => submit(&visit, &context, login, &request, body).await,
         _ => return HttpResponse::MethodNotAllowed().insert_header((ALLOW, "GET, HEAD, POST")).finish(),

@@ -17,6 +17,7 @@ mod limits;
 mod login;
 mod pages;
 mod results;
+mod second_factor;
 mod titles;
 mod view;
 mod visit;

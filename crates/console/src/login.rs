@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use stentor_admin::inputs::Account;
 use stentor_admin::limits::LOGIN_TIME;
 use stentor_admin::listener::client_address;
-use stentor_admin::{Answer, Caller, Context, ControlError};
+use stentor_admin::{Answer, Caller, Context, ControlError, Identity};
 use subtle::ConstantTimeEq as _;
 
 use crate::frame::{redirect, rendered, status_of};
@@ -74,13 +74,18 @@ async fn submit(request: HttpRequest, body: web::Payload, context: web::Data<Con
         Err(error) => return refused(&error, ""),
     };
     match log_in(&context, &request, &values).await {
-        Ok(secret) => with_cookie(redirect("/console/"), &request, COOKIE, &secret, LOGIN_TIME.as_secs()),
-        // Somebody has opened his own link a second time.
+        Ok(secret) => with_login(redirect("/console/"), &request, &secret),
+        // Somebody has opened their own link a second time.
         Err(_) if values.0.is_empty() && matches!(Login::of(&context, &request).await, Ok(Some(_))) => {
             redirect("/console/")
         }
         Err(error) => refused(&error, values.get("address")),
     }
+}
+
+/// Gives the browser this login.
+pub(crate) fn with_login(answer: HttpResponse, request: &HttpRequest, secret: &str) -> HttpResponse {
+    with_cookie(answer, request, COOKIE, secret, LOGIN_TIME.as_secs())
 }
 
 /// Returns the secret of the new login.
@@ -105,6 +110,9 @@ async fn log_in(context: &Context, request: &HttpRequest, values: &Values) -> An
             ),
         };
     let caller = caller.ok_or_else(|| ControlError::forbidden(message))?;
+    if let Identity::Account(jid) = &caller.identity {
+        context.check_second_factor(jid, values.get("code").trim()).await?;
+    }
     tracing::info!(address = %peer, by = %caller.identity, "somebody logged in to the console");
     context.log_in(&caller).await
 }

@@ -116,6 +116,8 @@ async fn answer(
 ) -> Result<Element, StanzaError> {
     let (payload, from) = request.payload().zip(request.from()).ok_or(Condition::BadRequest)?;
     let caller = context.caller_of_account(&from.to_bare()).await.map_err(refusal)?;
+    // A chat app has shown only the password.
+    let caller = caller.filter(|_| !context.config().admin.second_factor_required);
     let caller = caller.map(|caller| context.admit(caller)).transpose().map_err(refusal)?;
     drop(arriving);
     if payload.namespace() == ns::DISCO_ITEMS {

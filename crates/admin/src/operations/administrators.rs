@@ -148,3 +148,28 @@ impl Operation for Revoke {
         vec!["the account has no role".to_owned()]
     }
 }
+
+/// Remove an account's second factor for the console, for example after a lost phone
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Reset {
+    /// The account's address
+    pub jid: Account,
+}
+
+impl Operation for Reset {
+    const ABOUT: About = About::new("admin.reset", Role::Administer, Effect::Changes).level(3).local();
+    type Output = Done;
+
+    fn target(&self) -> Target {
+        Target::account(&self.jid)
+    }
+
+    async fn run(self, context: &Context, _: &Caller) -> Answer {
+        context.remove_second_factor(&self.jid).await.and(Done::OK)
+    }
+
+    fn lines(&self, _: &Done) -> Vec<String> {
+        vec!["the second factor is removed".to_owned()]
+    }
+}

@@ -165,6 +165,7 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<administrators::Grant>(),
     Entry::of::<administrators::List>(),
     Entry::of::<administrators::Revoke>(),
+    Entry::of::<administrators::Reset>(),
     Entry::of::<audit::List>(),
     Entry::of::<whoami::Whoami>(),
     Entry::of::<cluster::Status>(),

@@ -5,11 +5,12 @@ use std::net::{SocketAddr, TcpStream};
 
 use rustix::process::Signal;
 use serde_json::Value;
-use stentor_admin::{Caller, Effect, Identity, OPERATIONS, Role};
+use stentor_admin::second_factor::code;
+use stentor_admin::{Caller, Context, Effect, Identity, OPERATIONS, Role};
 
 use crate::providers;
 use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, DEADLINE};
+use stentor_testkit::client::{Client, DEADLINE, ask};
 use stentor_testkit::mock_service::MockService;
 
 pub(crate) const JULIET: &str = "juliet@example.org";
@@ -291,6 +292,54 @@ fn login_ends_with_its_token_or_role() {
         assert!(!console.is_in(&login), "{end}");
     }
     console.stop(&[&link, &token]);
+}
+
+#[test]
+fn second_factor_guards_the_login_until_the_shell_removes_it() {
+    let console = Console::start();
+    let grant = || console.run(&format!("admin grant {JULIET} --role administer"), "");
+    grant();
+    let log_in = |code: &str| {
+        console
+            .log_in("/console/login", &format!("address={JULIET}&password={}&code={code}", encoded(PASSWORD)))
+    };
+    let (login, other, link) = (log_in("").unwrap(), log_in("").unwrap(), console.by_link(""));
+    crate::domains::change_file(&console.server, |text| text + "[admin]\nsecond_factor_required = true\n");
+    console.run("reload", "");
+    for answer in [console.get(&login, "accounts"), console.post(&login, "do/token.create", "name=a")] {
+        assert!(answer.head.contains("location: /console/second-factor"), "{answer:?}");
+    }
+    assert!(console.is_in(&link));
+    let mut client = Client::online(&console.server, address("factor"), &format!("{JULIET}/a"));
+    let command = "<command xmlns='http://jabber.org/protocol/commands' node='http://jabber.org/protocol/admin#add-user'/>";
+    assert!(ask(&mut client, "example.org", "set", command).contains("<forbidden"));
+    client.cut();
+
+    let page = console.get(&login, "second-factor").body;
+    let secret = between(&page, "name=\"secret\" value=\"", "\"").unwrap();
+    // The server takes the code of the next step too, but none twice, and none before a used one.
+    let [first, next] = [0, 30_000].map(|later| code(secret, Context::now() + later).unwrap());
+    let enrol =
+        |code: &str| console.post(&login, "second-factor", &format!("secret={secret}&code={code}")).status;
+    assert_eq!([enrol("12345"), enrol(&first)], [403, 303]);
+    assert!(console.get(&other, "accounts").head.contains("location: /console/login"));
+    assert_eq!(["", &first, &next, &next].map(|code| log_in(code).is_some()), [false, false, true, false]);
+    let form = format!("address={JULIET}&password={}&code=12345", encoded(PASSWORD));
+    let statuses = [(); 5].map(|()| exchange(console.address, "POST /console/login", "", &form).status);
+    assert_eq!(statuses, [403, 403, 403, 403, 429]);
+
+    assert_eq!(console.post(&link, "do/admin.reset", &format!("jid={JULIET}")).status, 403);
+    console.run(&format!("admin reset {JULIET}"), "");
+    crate::domains::change_file(&console.server, |text| text.replace("required = true", "required = false"));
+    console.run("reload", "");
+    let login = log_in("").unwrap();
+    let form = format!("secret={secret}&code={}", code(secret, Context::now()).unwrap());
+    assert_eq!(console.post(&login, "second-factor", &form).status, 303);
+    console.run(&format!("user remove {JULIET}"), "");
+    console.server.account(JULIET);
+    grant();
+    assert!(log_in("").is_some(), "another person does not inherit it");
+    console.stop(&[secret]);
 }
 
 #[test]

@@ -52,6 +52,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("host.upload.keep_days", "its effect takes a day, and it is read with account_bytes_max"),
     ("web.uploads_bytes_max", "it needs the public port: attention.rs"),
     ("admin.requests_per_second_max", "it needs the API: api/limits.rs"),
+    ("admin.second_factor_required", "it needs the console: console.rs"),
     ("limits.handshake_seconds_max", "its effect takes time: times.rs"),
     ("limits.login_seconds_max", "its effect takes time: times.rs"),
     ("limits.idle_seconds", "its effect takes time: times.rs"),

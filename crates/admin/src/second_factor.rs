@@ -1,0 +1,171 @@
+//! The second factor of an account's logins to the console: the codes of an authenticator app (TOTP, RFC 6238).
+//!
+//! The registry has its secret, and in another record its last use. So a login never writes a secret back that the shell
+//! has just removed. A factor that is older than its account belongs to an earlier one, and does not count.
+
+use data_encoding::BASE32_NOPAD;
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use serde::{Deserialize, Serialize};
+use sha1::Sha1;
+use stentor_engine::FormatLevel;
+use stentor_entities::registry::Change;
+use stentor_xmpp::BareJid;
+use subtle::ConstantTimeEq as _;
+
+use crate::limits::{WRONG_CODE_PAUSE, WRONG_CODES_MAX};
+use crate::registry::VERSION;
+use crate::tokens::digest;
+use crate::{Answer, Context, ControlError};
+
+/// RFC 6238 5.2.
+const STEP_MILLISECONDS: u64 = 30_000;
+/// RFC 4226 4.
+const SECRET_BYTES: usize = 20;
+
+#[derive(Serialize, Deserialize)]
+struct Factor {
+    v: u8,
+    /// In base32.
+    secret: String,
+    /// Milliseconds since 1970 UTC.
+    since: u64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Use {
+    v: u8,
+    /// The step of the last right code. RFC 6238 5.2 allows each code once.
+    step: u64,
+    /// Wrong codes since then.
+    wrong: u32,
+    /// No code is checked before this time.
+    barred_until: u64,
+}
+
+/// The names of the two records.
+fn names(jid: &BareJid) -> [String; 2] {
+    ["second-factor", "second-factor-use"].map(|kind| format!("{kind} {}", digest(jid.as_str())))
+}
+
+/// A random secret, in base32.
+///
+/// # Errors
+/// The system has no random bytes.
+pub fn new_secret() -> Answer<String> {
+    let mut bytes = [0; SECRET_BYTES];
+    getrandom::fill(&mut bytes).map_err(ControlError::fault)?;
+    Ok(BASE32_NOPAD.encode(&bytes))
+}
+
+/// The code of a secret at a time, in milliseconds since 1970 UTC. `None` if that is no secret.
+pub fn code(secret: &str, time: u64) -> Option<String> {
+    let key = BASE32_NOPAD.decode(secret.as_bytes()).ok().filter(|key| key.len() == SECRET_BYTES)?;
+    let counter = (time / STEP_MILLISECONDS).to_be_bytes();
+    let hash = Hmac::<Sha1>::new_from_slice(&key).ok()?.chain_update(counter).finalize().into_bytes();
+    // RFC 4226 5.3
+    let four = hash.get(usize::from(hash.last()? & 0xf)..)?.first_chunk()?;
+    Some(format!("{:06}", (u32::from_be_bytes(*four) & 0x7fff_ffff) % 1_000_000))
+}
+
+/// The step of a code that somebody has typed. A phone's clock may be one step off.
+fn step_of(secret: &str, typed: &str, now: u64) -> Option<u64> {
+    let typed = typed.replace(' ', "");
+    let is_right =
+        |time: &u64| code(secret, *time).is_some_and(|code| code.as_bytes().ct_eq(typed.as_bytes()).into());
+    let times = [now + STEP_MILLISECONDS, now, now.saturating_sub(STEP_MILLISECONDS)];
+    times.into_iter().find(is_right).map(|time| time / STEP_MILLISECONDS)
+}
+
+fn wrong_code() -> ControlError {
+    ControlError::forbidden(
+        "the code is wrong, or was used; type the one that your authenticator app shows now",
+    )
+}
+
+impl Context {
+    async fn factor(&self, jid: &BareJid) -> Answer<Option<Factor>> {
+        let [name, _] = names(jid);
+        let Some(factor) = self.record::<Factor>(&name).await? else { return Ok(None) };
+        Ok((self.created(jid).await? <= factor.since).then_some(factor))
+    }
+
+    /// When an account has set up its second factor, if it has one.
+    ///
+    /// # Errors
+    /// The store has not answered.
+    pub async fn second_factor_since(&self, jid: &BareJid) -> Answer<Option<u64>> {
+        Ok(self.factor(jid).await?.map(|factor| factor.since))
+    }
+
+    /// Gives an account its second factor, once its owner has shown a code. That ends its logins to the console.
+    ///
+    /// # Errors
+    /// The code is wrong, the account has a factor, the format level is too low, or the store has not answered.
+    pub async fn set_second_factor(&self, jid: &BareJid, secret: &str, typed: &str) -> Answer<()> {
+        let needed = FormatLevel::new(3);
+        self.administration
+            .level()
+            .require(needed, "a second factor")
+            .map_err(ControlError::not_configured)?;
+        let step = step_of(secret, typed, Self::now()).ok_or_else(wrong_code)?;
+        if self.factor(jid).await?.is_some() {
+            return Err(ControlError::conflict("this account has a second factor"));
+        }
+        let factor = serde_json::json!(Factor { v: VERSION, secret: secret.to_owned(), since: Self::now() });
+        let values = [factor, serde_json::json!(Use { v: VERSION, step, ..Use::default() })];
+        let records = names(jid).into_iter().zip(values.map(|value| Some(value.to_string())));
+        self.register(Change::Write(records.collect())).await.map(drop)
+    }
+
+    /// Checks the code of a login, if the account has a second factor.
+    ///
+    /// # Errors
+    /// The code is missing or wrong, too many were wrong, or the store has not answered.
+    pub async fn check_second_factor(&self, jid: &BareJid, typed: &str) -> Answer<()> {
+        let Some(factor) = self.factor(jid).await? else { return Ok(()) };
+        if typed.is_empty() {
+            return Err(ControlError::forbidden("this account also needs the code of its authenticator app"));
+        }
+        let _turn = self.shares.codes.lock().await;
+        let ([_, name], now) = (names(jid), Self::now());
+        let last: Use = self.record(&name).await?.unwrap_or_default();
+        if now < last.barred_until {
+            let message =
+                format!("too many codes were wrong; try again after {}", Self::timestamp(last.barred_until));
+            return Err(ControlError::too_many(message));
+        }
+        let step = step_of(&factor.secret, typed, now).filter(|step| *step > last.step);
+        let wrong = if step.is_some() { 0 } else { last.wrong.saturating_add(1) };
+        let pause = wrong.checked_sub(WRONG_CODES_MAX).map(|more| WRONG_CODE_PAUSE * (1 << more.min(10)));
+        let barred_until = pause.map_or(0, |pause| now + pause.as_millis() as u64);
+        let next =
+            serde_json::json!(Use { v: VERSION, step: step.unwrap_or(last.step), wrong, barred_until });
+        self.register(Change::Write(vec![(name, Some(next.to_string()))])).await?;
+        step.map(drop).ok_or_else(wrong_code)
+    }
+
+    /// Removes an account's second factor.
+    pub(crate) async fn remove_second_factor(&self, jid: &BareJid) -> Answer<()> {
+        self.factor(jid)
+            .await?
+            .ok_or_else(|| ControlError::not_found(format!("{jid} has no second factor")))?;
+        self.register(Change::Write(names(jid).map(|name| (name, None)).into())).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// RFC 6238 appendix B has these with eight digits.
+    #[test]
+    fn codes_are_those_of_the_rfc() {
+        let secret = BASE32_NOPAD.encode(b"12345678901234567890");
+        for (seconds, expected) in [(59, "287082"), (1_111_111_109, "081804"), (20_000_000_000, "353130")] {
+            assert_eq!(code(&secret, seconds * 1_000).as_deref(), Some(expected));
+        }
+        let steps = [0, 59, 89, 90].map(|seconds| step_of(&secret, "287 082", seconds * 1_000));
+        assert_eq!(steps, [Some(1), Some(1), Some(1), None]);
+        assert_eq!(code("", 0), None);
+    }
+}
