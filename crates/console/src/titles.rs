@@ -16,6 +16,7 @@ const OWN: &[(&str, &str, &str)] = &[
     ("trace", "Trace messages", "Trace"),
     ("user.befriend", "Make two accounts contacts", "Make them contacts"),
     ("user.export", "Export an account's data", "Export"),
+    ("welcome.change", "Welcome message", "Save"),
 ];
 
 fn own(entry: &Entry) -> Option<(&'static str, &'static str)> {

@@ -88,10 +88,10 @@ impl Command {
         }
     }
 
-    fn form(self) -> Element {
+    async fn form(self, context: &Context, caller: &Caller, domain: &str) -> Answer<Element> {
         match self {
-            Self::Standard(command) => command.form(),
-            Self::Derived(entry) => derived::form(entry),
+            Self::Standard(command) => command.form(context, caller, domain).await,
+            Self::Derived(entry) => Ok(derived::form(entry)),
         }
     }
 
@@ -148,17 +148,20 @@ async fn answer(
         StanzaError::new(Condition::BadRequest)
             .with_application(format!("<{what} xmlns='{}'/>", ns::COMMANDS))
     };
-    match (payload.attribute("action").unwrap_or("execute"), Submitted::within(payload.root())) {
+    let domain = request.to().unwrap_or(from).domain();
+    let is_complete = matches!(command, Command::Standard(command) if !command.has_form());
+    let form = Submitted::within(payload.root()).or_else(|| is_complete.then(Submitted::default));
+    match (payload.attribute("action").unwrap_or("execute"), form) {
         ("cancel", _) => Ok(stage("canceled").build()),
         ("execute" | "next" | "complete", Some(form)) if form.is_cancelled() => Ok(stage("canceled").build()),
         ("execute" | "next" | "complete", Some(form)) => {
-            let domain = request.to().unwrap_or(from).domain();
             let result = command.run(context, &caller, domain, &form).await.map_err(refusal)?;
             Ok(stage("completed").child(result.root()).build())
         }
         ("execute" | "next" | "complete", None) => {
+            let form = command.form(context, &caller, domain).await.map_err(refusal)?;
             let actions = stage("executing").open("actions", ns::COMMANDS).attr("execute", "complete");
-            Ok(actions.open("complete", ns::COMMANDS).close().close().child(command.form().root()).build())
+            Ok(actions.open("complete", ns::COMMANDS).close().close().child(form.root()).build())
         }
         ("prev", _) => Err(invalid("bad-action")),
         _ => Err(invalid("malformed-action")),

@@ -1,18 +1,19 @@
 //! XEP-0133 Service Administration, version 1.3.1: the commands for which there is an operation.
 //!
 //! The specification fixes the nodes and the names of the fields, so this file maps them to those of the operations.
-//! Commands that count or filter all accounts are left out, because their cost would grow with the store. So are those
-//! for lists and texts that the configuration has, and those that stop the server.
+//! No operation serves the message of the day, idle users, a list of allowed addresses, a restart or a shutdown.
 
 use serde_json::{Value, json};
 use stentor_entities::xep_0004_forms::{self as forms, Field, Submitted};
-use stentor_xml::Element;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::ns;
 
 use super::{fitting, note};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{Answer, Caller, Context, ControlError, Entry};
 
 const FORM_TYPE: &str = "http://jabber.org/protocol/admin";
+const ROSTER: &str = "get-user-roster";
 
 /// A command of the specification.
 pub(super) struct Standard {
@@ -20,10 +21,20 @@ pub(super) struct Standard {
     pub(super) name: &'static str,
     pub(super) operation: &'static str,
     inputs: &'static [Input],
-    /// The operation's flags that are set.
-    flags: &'static [&'static str],
+    /// The operation's fields that always have the same value, as a form would send it.
+    fixed: &'static [(&'static str, &'static str)],
     /// The fields of the result. Without any, the answer is a note.
     results: &'static [Shown],
+    /// Set if its form begins with the values in force.
+    current: Option<Current>,
+}
+
+/// The values in force of a command's only field.
+struct Current {
+    /// The operation that shows them, and their place in its answer.
+    shown_by: (&'static str, fn(&Value) -> Vec<String>),
+    /// For a list: the operation for each value that the form has dropped. The command's own runs for each new one.
+    removed_by: Option<&'static str>,
 }
 
 /// A field of a command's form.
@@ -49,6 +60,9 @@ const REPEATED: Input =
     Input { name: "password-verify", kind: "text-private", label: "The password again", field: "" };
 const TEXT: Input =
     Input { name: "announcement", kind: "text-multi", label: "The announcement", field: "text" };
+/// Only whole servers. A ban of one address deletes its messages, which nobody expects of a list.
+const SERVERS: Input =
+    Input { name: "blacklistjids", kind: "jid-multi", label: "The blocked servers", field: "domain" };
 /// It cuts the lists of the result.
 const ITEMS_MAX: Input =
     Input { name: "max_items", kind: "list-single", label: "The most addresses to show", field: "" };
@@ -59,7 +73,7 @@ const fn command(
     operation: &'static str,
     inputs: &'static [Input],
 ) -> Standard {
-    Standard { node, name, operation, inputs, flags: &[], results: &[] }
+    Standard { node, name, operation, inputs, fixed: &[], results: &[], current: None }
 }
 
 pub(super) static STANDARD: &[Standard] = &[
@@ -72,9 +86,7 @@ pub(super) static STANDARD: &[Standard] = &[
     Standard {
         results: &[
             ("ipaddresses", "text-multi", "IP addresses", |user| column(user, "sessions", "peer")),
-            ("rostersize", "text-single", "Contacts", |user| {
-                user.get("contacts").map(Value::to_string).into_iter().collect()
-            }),
+            ("rostersize", "text-single", "Contacts", |user| number(user, "contacts")),
             ("onlineresources", "text-multi", "Sessions", |user| column(user, "sessions", "jid")),
         ],
         ..command("user-stats", "Get User Statistics", "user.show", &[ACCOUNT])
@@ -88,14 +100,122 @@ pub(super) static STANDARD: &[Standard] = &[
         ..command("get-online-users-list", "Get List of Online Users", "session.list", &[ITEMS_MAX])
     },
     Standard {
-        flags: &["online"],
+        fixed: &[("online", "true")],
         ..command("announce", "Send Announcement to Online Users", "announce", &[TEXT])
+    },
+    Standard {
+        results: &[("accountjids", "jid-multi", "Account", |_| Vec::new())],
+        ..command(ROSTER, "Get User Roster", "contact.list", &[ACCOUNTS])
+    },
+    Standard {
+        fixed: &[("limit", "1")],
+        results: &[
+            ("accountjids", "jid-multi", "Account", |page| column(page, "entries", "jid")),
+            ("lastlogin", "text-single", "Last login or logout", last_seen),
+        ],
+        ..command(
+            "get-user-lastlogin",
+            "Get User Last Login Time",
+            "user.list",
+            &[Input { field: "prefix", ..ACCOUNTS }],
+        )
+    },
+    Standard {
+        results: &[("registeredusersnum", "text-single", "Accounts", |it| number(it, "accounts"))],
+        ..command("get-registered-users-num", "Get Number of Registered Users", "user.count", &[])
+    },
+    Standard {
+        results: &[("disabledusersnum", "text-single", "Disabled accounts", |it| number(it, "disabled"))],
+        ..command("get-disabled-users-num", "Get Number of Disabled Users", "user.count", &[])
+    },
+    Standard {
+        results: &[("onlineusersnum", "text-single", "Accounts that are online", |it| number(it, "online"))],
+        ..command("get-online-users-num", "Get Number of Online Users", "user.count", &[])
+    },
+    Standard {
+        results: &[("disableduserjids", "jid-multi", "Disabled accounts", |it| {
+            texts(it, "disabled_accounts")
+        })],
+        ..command("get-disabled-users-list", "Get List of Disabled Users", "user.count", &[ITEMS_MAX])
+    },
+    Standard {
+        current: Some(Current { shown_by: ("welcome.show", welcome), removed_by: None }),
+        ..command(
+            "set-welcome",
+            "Set Welcome Message",
+            "welcome.change",
+            &[Input { name: "welcome", label: "The welcome message", ..TEXT }],
+        )
+    },
+    command("delete-welcome", "Delete Welcome Message", "welcome.change", &[]),
+    Standard {
+        fixed: &[("role", "administer")],
+        current: Some(Current { shown_by: ("admin.list", administrators), removed_by: Some("admin.revoke") }),
+        ..command(
+            "edit-admin",
+            "Edit Admin List",
+            "admin.grant",
+            &[Input { name: "adminjids", label: "The domain's administrators", ..ACCOUNTS }],
+        )
+    },
+    Standard {
+        current: Some(Current {
+            shown_by: ("s2s.blocked", |it| texts(it, "servers")),
+            removed_by: Some("s2s.unblock"),
+        }),
+        ..command("edit-blacklist", "Edit Blacklist", "s2s.block", &[SERVERS])
     },
 ];
 
-fn column(output: &Value, list: &str, field: &str) -> Vec<String> {
-    let entries = output.get(list).and_then(Value::as_array).into_iter().flatten();
-    entries.filter_map(|entry| Some(entry.get(field)?.as_str()?.to_owned())).collect()
+fn number(output: &Value, key: &str) -> Vec<String> {
+    output.get(key).map(Value::to_string).into_iter().collect()
+}
+
+fn list<'a>(output: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    output.get(key).and_then(Value::as_array).into_iter().flatten()
+}
+
+fn texts(output: &Value, key: &str) -> Vec<String> {
+    list(output, key).filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+fn welcome(shown: &Value) -> Vec<String> {
+    shown.get("text").and_then(Value::as_str).unwrap_or_default().lines().map(str::to_owned).collect()
+}
+
+fn administrators(page: &Value) -> Vec<String> {
+    let entries =
+        list(page, "entries").filter(|entry| entry.get("role").is_some_and(|role| role == "administer"));
+    entries.filter_map(|entry| Some(entry.get("jid")?.as_str()?.to_owned())).collect()
+}
+
+fn last_seen(page: &Value) -> Vec<String> {
+    let ages = list(page, "entries").filter_map(|entry| entry.get("seen_seconds")?.as_u64());
+    ages.map(|seconds| Context::timestamp(Context::now().saturating_sub(seconds * 1_000))).collect()
+}
+
+/// The result of `get-user-roster` has the roster behind its fields.
+fn with_roster(form: &Element, page: &Value) -> Element {
+    let item = |query: ElementBuilder, contact: &Value| {
+        let attribute = |item: ElementBuilder, name| match contact.get(name).and_then(Value::as_str) {
+            Some(value) => item.attr(name, value),
+            None => item,
+        };
+        let item =
+            ["jid", "name", "subscription"].into_iter().fold(query.open("item", ns::ROSTER), attribute);
+        texts(contact, "groups")
+            .iter()
+            .fold(item, |item, group| item.open("group", ns::ROSTER).text(group).close())
+            .close()
+    };
+    let result = ElementBuilder::new("x", ns::DATA_FORMS).attr("type", "result");
+    list(page, "entries")
+        .fold(form.children().fold(result, ElementBuilder::child).open("query", ns::ROSTER), item)
+        .build()
+}
+
+fn column(output: &Value, key: &str, field: &str) -> Vec<String> {
+    list(output, key).filter_map(|entry| Some(entry.get(field)?.as_str()?.to_owned())).collect()
 }
 
 fn online(page: &Value) -> Vec<String> {
@@ -107,7 +227,30 @@ fn online(page: &Value) -> Vec<String> {
 }
 
 impl Standard {
-    pub(super) fn form(&self) -> Element {
+    /// False if it runs at once.
+    pub(super) fn has_form(&self) -> bool {
+        !self.inputs.is_empty()
+    }
+
+    /// The caller of a command that was sent to `domain`. Unless the command acts on accounts that it names, or on other
+    /// servers, it is about that domain alone.
+    fn caller(&self, caller: &Caller, domain: &str) -> Caller {
+        let is_named = |input: &Input| {
+            input.field == ACCOUNT.field && self.current.is_none() || input.name == SERVERS.name
+        };
+        let own = (!self.inputs.iter().any(is_named)).then(|| domain.to_owned());
+        Caller { domain: caller.domain.clone().or(own), ..caller.clone() }
+    }
+
+    async fn current(&self, context: &Context, caller: &Caller) -> Answer<Vec<String>> {
+        let Some(Current { shown_by: (operation, values), .. }) = &self.current else {
+            return Ok(Vec::new());
+        };
+        Ok(values(&context.dispatch(caller, operation, json!({})).await?))
+    }
+
+    pub(super) async fn form(&self, context: &Context, caller: &Caller, domain: &str) -> Answer<Element> {
+        let current = self.current(context, &self.caller(caller, domain)).await?;
         let field = |input: &Input| {
             let is_limit = input.name == ITEMS_MAX.name;
             Field {
@@ -115,11 +258,22 @@ impl Standard {
                 kind: input.kind,
                 label: input.label,
                 options: if is_limit { &["25", "50", "75", "100", "150", "200", "500"] } else { &[] },
-                is_required: !input.field.is_empty(),
-                values: is_limit.then_some("100").into_iter().collect(),
+                is_required: !input.field.is_empty() && self.removed_by().is_none(),
+                values: current.iter().map(String::as_str).chain(is_limit.then_some("100")).collect(),
             }
         };
-        forms::write("form", FORM_TYPE, self.inputs.iter().map(field))
+        Ok(forms::write("form", FORM_TYPE, self.inputs.iter().map(field)))
+    }
+
+    fn removed_by(&self) -> Option<&'static str> {
+        self.current.as_ref()?.removed_by
+    }
+
+    /// The fields that each call has.
+    fn fixed(&self) -> Answer<serde_json::Map<String, Value>> {
+        let form: Vec<_> =
+            self.fixed.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
+        serde_json::from_value(Entry::named(self.operation)?.input_of(&form)?).map_err(ControlError::fault)
     }
 
     /// The operation's input for each call.
@@ -130,12 +284,14 @@ impl Standard {
         {
             return Err(ControlError::refused("the two passwords differ"));
         }
-        let mut calls = vec![self.flags.iter().map(|flag| ((*flag).to_owned(), json!(true))).collect()];
+        let mut calls = vec![self.fixed()?];
         for input in self.inputs.iter().filter(|input| !input.field.is_empty()) {
             let values = form.values(input.name).unwrap_or_default();
             let text = [values.join("\n")];
             let values = if input.kind == TEXT.kind { &text[..] } else { values };
-            if values.is_empty() || values.len() > 1 && input.name != ACCOUNTS.name {
+            if values.is_empty()
+                || values.len() > 1 && (input.kind != ACCOUNTS.kind || !self.results.is_empty())
+            {
                 return Err(ControlError::bad_request(format!(
                     "the form needs one value for {}",
                     input.name
@@ -149,7 +305,25 @@ impl Standard {
         Ok(calls.into_iter().map(Value::Object).collect())
     }
 
-    /// Runs the command, which was sent to `domain`. If it names no account, it is about that domain alone.
+    /// The calls that turn the current list into that of the form. Those that remove come last, since they may take
+    /// the caller's own role.
+    fn edits(&self, form: &Submitted, current: &[String]) -> Answer<Option<Vec<(&'static str, Value)>>> {
+        let (Some(removed_by), [input]) = (self.removed_by(), self.inputs) else { return Ok(None) };
+        let missing = || ControlError::bad_request(format!("the form needs the field {}", input.name));
+        let (wanted, fixed) = (form.values(input.name).ok_or_else(missing)?, self.fixed()?);
+        let with = |mut call: serde_json::Map<_, _>, value: &String| {
+            call.insert(input.field.to_owned(), json!(value));
+            Value::Object(call)
+        };
+        let added = wanted.iter().filter(|it| !it.is_empty() && !current.contains(it));
+        let removed = current
+            .iter()
+            .filter(|it| !wanted.contains(it))
+            .map(|it| (removed_by, with(serde_json::Map::new(), it)));
+        Ok(Some(added.map(|it| (self.operation, with(fixed.clone(), it))).chain(removed).collect()))
+    }
+
+    /// Runs the command, which was sent to `domain`.
     pub(super) async fn run(
         &self,
         context: &Context,
@@ -157,17 +331,18 @@ impl Standard {
         domain: &str,
         form: &Submitted,
     ) -> Answer<Element> {
-        let (entry, mut lines, mut output) = (Entry::named(self.operation)?, Vec::new(), Value::Null);
-        let (mut caller, mut failures) = (caller.clone(), Vec::new());
-        if self.inputs.iter().all(|input| input.field != ACCOUNT.field) {
-            caller.domain.get_or_insert_with(|| domain.to_owned());
-        }
-        let calls = self.calls(form)?;
+        let (caller, mut failures) = (self.caller(caller, domain), Vec::new());
+        let (mut lines, mut output) = (Vec::new(), Value::Null);
+        let calls = match self.edits(form, &self.current(context, &caller).await?)? {
+            Some(edits) => edits,
+            None => self.calls(form)?.into_iter().map(|input| (self.operation, input)).collect(),
+        };
         let is_single = calls.len() == 1;
-        for input in calls {
+        for (operation, input) in calls {
+            let entry = Entry::named(operation)?;
             let subject =
                 input.get("jid").and_then(Value::as_str).map(|jid| format!("{jid}: ")).unwrap_or_default();
-            match context.dispatch(&caller, self.operation, input.clone()).await {
+            match context.dispatch(&caller, operation, input.clone()).await {
                 Ok(answer) => {
                     lines.extend(entry.lines(&input, &answer).iter().map(|line| format!("{subject}{line}")));
                     output = answer;
@@ -185,15 +360,20 @@ impl Standard {
         }
         let items_max =
             form.value(ITEMS_MAX.name).and_then(|it| it.parse().ok()).unwrap_or(CONTROL_PAGE_ENTRIES_MAX);
-        let values: Vec<_> = self.results.iter().map(|(.., values)| values(&output)).collect();
+        let values_of = |(name, .., values): &Shown| match self.node {
+            ROSTER => form.values(name).unwrap_or_default().to_vec(),
+            _ => values(&output),
+        };
+        let values: Vec<_> = self.results.iter().map(values_of).collect();
         let is_cut = values.iter().any(|it| it.len() > items_max)
-            || output.get("has_more").is_some_and(|it| it == true);
+            || self.fixed.is_empty() && output.get("has_more").is_some_and(|it| it == true);
         let fields = self.results.iter().zip(&values).map(|((name, kind, label, _), values)| {
             let values = values.iter().take(items_max).map(String::as_str).collect();
             Field { name, kind, label, values, ..Field::default() }
         });
         let more = Field { name: "more", kind: "fixed", values: vec!["There are more."], ..Field::default() };
-        Ok(forms::write("result", FORM_TYPE, fields.chain(is_cut.then_some(more))))
+        let result = forms::write("result", FORM_TYPE, fields.chain(is_cut.then_some(more)));
+        Ok(if self.node == ROSTER { with_roster(&result, &output) } else { result })
     }
 }
 

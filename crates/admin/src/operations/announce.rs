@@ -49,6 +49,18 @@ pub struct Reach {
     pub failed: u64,
 }
 
+/// The text of a message from the server, with plain ends of lines. `what` names it in the error.
+pub(super) fn checked(what: &str, text: &str) -> Answer<String> {
+    let text = text.replace("\r\n", "\n");
+    let is_refused =
+        |it: char| (it.is_control() && !matches!(it, '\n' | '\t')) || matches!(it, '\u{fffe}' | '\u{ffff}');
+    if text.trim().is_empty() || text.len() > ANNOUNCEMENT_BYTES_MAX || text.contains(is_refused) {
+        let message = format!("{what} has 1 to {ANNOUNCEMENT_BYTES_MAX} bytes, and no control characters");
+        return Err(ControlError::refused(message));
+    }
+    Ok(text)
+}
+
 impl Operation for Announce {
     const ABOUT: About = About::new("announce", Role::Administer, Effect::Changes).long();
     type Output = Reach;
@@ -60,15 +72,7 @@ impl Operation for Announce {
 
     async fn run(self, context: &Context, caller: &Caller) -> Answer<Reach> {
         let scope = context.scope(self.host.as_ref(), caller)?;
-        let text = self.text.replace("\r\n", "\n");
-        let is_refused = |it: char| {
-            (it.is_control() && !matches!(it, '\n' | '\t')) || matches!(it, '\u{fffe}' | '\u{ffff}')
-        };
-        if text.trim().is_empty() || text.len() > ANNOUNCEMENT_BYTES_MAX || text.contains(is_refused) {
-            let message =
-                format!("an announcement has 1 to {ANNOUNCEMENT_BYTES_MAX} bytes, and no control characters");
-            return Err(ControlError::refused(message));
-        }
+        let text = checked("an announcement", &self.text)?;
         let order =
             Order::Announce(Announcement::new(text, self.key.as_deref().unwrap_or_default(), self.online));
         let mut walk =

@@ -54,6 +54,7 @@ pub mod user_export;
 pub mod user_list;
 pub mod users;
 pub mod webhooks;
+pub mod welcome;
 pub mod whoami;
 
 use crate::Entry;
@@ -120,6 +121,8 @@ pub static OPERATIONS: &[Entry] = &[
     Entry::of::<devices::List>(),
     Entry::of::<devices::Remove>(),
     Entry::of::<announce::Announce>(),
+    Entry::of::<welcome::Show>(),
+    Entry::of::<welcome::Change>(),
     Entry::of::<trace::Trace>(),
     Entry::of::<reports::List>(),
     Entry::of::<reports::Dismiss>(),
@@ -208,6 +211,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("chat", "List an account's chats, with their unread counts"),
     ("client", "List an account's devices, and revoke their access"),
     ("invitation", "List and revoke invitations"),
+    ("welcome", "Show and change the message that new accounts get"),
     ("report", "List and dismiss the reports of users about spam and abuse"),
     ("file", "List and delete uploaded files"),
     ("space", "Find the accounts and rooms that take the most space"),

@@ -32,9 +32,11 @@ pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
     table.pages = visit.pages(next.as_deref());
     let mut page = Page::new(INVITATIONS, "Invitations");
     page.intro = "Those that nobody has used yet. The server does not keep their links.".to_owned();
-    page.set_actions([visit
-        .action("Invite somebody", "invite", &[("host", visit.parameter("domain"))])
-        .map(Link::main)]);
+    let host = [("host", visit.parameter("domain"))];
+    page.set_actions([
+        visit.action("Welcome message", "welcome.change", &host),
+        visit.action("Invite somebody", "invite", &host).map(Link::main),
+    ]);
     page.add(table);
     Ok(page)
 }

@@ -1,5 +1,6 @@
-//! Rules that operators set while the server runs, and that entities need at once: defaults for new rooms, banned
-//! addresses, blocked servers and block lists. The catalog stores them, so every member has them in its table of domains.
+//! Rules that operators set while the server runs, and that entities need at once: defaults for new rooms, welcome
+//! messages, banned addresses, blocked servers and block lists. The catalog stores them, so every member has them in its
+//! table of domains.
 
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,9 @@ pub struct Rules {
     /// See [`crate::chores::room_defaults`]. Only a host has them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub room_defaults: BTreeMap<String, String>,
+    /// The message that each new account gets. Only a host has one. It needs format level 3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub welcome: String,
     /// The bare addresses whose stanzas are refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub banned: BTreeSet<String>,
@@ -61,6 +65,7 @@ impl Rules {
     /// True if there are none.
     pub fn is_empty(&self) -> bool {
         self.room_defaults.is_empty()
+            && self.welcome.is_empty()
             && self.banned.is_empty()
             && self.blocked.is_empty()
             && self.lists.is_empty()

@@ -12,7 +12,10 @@ use crate::protocol::nodes::{AskRelation, Bookmark, LastItems, Upkeep};
 use crate::pubsub::model::item::{Item, NODES};
 use crate::stored;
 use crate::transfer::{Stage, Taken};
-use crate::user::{Answer, Asked, Fact, Feature, Gate, Listener, Recover, Request, Step, in_turn};
+use crate::user::{
+    Answer, Asked, Fact, Feature, Gate, Listener, OPERATION_NODES, Recover, Request, STANDARD_NODES, Step,
+    in_turn,
+};
 use stentor_engine::Collection;
 use stentor_transfer::Piece;
 use stentor_xmpp::{IqType, Kind, PresenceType, Stanza, ns};
@@ -97,7 +100,15 @@ impl Listener for Pep {
 
     fn answer(account: &mut Nodes<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
         use Asked::{Account, Operator, OwnAccount};
+        let is_of_commands = |node: &str| {
+            [ns::COMMANDS, STANDARD_NODES, OPERATION_NODES].iter().any(|it| node.starts_with(it))
+        };
         Some(match (asked, request.payload.namespace()) {
+            (OwnAccount, ns::DISCO_INFO | ns::DISCO_ITEMS)
+                if request.payload.attribute("node").is_some_and(is_of_commands) =>
+            {
+                return None;
+            }
             (OwnAccount, ns::PUBSUB | ns::PUBSUB_OWNER) => pep::by_owner(account, request),
             (Account, ns::PUBSUB | ns::PUBSUB_OWNER) => pep::by_others(account, request),
             (OwnAccount | Account, ns::DISCO_INFO) => {

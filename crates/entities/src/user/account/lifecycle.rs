@@ -83,6 +83,7 @@ impl User {
         self.put_roster_version(effects);
         if self.imported.is_none() {
             self.tell(now, Fact::Created, effects);
+            crate::user::chores::welcome(self, now, effects);
         }
         Reply::Done
     }

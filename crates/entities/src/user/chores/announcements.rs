@@ -8,7 +8,7 @@ use crate::user::User;
 use crate::user::iq::{Answer, Reply, Request};
 use crate::user::received::Received;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Collection, Effects, Outcome, Query, Rows};
+use stentor_engine::{Collection, Effects, Now, Outcome, Query, Rows};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{MessageType, Stanza, ns};
 
@@ -26,6 +26,23 @@ struct Taken {
     keys: Vec<(String, u64)>,
 }
 
+/// Receives a text from the account's domain. Some apps hide headlines, and none is stored. So it is a chat message.
+fn receive_notice(user: &mut User, now: Now, key: &str, text: &str, effects: &mut Effects) -> Outcome {
+    let mut message = Stanza::message(MessageType::Chat).with_from(user.jid.to_domain());
+    message.set_id(Some(&format!("{key}-{}", now.unix)));
+    message.set_to(Some(user.jid.to_jid()));
+    message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
+    user.outcome_of(Received { now, stanza: &message, is_kept: user.keeps() }, effects)
+}
+
+/// Gives a new account the welcome message of its domain, if that has one.
+pub(in crate::user) fn welcome(user: &mut User, now: Now, effects: &mut Effects) {
+    let text = user.hosts.domains.rules(user.jid.domain()).map(|rules| rules.welcome.clone());
+    if let Some(text) = text.filter(|text| !text.is_empty() && !stentor_xmpp::is_guest(&user.jid)) {
+        receive_notice(user, now, "welcome", &text, effects);
+    }
+}
+
 /// Takes an announcement, unless the account has it.
 pub(super) fn take(user: &User, announcement: Announcement) -> Answer {
     if announcement.is_for_online && user.resources.is_empty() {
@@ -41,13 +58,7 @@ pub(super) fn take(user: &User, announcement: Announcement) -> Answer {
         if keys.iter().any(|(key, _)| *key == announcement.key) {
             return with(&Announced::Repeated);
         }
-        // Some apps hide headlines, and none is stored. So this is a chat message.
-        let mut message = Stanza::message(MessageType::Chat).with_from(user.jid.to_domain());
-        message.set_id(Some(&format!("{}-{}", announcement.key, now.unix)));
-        message.set_to(Some(user.jid.to_jid()));
-        message.push(&ElementBuilder::new("body", ns::CLIENT).text(&announcement.text).build());
-        let received = Received { now, stanza: &message, is_kept: user.keeps() };
-        if user.outcome_of(received, effects) != Outcome::Accepted {
+        if receive_notice(user, now, &announcement.key, &announcement.text, effects) != Outcome::Accepted {
             return with(&Announced::Refused);
         }
         keys.drain(..(keys.len() + 1).saturating_sub(KEYS_MAX));

@@ -3,6 +3,8 @@
 mod announcements;
 mod purge;
 
+pub(super) use announcements::welcome;
+
 use super::iq::{Answer, Reply, Request, in_turn};
 use super::{User, account};
 use crate::chores::{self, Order};

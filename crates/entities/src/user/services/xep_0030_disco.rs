@@ -16,8 +16,8 @@ pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::DISCO_INFO, ns::DISCO_ITEMS],
     account_features: &[ns::DISCO_INFO, ns::DISCO_ITEMS],
     requests: &[
-        (Asked::OwnAccount, ns::DISCO_INFO, User::account_info),
-        (Asked::OwnAccount, ns::DISCO_ITEMS, no_items),
+        (Asked::OwnAccount, ns::DISCO_INFO, User::own_info),
+        (Asked::OwnAccount, ns::DISCO_ITEMS, User::own_items),
         (Asked::Account, ns::DISCO_INFO, User::account_info),
         (Asked::Account, ns::DISCO_ITEMS, no_items),
         (Asked::Server, ns::DISCO_INFO, User::server_info),
@@ -27,6 +27,20 @@ pub(crate) const FEATURE: Feature = Feature {
 };
 
 impl User {
+    /// Some programs look for an administrator's commands at the administrator's own address.
+    fn own_info(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        let node = request.payload.attribute("node").filter(|_| self.has_role);
+        let about = node.and_then(|node| commands::about(self, request, node, effects));
+        about.unwrap_or_else(|| self.account_info(request, effects))
+    }
+
+    fn own_items(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+        match request.payload.attribute("node") {
+            Some(ns::COMMANDS) if self.has_role => commands::menu(self, request, effects),
+            _ => no_items(self, request, effects),
+        }
+    }
+
     /// The identity and features of the account. A stranger gets the same answer as for an account that does not
     /// exist (XEP-0030 8).
     fn account_info(&mut self, request: &Request<'_>, _: &mut Effects) -> Answer {

@@ -15,7 +15,7 @@ use stentor_xmpp::{Condition, IqType, StanzaError, ns};
 
 pub(crate) const FEATURE: Feature = Feature {
     server_features: &[ns::COMMANDS],
-    requests: &[(Asked::Server, ns::COMMANDS, run)],
+    requests: &[(Asked::Server, ns::COMMANDS, run), (Asked::OwnAccount, ns::COMMANDS, run)],
     ..Feature::named("XEP-0050", "Ad-Hoc Commands", "1.3.0")
 };
 

@@ -10,6 +10,7 @@ mod nodes;
 mod rights;
 mod sending;
 mod shapes;
+mod standard;
 mod tenants;
 
 use std::io::{BufRead, BufReader, Read, Write};
