@@ -78,7 +78,7 @@ follow history.md "Export or delete a user's messages"
 follow web.md "Invitations"
 step "web.md: Devices"
 # The page removes a device that does not exist here.
-bash -ex -c "$(fenced sh web.md Devices | grep -v 'client remove')"
+bash -ex -c "$(fenced sh web.md Devices | grep -v 'device remove')"
 
 step "A backup, and back to it"
 chat to-absent
@@ -116,7 +116,7 @@ grep 'this version refuses the settings' refused
 chat both
 
 step "What the package brings beside the program"
-man -P cat stentor-user-add | grep 'Create an account'
+man -P cat stentor-user-create | grep 'Create an account'
 bash -c '. /usr/share/bash-completion/completions/stentor && complete -p stentor'
 [ -z "$(dpkg --listfiles stentor | xargs -I {} find {} -maxdepth 0 ! -perm -o=r | tee unreadable)" ] || { cat unreadable; exit 1; }
 grep -m 1 '^rustls [0-9]' /usr/share/doc/stentor/third-party-licences

@@ -16,7 +16,7 @@ fenced() {
 cat >/usr/local/bin/sudo <<'SUDO'
 #!/bin/sh
 case "$*" in
-    "stentor user add "*) echo "secret of $4" | "$@" --password-stdin ;;
+    "stentor user create "*) echo "secret of $4" | "$@" --password-stdin ;;
     *) exec "$@" ;;
 esac
 SUDO

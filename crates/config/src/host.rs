@@ -17,7 +17,7 @@ use crate::limits::{CRLS_MAX, HOSTS_MAX};
 /// The people who may create an account over XMPP (XEP-0077).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Registration {
-    /// Nobody; accounts are made with `stentor user add`.
+    /// Nobody; accounts are made with `stentor user create`.
     Off,
     /// People with an invitation (XEP-0445).
     #[default]

@@ -1,4 +1,4 @@
-//! `[[profile]]`: the settings of domains that `stentor domain add` stores.
+//! `[[profile]]`: the settings of domains that `stentor domain create` stores.
 
 use std::path::{Path, PathBuf};
 

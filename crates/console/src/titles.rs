@@ -9,9 +9,16 @@ use crate::words::{capital, sentence};
 /// The title and the button of those whose help speaks of a terminal, or begins with a verb that says too little.
 const OWN: &[(&str, &str, &str)] = &[
     ("archive.export", "Show an account's archive", "Show"),
+    ("block.list", "Addresses that an account has blocked", "Show"),
     ("cluster.drain", "Drain and stop this member", "Drain and stop"),
+    ("contact.list", "Contacts of an account", "Show"),
     ("domain.add", "Add domains", "Add domains"),
+    ("domain.remove", "Delete a domain with all its data", "Delete"),
+    ("file.list", "Files of an account", "Show"),
+    ("node.list", "Nodes of an account", "Show"),
+    ("report.dismiss", "Dismiss reports", "Dismiss"),
     ("room.config", "Settings of a room", "Save"),
+    ("room.history", "History of a room", "Search"),
     ("room.set-defaults", "Settings of new rooms", "Save"),
     ("trace", "Trace messages", "Trace"),
     ("user.befriend", "Make two accounts contacts", "Make them contacts"),
@@ -39,10 +46,9 @@ pub(crate) fn title(entry: &Entry) -> String {
 /// The text of the button that calls an operation.
 pub(crate) fn button(entry: &Entry) -> String {
     let title = title(entry);
-    match (own(entry), entry.about.effect) {
-        (Some((_, button)), _) => button.to_owned(),
+    match own(entry) {
+        Some((_, button)) => button.to_owned(),
         _ if title.len() <= BUTTON_BYTES_MAX => title,
-        (_, Effect::Destroys) => capital(entry.about.name.rsplit('.').next().unwrap_or_default()),
         _ => title.split(' ').take(1).collect(),
     }
 }

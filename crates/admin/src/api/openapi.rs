@@ -64,7 +64,7 @@ pub(super) fn description() -> Value {
         "info": {
             "title": "Stentor",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Each operation is also a command: user.add is `stentor user add`.",
+            "description": "Each operation is also a command: user.add is `stentor user create`.",
         },
         "security": [{ "token": [] }],
         "paths": paths,
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn reference_lists_each_operation() {
         let mut page = "# Operations\n\nThis page is generated. Each operation is a call of [the API](api.md), and a command: `user.add` \
-            is `stentor user add`.\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the answers.\n"
+            is `stentor user create`.\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the answers.\n"
             .to_owned();
         for entry in OPERATIONS.iter().filter(|entry| !entry.about.is_local) {
             page += &format!(

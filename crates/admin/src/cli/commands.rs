@@ -1,38 +1,73 @@
 //! A command for each operation of the table.
 
-use clap::{ArgMatches, Command};
+use std::io::{self, IsTerminal as _, Write as _};
 
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use rustix::process::{getpgrp, getpid};
+
+use super::words::{EXAMPLES, RENAMED};
 use super::{Failure, Terminal};
 use crate::operations::GROUPS;
-use crate::{Entry, OPERATIONS};
+use crate::{ControlErrorKind, Effect, Entry, OPERATIONS};
+
+const YES: &str = "yes";
 
 /// Adds the commands of the table to the program's own. A group that the program has already is extended.
 pub fn add_commands(program: Command) -> Command {
     let entries = OPERATIONS.iter().filter(|entry| entry.about.part_of.is_none());
-    entries.fold(program, |program, entry| add(program, entry, 0))
+    entries.fold(program, |program, entry| match RENAMED.iter().find(|(old, _)| *old == entry.about.name) {
+        Some((old, new)) => add(add(program, entry, new, 0), entry, old, 0),
+        None => add(program, entry, entry.about.name, 0),
+    })
 }
 
-/// Adds the words of an operation's name from the byte `from` on.
-fn add(mut parent: Command, entry: &'static Entry, from: usize) -> Command {
-    let rest = entry.about.name.get(from..).unwrap_or_default();
+fn is_old(name: &str) -> bool {
+    RENAMED.iter().any(|(old, _)| *old == name)
+}
+
+/// Adds the words of `name` from the byte `from` on.
+fn add(mut parent: Command, entry: &'static Entry, name: &'static str, from: usize) -> Command {
+    let rest = name.get(from..).unwrap_or_default();
     let Some((word, _)) = rest.split_once('.') else {
-        return parent.subcommand((entry.arguments)(Command::new(rest)));
+        return parent.subcommand(with_examples(command(entry, rest), name).hide(is_old(name)));
     };
-    let end = from + word.len();
+    let path = name.get(..from + word.len()).unwrap_or_default();
     if parent.find_subcommand(word).is_none() {
-        let about = GROUPS.iter().find(|(name, _)| Some(*name) == entry.about.name.get(..end));
-        let group = Command::new(word).about(about.map(|(_, about)| *about).unwrap_or_default());
+        let about = GROUPS.iter().find(|(name, _)| *name == path).map(|(_, about)| *about);
+        let group =
+            with_examples(Command::new(word), path).about(about.unwrap_or_default()).hide(about.is_none());
         parent = parent.subcommand(group.subcommand_required(true).arg_required_else_help(true));
     }
     if let Some(group) = parent.find_subcommand_mut(word) {
-        *group = add(std::mem::take(group), entry, end + 1);
+        *group = add(std::mem::take(group), entry, name, path.len() + 1);
     }
     parent
 }
 
+fn command(entry: &Entry, word: &'static str) -> Command {
+    let command = (entry.arguments)(Command::new(word)).mut_args(|argument| match argument.get_long() {
+        Some("host") => argument.long("domain").alias("host").value_name("DOMAIN"),
+        _ => argument,
+    });
+    let yes = Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Do not ask first");
+    command.args((entry.about.effect == Effect::Destroys).then_some(yes))
+}
+
+fn with_examples(command: Command, name: &str) -> Command {
+    let words = name.replace('.', " ") + " ";
+    let own: String =
+        EXAMPLES.iter().filter(|it| it.starts_with(&words)).map(|it| format!("\n  stentor {it}")).collect();
+    if own.is_empty() { command } else { command.after_help(format!("Examples:{own}")) }
+}
+
 /// The operation that a command line names, with its arguments.
 #[derive(Debug)]
-pub struct Chosen<'a>(&'static Entry, &'a ArgMatches);
+pub struct Chosen<'a> {
+    entry: &'static Entry,
+    matches: &'a ArgMatches,
+    /// The words of the command, with dots between them.
+    name: String,
+}
 
 impl<'a> Chosen<'a> {
     /// `None` if the command is one of the program's own.
@@ -42,8 +77,10 @@ impl<'a> Chosen<'a> {
             words.push(word);
             matches = below;
         }
-        let entry = Entry::named(&words.join(".")).ok().filter(|entry| entry.about.part_of.is_none())?;
-        Some(Self(entry, matches))
+        let name = words.join(".");
+        let operation = RENAMED.iter().find(|(_, new)| *new == name).map_or(&*name, |(old, _)| old);
+        let entry = Entry::named(operation).ok().filter(|entry| entry.about.part_of.is_none())?;
+        Some(Self { entry, matches, name })
     }
 
     /// Runs the command.
@@ -51,8 +88,28 @@ impl<'a> Chosen<'a> {
     /// # Errors
     /// It has failed.
     pub fn run(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        (self.0.command)(self.1, terminal)
+        let is_set = |flag| matches!(self.matches.try_get_one(flag), Ok(Some(true)));
+        let is_final = self.entry.about.effect == Effect::Destroys && !is_set("dry_run");
+        if is_final && !is_set(YES) && !is_old(&self.name) && !terminal.output.is_json && is_typed() {
+            terminal.connect()?;
+            confirm(&self.entry.summary())?;
+        }
+        (self.entry.command)(self.matches, terminal)
     }
+}
+
+/// True if a person has typed the command. A script may have a terminal too, but its commands lead no process group.
+fn is_typed() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal() && getpgrp() == getpid()
+}
+
+fn confirm(summary: &str) -> Result<(), Failure> {
+    const FINAL: &str = ". This cannot be undone";
+    write!(io::stderr(), "{}{FINAL}. Go on? [y/N] ", summary.trim_end_matches(FINAL))?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    let is_agreed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
+    is_agreed.then_some(()).ok_or_else(|| Failure::new(ControlErrorKind::Refused, "nothing was done"))
 }
 
 #[cfg(test)]

@@ -193,7 +193,7 @@ impl Header {
                 Some("the password begins or ends with a space".to_owned())
             }
             () if self.password.is_none() && self.is_repeated(cells, self.name) => Some(
-                "the row may be the header again; `stentor user add` creates an account with this name"
+                "the row may be the header again; `stentor user create` creates an account with this name"
                     .to_owned(),
             ),
             () => damage("name", name).or_else(|| damage("password", password)),

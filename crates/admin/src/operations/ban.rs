@@ -1,4 +1,4 @@
-//! `stentor user ban`: stops a spammer, and removes what he has sent.
+//! `stentor user ban`: stops a spammer, and removes what that address has sent.
 
 use std::time::Duration;
 
@@ -23,10 +23,10 @@ use crate::{
     About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
 };
 
-/// Ban a spammer, and remove what he has sent
+/// Ban a spammer, and remove what that address has sent
 ///
-/// An account of this server is disabled. An address of another server is refused from now on. His messages leave all
-/// inboxes, archives and rooms. His files, invitations and contact requests are deleted, and the reports about him are
+/// An account of this server is disabled. An address of another server is refused from now on. Its messages leave all
+/// inboxes, archives and rooms. Its files, invitations and contact requests are deleted, and the reports about it are
 /// dismissed. Nothing brings that back, so try --dry-run first. You can repeat the command if it breaks off.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -42,7 +42,7 @@ pub struct Ban {
     /// Clean only this domain. An address of another server is then banned only there
     #[arg(long)]
     pub host: Option<Domain>,
-    /// Also destroy the rooms that only he owns
+    /// Also destroy the rooms that only this address owns
     #[arg(long)]
     #[serde(default)]
     pub destroy_rooms: bool,
@@ -61,29 +61,29 @@ pub struct Removal {
     pub is_dry_run: bool,
     /// True if the address is at a domain of this server.
     pub is_local: bool,
-    /// Accounts that had something of his.
+    /// Accounts that had something from it.
     pub accounts: u64,
-    /// His messages that waited for their recipients.
+    /// Its messages that waited for their recipients.
     pub waiting: u64,
-    /// His messages in the archives of their recipients.
+    /// Its messages in the archives of their recipients.
     pub archived: u64,
-    /// His requests to become a contact.
+    /// Its requests to become a contact.
     pub requests: u64,
-    /// Rooms that had messages of his.
+    /// Rooms that had messages from it.
     pub rooms: u64,
-    /// His messages in these rooms.
+    /// Its messages in these rooms.
     pub room_messages: u64,
-    /// His messages that waited for other servers.
+    /// Its messages that waited for other servers.
     pub unsent: u64,
-    /// His uploaded files.
+    /// Its uploaded files.
     pub files: u64,
     /// Their size.
     pub file_bytes: u64,
-    /// The invitations in his name.
+    /// The invitations in its name.
     pub invitations: u64,
-    /// The reports about him.
+    /// The reports about it.
     pub reports: u64,
-    /// The number of rooms that only he owns.
+    /// The number of rooms that only this address owns.
     pub owned: u64,
     /// The first 500 of them.
     pub own_rooms: Vec<String>,
@@ -153,11 +153,11 @@ impl Operation for Ban {
             add("files", format!("{} ({})", it.files, size(it.file_bytes)));
             add("invitations", it.invitations.to_string());
         }
-        add("reports about him", it.reports.to_string());
+        add("reports about it", it.reports.to_string());
         if it.owned > 0 {
             let fate = if self.destroy_rooms { "to destroy" } else { "which stay without --destroy-rooms" };
             let fate = if self.destroy_rooms && !it.is_dry_run { "now destroyed" } else { fate };
-            lines.push(format!("rooms that only he owns, {fate}: {}", it.owned));
+            lines.push(format!("rooms that only this address owns, {fate}: {}", it.owned));
             lines.extend(it.own_rooms.iter().map(|room| format!("  {room}")));
         }
         lines.extend(
@@ -193,7 +193,7 @@ impl Ban {
             Err(_) if stentor_xmpp::is_guest(jid) => {}
             Err(error) => drop(context.administration.removed_until(jid.0.clone()).await.ok_or(error)?),
         }
-        // His last messages must have arrived before their recipients are searched.
+        // Its last messages must have arrived before their recipients are searched.
         for attempt in 1..=WALK_ATTEMPTS_MAX {
             let order = Order::Withhold { since: self.since(), is_dry };
             let withheld: Withheld =
@@ -222,7 +222,7 @@ impl Ban {
         if !is_dry {
             removal.invitations += invitation_list::revoke_all(context, jid, false).await?;
         }
-        // An S3 server that is away must not keep his messages in place.
+        // An S3 server that is away must not keep its messages in place.
         match files::delete_since(context, jid, Duration::from_millis(self.since()), is_dry).await {
             Ok(deleted) => (removal.files, removal.file_bytes) = deleted,
             Err(error) => note_failure(&mut removal.failed, &Key::User(jid.0.clone()), &error)?,
@@ -230,7 +230,7 @@ impl Ban {
         Ok(())
     }
 
-    /// Removes his messages from an account or a room. Only those that know him are loaded.
+    /// Removes its messages from an account or a room. Only those that know it are loaded.
     async fn clean(&self, context: &Context, caller: &Caller, owner: &Key) -> Answer<Purged> {
         let mut all = Purged::default();
         if !may_have_spam(context, owner, &self.jid).await? {
@@ -254,7 +254,7 @@ impl Ban {
                 .run(context, caller)
                 .await
             {
-                // A temporary room has ended when he left.
+                // A temporary room has ended when the spammer left.
                 Err(error) if error.kind != ControlErrorKind::NotFound => return Err(error),
                 _ => {}
             }

@@ -13,7 +13,7 @@ use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::listing::Listing;
 use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
 
-/// Where a person has his account.
+/// Where a person's account is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     Local,

@@ -211,8 +211,8 @@ impl BulkReport {
         let mut free = Vec::new();
         for (it @ (row, jid), is_reserved) in new.into_iter().zip(reserved) {
             if is_reserved {
-                let problem =
-                    "this account was removed; only `stentor user add` gives its name out again".to_owned();
+                let problem = "this account was removed; only `stentor user create` gives its name out again"
+                    .to_owned();
                 self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem });
             } else {
                 free.push(it);

@@ -1,6 +1,6 @@
 //! `stentor group list` and `stentor group show`.
 
-use clap::Args;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entities::groups::{CONTACTS_MAX, Head};
@@ -12,21 +12,52 @@ use crate::range::Range;
 use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};
 
 /// List the groups of a domain
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The domain [default: the caller's, else the first]
-    #[arg(value_name = "DOMAIN")]
     pub host: Option<Domain>,
     /// List only the ids that begin with this text
-    #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
     /// The most entries of the page, up to 500
-    #[arg(skip)]
     pub limit: Option<u16>,
     /// The last group of the previous page
-    #[arg(skip)]
     pub after: Option<Group>,
+}
+
+/// List the groups of a domain
+#[derive(Args)]
+struct Arguments {
+    /// The domain [default: the first]
+    #[arg(long)]
+    host: Option<Domain>,
+    /// Scripts name the domain without its option.
+    #[arg(hide = true, conflicts_with = "host")]
+    bare: Option<Domain>,
+    /// List only the ids that begin with this text
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<String>,
+}
+
+impl FromArgMatches for List {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let Arguments { host, bare, prefix } = Arguments::from_arg_matches(matches)?;
+        Ok(Self { host: host.or(bare), prefix, limit: None, after: None })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|list| *self = list)
+    }
+}
+
+impl Args for List {
+    fn augment_args(command: Command) -> Command {
+        Arguments::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
 }
 
 /// A group in a list.

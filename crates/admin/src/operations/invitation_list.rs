@@ -197,14 +197,14 @@ pub(super) async fn revoke_all(context: &Context, account: &BareJid, is_dry: boo
     Ok(ids.len() as u64)
 }
 
-/// Revoke an invitation, or all in the name of an account
+/// Delete an invitation, or all in the name of an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revoke {
     /// The invitation's id, or its link
     #[arg(required_unless_present = "contact", conflicts_with = "contact")]
     pub id: Option<InvitationId>,
-    /// Revoke all invitations in the name of this account instead
+    /// Delete all invitations in the name of this account instead
     #[arg(long)]
     pub contact: Option<Account>,
 }

@@ -1,4 +1,4 @@
-//! `stentor invite`: creates an invitation (XEP-0401).
+//! `stentor invitation create`: creates an invitation (XEP-0401).
 
 use clap::Args;
 use schemars::JsonSchema;

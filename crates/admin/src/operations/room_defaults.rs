@@ -27,7 +27,7 @@ pub struct Show {
 pub struct RoomDefaults {
     /// The domain.
     pub host: String,
-    /// All settings, by the names that `room config` takes.
+    /// All settings, by the names that `room change` takes.
     pub settings: BTreeMap<String, String>,
     /// The same, with types.
     #[serde(default)]

@@ -120,7 +120,7 @@ pub struct Show {
 pub struct RoomDetails {
     /// Its address.
     pub jid: String,
-    /// Its configuration, by the names that `room config` takes.
+    /// Its configuration, by the names that `room change` takes.
     pub settings: BTreeMap<String, String>,
     /// The same, with types.
     #[serde(default)]

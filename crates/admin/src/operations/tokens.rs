@@ -84,7 +84,7 @@ impl Operation for Create {
     }
 }
 
-/// The domain to which new rights are limited. Nobody gives more than he has.
+/// The domain to which new rights are limited. Nobody gives more rights than their own.
 pub(super) fn limit(context: &Context, caller: &Caller, named: Option<Domain>) -> Answer<Option<String>> {
     let domain = named.map(|domain| domain.0).or_else(|| caller.domain.clone());
     domain.iter().try_for_each(|domain| context.expect_served(domain))?;
@@ -170,7 +170,7 @@ impl Operation for List {
     }
 }
 
-/// Revoke a token. All members refuse it from then on
+/// Delete a token. All members refuse it from then on
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revoke {

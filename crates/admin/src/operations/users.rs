@@ -184,7 +184,7 @@ impl Operation for Enable {
     }
 }
 
-/// Remove an account with all its data, and end its sessions
+/// Delete an account with all its data, and end its sessions
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {

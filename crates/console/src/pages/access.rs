@@ -22,7 +22,7 @@ pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
             Cell::time(&token.created),
             token.expires.as_deref().map_or(Cell::text("never"), Cell::time),
         ];
-        tokens.add(cells, [visit.action("Revoke", "token.revoke", &[("id", &token.id)])]);
+        tokens.add(cells, [visit.action("Delete", "token.revoke", &[("id", &token.id)])]);
     }
     tokens.pages = visit.pages(list.entries.last().filter(|_| list.has_more).map(|last| last.id.as_str()));
     let mut page = Page::new(TOKENS, "Tokens and roles");

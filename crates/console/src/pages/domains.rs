@@ -35,7 +35,7 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
             Some(Link::new("Groups", address(GROUPS, &values))),
             Some(Link::new("Rooms", address(ROOMS, &values))),
             if state == "closed" { change("Open", "domain.open") } else { change("Close", "domain.close") },
-            change("Remove", "domain.remove"),
+            change("Delete", "domain.remove"),
         ];
         table.add(cells, actions);
     }

@@ -26,7 +26,7 @@ pub(super) async fn invitations(visit: &Visit) -> Answer<Page> {
         let host = host.unwrap_or_default();
         let guest = name.map_or(format!("any name at {host}"), |name| format!("{name}@{host}"));
         let contact = contact.as_deref().map_or(Cell::text("an administrator"), accounts::link);
-        let revoke = visit.action("Revoke", "invitation.revoke", &[("id", &id)]);
+        let revoke = visit.action("Delete", "invitation.revoke", &[("id", &id)]);
         table.add(vec![Cell::text(guest), contact, Cell::time(&ends)], [revoke]);
     }
     table.pages = visit.pages(next.as_deref());

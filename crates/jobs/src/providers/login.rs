@@ -63,7 +63,7 @@ impl Admission {
                 "the account belongs to an earlier person with this name; `stentor user enable` hands it over with its data",
             ),
             Self::Reserved => Some(
-                "the name is that of a removed account, which only `stentor user add` gives out again, or no account may have it",
+                "the name is that of a removed account, which only `stentor user create` gives out again, or no account may have it",
             ),
         }
     }

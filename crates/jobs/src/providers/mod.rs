@@ -167,7 +167,7 @@ impl Context {
             return Ok(());
         }
         Err(ControlError::refused(format!(
-            "a provider checks the logins of {domain}, so its accounts have no password here; `stentor user add \
+            "a provider checks the logins of {domain}, so its accounts have no password here; `stentor user create \
              --no-password` creates one before its first login"
         )))
     }

@@ -24,36 +24,42 @@ pub struct Arguments {
 
 /// The whole command line: these commands, and those of the operations.
 pub(super) fn program() -> clap::Command {
-    let mut program = add_commands(Arguments::command());
-    let names: Vec<_> = program.get_subcommands().map(|command| command.get_name().to_owned()).collect();
-    let middle = names.iter().map(String::as_str).filter(|name| !LAST.contains(name));
-    // Each command that is changed moves to the end of the list.
-    for (place, name) in middle.chain(LAST).enumerate() {
-        program = program.mut_subcommand(name, |command| command.display_order(place));
-    }
-    program
+    let program = add_commands(Arguments::command());
+    let line = |name: &&str| {
+        let about = program.find_subcommand(name).and_then(clap::Command::get_about);
+        format!("  {name:13} {}\n", about.map(ToString::to_string).unwrap_or_default())
+    };
+    let part = |(heading, names): &(&str, &[&str])| {
+        format!("{heading}:\n{}\n", names.iter().map(line).collect::<String>())
+    };
+    let parts: String = PARTS.iter().map(part).collect();
+    program.help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{parts}Options:\n{{options}}{{after-help}}"
+    ))
 }
 
-/// The commands at the end of the help.
-const LAST: [&str; 14] = [
-    "script",
-    "cluster",
-    "import",
-    "export",
-    "backup",
-    "restore",
-    "store",
-    "status",
-    "reload",
-    "stop",
-    "proxy-config",
-    "completions",
-    "manual",
-    "version",
+/// The commands, as the help lists them.
+pub(super) const PARTS: &[(&str, &[&str])] = &[
+    (
+        "The server",
+        &[
+            "init", "check", "serve", "status", "overview", "settings", "warnings", "reload", "stop",
+            "cluster",
+        ],
+    ),
+    ("People", &["user", "invitation", "group", "profile", "contact", "block", "device", "session", "ldap"]),
+    ("Messages and rooms", &["room", "announce", "welcome", "archive", "chat", "file", "space"]),
+    ("Moderation", &["report", "trace", "audit"]),
+    ("Domains and other servers", &["domain", "certificate", "s2s", "proxy-config"]),
+    ("Access", &["console", "admin", "token", "whoami"]),
+    ("Programs", &["message", "stanza", "node", "webhook", "script", "component"]),
+    ("Data", &["backup", "restore", "import", "export", "store"]),
+    ("This program", &["completions", "manual", "version"]),
 ];
 
 /// The options of all commands.
 #[derive(Debug, Args)]
+#[command(next_help_heading = "Options of all commands")]
 pub struct Options {
     /// The configuration file [env: STENTOR_CONFIG] [default: ./stentor.toml, then /etc/stentor/stentor.toml]
     // clap does not read the variable. Otherwise usage errors would show the option as required if it is set, and an
@@ -76,9 +82,9 @@ impl Options {
 
 const AFTER_HELP: &str = "\
 First steps:
-  stentor init example.org              write a configuration and a certificate into this folder
-  stentor serve                         start the server
-  stentor user add juliet@example.org   create an account, from another terminal
+  stentor init example.org                 write a configuration and a certificate into this folder
+  stentor serve                            start the server
+  stentor user create juliet@example.org   create an account, from another terminal
 
 Exit codes:
   0  done

@@ -12,10 +12,7 @@ use super::*;
 /// `STENTOR_BLESS=1 cargo test -p stentor-server help`.
 #[test]
 fn the_help_is_as_kept() {
-    let mut text = String::new();
-    let mut command = program().term_width(100);
-    command.build();
-    help(command, "", &mut text);
+    let text = whole_help();
     if std::env::var_os("STENTOR_BLESS").is_some() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cli/help.txt");
         std::fs::write(path, &text).expect("written");
@@ -27,13 +24,47 @@ fn the_help_is_as_kept() {
     assert_eq!(text.lines().count(), kept.lines().count());
 }
 
+fn whole_help() -> String {
+    let mut text = String::new();
+    let mut command = program().term_width(100);
+    command.build();
+    help(command, "", &mut text);
+    text
+}
+
 fn help(command: Clap, parents: &str, text: &mut String) {
     let name = format!("{parents}{} ", command.get_name());
     let rendered = command.clone().bin_name(name.trim()).render_long_help();
     let lines: Vec<_> = rendered.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
     text.push_str(&format!("$ {name}--help\n{}\n\n", lines.join("\n").trim_end()));
-    for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help") {
+    for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help" && !sub.is_hide_set()) {
         help(sub.clone().term_width(100), &name, text);
+    }
+}
+
+#[test]
+fn help_has_one_vocabulary() {
+    let program = program();
+    let mut shown: Vec<_> =
+        program.get_subcommands().filter(|it| !it.is_hide_set()).map(Clap::get_name).collect();
+    let mut listed: Vec<_> = arguments::PARTS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+    shown.sort_unstable();
+    listed.sort_unstable();
+    assert_eq!(shown, listed);
+    let help = whole_help();
+    let is_old = |word: &&str| ["--host", "he", "his", "him"].contains(&word.to_lowercase().as_str());
+    assert_eq!(help.split(|letter: char| !letter.is_alphabetic() && letter != '-').find(is_old), None);
+    for example in stentor_admin::cli::EXAMPLES {
+        assert!(help.contains(example), "{example}");
+        // Every second part is in quotes.
+        let words = example
+            .split('\'')
+            .enumerate()
+            .flat_map(|(at, part)| part.split(move |it| it == ' ' && at % 2 == 0));
+        let parsed = program
+            .clone()
+            .try_get_matches_from(["stentor"].into_iter().chain(words.filter(|it| !it.is_empty())));
+        assert!(Chosen::find(&parsed.expect(example)).is_some(), "{example}");
     }
 }
 
@@ -51,6 +82,11 @@ fn the_command_line_is_sound() {
         }
     };
     check("serve", None);
+    check("user list --host example.org", None);
+    check("group list example.org", None);
+    check("client list juliet@example.org", None);
+    check("invite --domain example.org", None);
+    check("user remove juliet@example.org --yes", None);
     check("user add juliet@example.org --password-stdin", None);
     check("user list --json --config x.toml", None);
     check("session kick juliet@example.org/balcony --reason bye", None);

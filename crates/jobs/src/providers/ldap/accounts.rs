@@ -83,7 +83,7 @@ impl Round<'_> {
                     Admission::Created | Admission::Admitted => Ok(true),
                     Admission::Disabled | Admission::OtherPerson => Ok(change == Change::Link),
                     Admission::Reserved => Err(ControlError::conflict(
-                        "the name is reserved, as that of a removed account is; `stentor user add --no-password` gives it out",
+                        "the name is reserved, as that of a removed account is; `stentor user create --no-password` gives it out",
                     )),
                 }
             }
