@@ -36,14 +36,16 @@ follow install.md "Does it work?" first
 ! stentor check dns example.org >found
 grep '_xmpps-server._tcp.example.org SRV: example.org:5270' found
 grep -m 1 'Certificate: valid for this name' found
+stentor console | grep '^http://127.0.0.1:5281/console/login/'
+python3 -c 'import urllib.request as web; assert b"Your account" in web.urlopen("https://example.org:5443/account/").read()'
 systemctl status stentor | grep 'Status: "serves example.org"'
 chat both
 
-step "A key that root can read, and the server cannot"
-chgrp root /etc/stentor/certificates/example.org.key
+step "A secret that root can read, and the server cannot"
+chgrp root /etc/stentor/certificates.secret
 ! stentor check >refused 2>&1
 grep 'Permission denied' refused
-chgrp stentor /etc/stentor/certificates/example.org.key
+chgrp stentor /etc/stentor/certificates.secret
 stentor check
 
 step "A restart"
@@ -59,12 +61,21 @@ until [ -e /run/stay ]; do
     kill -0 $staying
     sleep 0.1
 done
-# What certbot's timer starts each day. This authority's certificates end so soon that it renews at once.
-systemctl start certbot.service
+stentor certificate renew example.org
+for _ in $(seq 600); do
+    [ "$(certificate 5223)" = "$before" ] || break
+    sleep 0.1
+done
 [ "$(certificate 5223)" != "$before" ] || { echo "the old certificate is still there"; exit 1; }
 rm /run/stay
 wait $staying
 chat both
+
+step "certificates.md: certbot, which needs port 80"
+systemctl stop stentor
+follow certificates.md "Use certbot"
+systemctl start stentor
+runuser -u stentor -- test -r /etc/stentor/certificates/example.org.key
 
 step "A crash"
 chat to-absent
@@ -96,7 +107,7 @@ openssl verify -CAfile authority.crt a.crt d.crt
 cd /run/world
 
 step "An upgrade, with a changed setting"
-sed -i 's/^#idle_seconds = .*/idle_seconds = 299/' /etc/stentor/stentor.toml
+printf '[limits]\nidle_seconds = 299\n' >>/etc/stentor/stentor.toml
 systemctl reload stentor
 settings=$(sha256sum /etc/stentor/stentor.toml)
 process=$(systemctl show --property MainPID stentor)

@@ -12,11 +12,12 @@ fenced() {
         inside' "$HERE/$2"
 }
 
-# The one thing that a command of the page asks for is a password.
+# The one thing that a command of the page asks for is a password. The authority is that of this world.
 cat >/usr/local/bin/sudo <<'SUDO'
 #!/bin/sh
 case "$*" in
     "stentor user create "*) echo "secret of $4" | "$@" --password-stdin ;;
+    "stentor setup "*) exec "$@" --directory https://127.0.0.1:14000/dir ;;
     *) exec "$@" ;;
 esac
 SUDO
@@ -58,7 +59,7 @@ trust() {
 
 # The authority's own HTTPS, and then the certificates that it issues.
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout acme.key -out acme.pem -days 2 \
-    -subj /CN=localhost -addext subjectAltName=DNS:localhost,IP:127.0.0.1 2>/dev/null
+    -subj /CN=localhost -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -addext basicConstraints=CA:FALSE 2>/dev/null
 trust acme
 cat >pebble.json <<PEBBLE
 { "pebble": {

@@ -75,3 +75,9 @@ pub(crate) const WARNINGS_MAX: usize = 200;
 
 /// Characters of the message of such a line, and of its fields.
 pub(crate) const WARNING_CHARS_MAX: usize = 1_000;
+
+/// How long `stentor setup` waits for the certificate. An order takes some seconds.
+pub(crate) const SETUP_TIME: Duration = Duration::from_secs(180);
+
+/// The time between two of its questions.
+pub(crate) const SETUP_PAUSE: Duration = Duration::from_millis(500);

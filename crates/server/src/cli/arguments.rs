@@ -43,8 +43,8 @@ pub(super) const PARTS: &[(&str, &[&str])] = &[
     (
         "The server",
         &[
-            "init", "check", "serve", "status", "overview", "settings", "warnings", "reload", "stop",
-            "cluster",
+            "setup", "init", "check", "serve", "status", "overview", "settings", "warnings", "reload",
+            "stop", "cluster",
         ],
     ),
     ("People", &["user", "invitation", "group", "profile", "contact", "block", "device", "session", "ldap"]),
@@ -104,6 +104,12 @@ pub enum Command {
     ///
     /// The configuration goes to the file that --config names, or to stentor.toml. The rest goes into the same folder.
     Init(InitArguments),
+    /// Give this server its domain, and a trusted certificate that renews itself
+    ///
+    /// It changes the configuration, restarts the installed service, and waits for the certificate. The domain must
+    /// lead to this machine, and port 80 must be open and free. You can repeat the command.
+    #[command(after_help = "Examples:\n  stentor setup example.org --agree --email admin@example.org")]
+    Setup(SetupArguments),
     /// Check the configuration and the certificates it names, and list every mistake
     Check {
         /// What to check instead.
@@ -172,6 +178,23 @@ pub struct InitArguments {
     /// The folder to write to. It is created if it does not exist [default: the folder of --config, or this folder]
     #[arg(long)]
     pub folder: Option<PathBuf>,
+}
+
+/// `stentor setup`
+#[derive(Debug, Args)]
+pub struct SetupArguments {
+    /// The part of addresses after the @
+    #[arg(value_parser = domain)]
+    pub domain: String,
+    /// Agree to the authority's terms of service. Those of Let's Encrypt are at letsencrypt.org/repository
+    #[arg(long, required = true)]
+    pub agree: bool,
+    /// Where the authority can reach you
+    #[arg(long, value_name = "ADDRESS")]
+    pub email: Option<String>,
+    /// The ACME directory of the authority [default: that of the configuration, else Let's Encrypt]
+    #[arg(long, value_name = "URL")]
+    pub directory: Option<String>,
 }
 
 /// `stentor check`

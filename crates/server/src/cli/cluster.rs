@@ -234,7 +234,7 @@ fn signed(name: &str, issuer: &Issuer<'_, impl SigningKey>) -> Result<(String, Z
 }
 
 /// A line with a gossip key, for the file of keys.
-fn gossip_line() -> Result<Zeroizing<String>, Failure> {
+pub(super) fn gossip_line() -> Result<Zeroizing<String>, Failure> {
     let mut key = Zeroizing::new([0; 32]);
     let filled = getrandom::fill(&mut *key);
     filled.map_err(|error| Failure::new(ControlErrorKind::Fault, format!("no key: {error}")))?;

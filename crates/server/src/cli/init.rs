@@ -105,12 +105,14 @@ fn certificate_file(folder: &Path, domain: &str, ending: &str) -> PathBuf {
     folder.join("certificates").join(format!("{domain}.{ending}"))
 }
 
-/// The example with these domains. It also offers PLAIN, which many programs need (decision 0006).
+/// The example with these domains. It also offers PLAIN, which many programs need (decision 0006), and the page of
+/// accounts.
 fn configuration(domains: &[String]) -> String {
     let (first, more) =
         domains.split_first().map_or((EXAMPLE_DOMAIN, &[][..]), |(first, more)| (first, more));
     let mut text = EXAMPLE
         .replace(&format!("#{MECHANISMS}"), &format!("{MECHANISMS}, \"PLAIN\""))
+        .replace("#account = false", "account = true")
         .replace(&format!("domain = \"{EXAMPLE_DOMAIN}\""), &format!("domain = \"{first}\""))
         .replace(&format!("certificates/{EXAMPLE_DOMAIN}."), &format!("certificates/{first}."));
     for domain in more {

@@ -11,6 +11,7 @@ mod progress;
 mod proxy;
 mod restore;
 mod script;
+mod setup;
 mod source;
 mod store;
 #[cfg(test)]
@@ -79,6 +80,7 @@ fn run(options: &Options, matches: &ArgMatches, output: &Output) -> Result<(), F
     match Command::from_arg_matches(matches).map_err(|error| usage_failure(&error))? {
         Command::Serve => run_server(source, output),
         Command::Init(init) => init::run(&init, config.as_deref(), output),
+        Command::Setup(arguments) => setup::run(&arguments, &source, output),
         Command::Check { what: None } => check::run(&source, output),
         Command::Check { what: Some(CheckCommand::Database) } => check::database(&source, output),
         Command::Cluster(command) => run_cluster(command, output),
