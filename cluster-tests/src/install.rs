@@ -177,6 +177,7 @@ pub fn browser(target: &Path) -> Result<PathBuf, Missing> {
             "console.mjs",
             "console-pages.mjs",
             "guest.mjs",
+            "office.mjs",
             "reloads.mjs",
             "story.mjs",
         ],

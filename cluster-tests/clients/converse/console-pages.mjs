@@ -1,5 +1,6 @@
 // Steps in the console that its stories share. With the variable SCREENSHOTS, each page is saved to that folder.
 import assert from "node:assert/strict";
+import axe from "axe-core";
 import { blank } from "./browser.mjs";
 
 export const shows = (page, selector, text) => page.waitForFunction(
@@ -20,7 +21,7 @@ export async function fill(page, fields) {
   }
 }
 
-// The page fits a phone and a desktop.
+// The page fits a phone and a desktop, and axe-core finds nothing in it.
 export async function fits(page, name) {
   for (const width of [390, 1280]) {
     await page.setViewport({ width, height: 720 });
@@ -29,6 +30,10 @@ export async function fits(page, name) {
       (one) => one.scrollWidth > one.clientWidth);
     assert.ok(!await page.evaluate(isCut), `${name} is wider than ${width}`);
   }
+  if (!page.isJavaScriptEnabled()) return;
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ["violations"], preload: false }));
+  assert.deepEqual(violations.map(({ id, nodes }) => `${name}: ${id}: ${nodes[0].html}`), []);
 }
 
 // A new browser that has opened the link.

@@ -81,7 +81,7 @@ async function story(step) {
     await press(page, name);
     assert.equal(await page.$eval("nav [aria-current]", (one) => one.textContent), name);
     assert.doesNotMatch(await page.title(), /^(Not |That did not|The server has)/);
-    await fits(page, name.toLowerCase().replace(" ", "-"));
+    await fits(page, name.toLowerCase().replaceAll(" ", "-"));
   }
   await press(page, "Audit log");
   await shows(page, "td", "user ban");

@@ -37,6 +37,37 @@ fn administrator_invites_resets_and_bans() {
     println!("{}", story::tell(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
 }
 
+#[test]
+fn office_does_its_chores_and_a_user_helps_herself() {
+    let Some(folder) = installed(browser) else { return };
+    let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
+    let settings = format!(
+        "[web]\nlisten = ['{web}']\npublic_url = 'https://{web}'\naccount = true\nname = 'Verona Club'\n\
+         terms_url = 'https://example.org/terms'\n[admin]\nlisten = ['{admin}']\n"
+    );
+    let server = Stentor::with(&settings).expect("it runs");
+    ["juliet", "romeo"].into_iter().for_each(|name| server.add_user(name, PASSWORD).expect("a new account"));
+    let [juliet, romeo, room] =
+        ["juliet@", "romeo@", "lounge@rooms."].map(|start| format!("{start}{DOMAIN}"));
+    let run = |words: &[&str]| server.operate(words).expect("it is done");
+    run(&["user", "befriend", &juliet, &romeo]);
+    run(&["admin", "add", &juliet, "--role", "read"]);
+    run(&["message", "send", &juliet, &romeo, "Wherefore?"]);
+    run(&["room", "create", &room, "--owner", &juliet]);
+    run(&["room", "post", &room, "nurse", "<i>Hello</i>"]);
+    let report = "<iq type='set' id='1'><block xmlns='urn:xmpp:blocking'><item jid='pills@spam.example'><report \
+                  xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/></item></block></iq>";
+    run(&["stanza", "send", &juliet, report]);
+    let slot = format!(
+        "<iq type='get' id='2' to='upload.{DOMAIN}'><request xmlns='urn:xmpp:http:upload:0' filename='a' size='4'/></iq>"
+    );
+    let (slot, link) = (run(&["stanza", "send", &juliet, &slot]), run(&["console"]));
+    let mut node = bound_to_us("node");
+    node.arg(folder.join("office.mjs")).arg(link.lines().next().unwrap_or_default());
+    node.args([&format!("https://{web}"), DOMAIN, PASSWORD, &slot]);
+    println!("{}", story::tell(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
+}
+
 /// Loads the page as many times as the environment variable `RELOADS` says.
 #[test]
 fn page_is_loaded_again_and_again() {
